@@ -23,6 +23,7 @@ require (
 require (
 	dario.cat/mergo v1.0.1 // indirect
 	github.com/BurntSushi/toml v1.6.0 // indirect
+	github.com/KimMachineGun/automemlimit v1.0.2 // indirect
 	github.com/Masterminds/goutils v1.1.1 // indirect
 	github.com/Masterminds/semver/v3 v3.5.0 // indirect
 	github.com/Masterminds/sprig/v3 v3.3.0 // indirect
@@ -62,6 +63,7 @@ require (
 	github.com/moby/ipvs v1.1.0 // indirect
 	github.com/neticdk/go-stdlib v1.0.1 // indirect
 	github.com/npat-efault/crc16 v0.0.0-20161013170008-4128ccbe47c3 // indirect
+	github.com/pbnjay/memory v0.0.0-20210728143218-7b4eea64cf58 // indirect
 	github.com/rubenv/sql-migrate v1.8.1 // indirect
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // indirect
 	github.com/shopspring/decimal v1.4.0 // indirect
@@ -295,4 +297,10 @@ require (
 	sigs.k8s.io/yaml v1.6.0
 )
 
-tool helm.sh/helm/v4/cmd/helm
+tool (
+	github.com/fieldplane/fieldplane/cmd/fieldplane-apiserver
+	github.com/fieldplane/fieldplane/cmd/io-probe
+	github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane
+	github.com/fieldplane/fieldplane/cmd/unit-runtime
+	helm.sh/helm/v4/cmd/helm
+)

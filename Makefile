@@ -19,9 +19,8 @@ build: ## Build the programs into _local/bin.
 	@echo "Building into $(BIN). The first time takes 10 to 20 minutes on 2 cores."
 	@hack/build.sh $(BIN)/ $(STRIP) $(PROGRAMS)
 
-build-test: build ## Build the local control plane and the simulated plant too.
-	@sh test/localcluster/build.sh $(BIN)
-	@cd test && ../hack/build.sh $(BIN)/ $(STRIP) ./cmd/fieldplane-local ./plant/cmd/plant
+build-test: ## Build the local control plane and the simulated plant too.
+	@. hack/env.sh && test/build.sh
 
 run: build-test ## Run everything in the foreground.
 	@$(BIN)/fieldplane-local run

@@ -3,7 +3,12 @@
 #
 #   . hack/env.sh
 #
-# Without debug information and inlining, compiling takes about half the time. The standard library keeps inlining,
-# because programs spend most of their time in it. Releases and benchmarks do not use these settings.
-export GOFLAGS="-buildvcs=false '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -vet=off"
+# Releases and benchmarks do not use these settings.
 export CGO_ENABLED=0
+export GOFLAGS="${GOFLAGS:-} -buildvcs=false"
+# No debug information and no inlining. The standard library keeps inlining: programs spend most of their time in it.
+GOFLAGS="$GOFLAGS '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
+# Compiler and linker collect less garbage.
+GOFLAGS="$GOFLAGS '-toolexec=env GOGC=400'"
+# make lint runs vet. In go test, it would analyze all dependencies first.
+GOFLAGS="$GOFLAGS -vet=off"

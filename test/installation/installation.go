@@ -78,7 +78,7 @@ func Start(ctx context.Context, options Options) (*Installation, error) {
 		options.Progress = func(string, time.Duration) {}
 	}
 	if options.Port == 0 {
-		port, err := freePort()
+		port, err := options.Cluster.ReservePort()
 		if err != nil {
 			return nil, err
 		}
@@ -314,13 +314,4 @@ func (i *Installation) ServerConfig(ctx context.Context) (*rest.Config, error) {
 	}
 	config.Host = "https://" + i.Address()
 	return config, nil
-}
-
-func freePort() (int, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port, nil
 }

@@ -1,7 +1,7 @@
-// Package localcluster runs a real Kubernetes 1.37 cluster on loopback. etcd, kube-apiserver,
+// Package localcluster runs a real Kubernetes cluster on loopback. etcd, kube-apiserver,
 // kube-controller-manager and kube-scheduler run as processes. Virtual-kubelet nodes run pods as local processes.
 //
-// The package does not link k8s.io/kubernetes; build.sh builds the binaries that it starts.
+// The package does not link k8s.io/kubernetes; test/build.sh builds the binaries that it starts.
 package localcluster
 
 import (
@@ -90,11 +90,12 @@ type Cluster struct {
 	events        record.EventBroadcaster
 	addresses     *provider.Addresses
 
-	mu         sync.Mutex
-	components []*child.Process
-	nodes      map[string]*virtualNode
-	stopping   bool
-	stopOnce   sync.Once
+	mu           sync.Mutex
+	components   []*child.Process
+	nodes        map[string]*virtualNode
+	reservations []net.PacketConn
+	stopping     bool
+	stopOnce     sync.Once
 
 	failOnce sync.Once
 	failed   chan struct{}
@@ -231,7 +232,7 @@ func (c *Cluster) prepare(ctx context.Context) error {
 	if c.pki, err = preparePKI(c.path("pki")); err != nil {
 		return err
 	}
-	if c.ports, err = choosePorts(c.path("ports.json")); err != nil {
+	if err := c.choosePorts(); err != nil {
 		return fmt.Errorf("localcluster: %w", err)
 	}
 	c.etcdSocket = c.path("run", "etcd.sock")
@@ -345,6 +346,7 @@ func (c *Cluster) Stop() {
 			}
 			group.Wait()
 		}
+		c.releasePorts()
 		if c.socketDir != "" {
 			_ = os.RemoveAll(c.socketDir)
 		}
@@ -394,14 +396,14 @@ func (c *Cluster) startComponent(name string, args []string) error {
 	defer log.Close()
 	process, err := child.Start(child.Spec{
 		Name:    name,
-		Path:    filepath.Join(c.options.BinDir, name),
+		Path:    c.program(name),
 		Args:    append(args, c.options.ExtraArgs[name]...),
 		Dir:     c.options.Dir,
 		Output:  log,
 		PidFile: c.path("run", name+".pid"),
 	})
 	if err != nil {
-		return fmt.Errorf("%w (build.sh builds it)", err)
+		return fmt.Errorf("%w (make build-test builds it)", err)
 	}
 	c.mu.Lock()
 	c.components = append(c.components, process)
@@ -503,4 +505,11 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("localcluster: a cluster already runs on %s (pid %d)", dir, child.Alive(pidFile))
 	}
 	return lock, child.WritePidFile(pidFile, os.Getpid())
+}
+
+func (c *Cluster) program(name string) string {
+	if assets := os.Getenv("KUBEBUILDER_ASSETS"); assets != "" && name != "etcd" {
+		return filepath.Join(assets, name)
+	}
+	return filepath.Join(c.options.BinDir, name)
 }

@@ -92,21 +92,11 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// binaries builds the control plane unless LOCALCLUSTER_BIN_DIR is set. It
-// returns a directory with links to the control plane and to the test pods'
-// program.
+// binaries returns a directory with links to the control plane and to the test pods' program.
 func binaries(dir string) (string, error) {
-	built := os.Getenv("LOCALCLUSTER_BIN_DIR")
-	if built == "" {
-		var err error
-		if built, err = filepath.Abs("../../_local/bin"); err != nil {
-			return "", err
-		}
-		build := exec.Command("./build.sh", built)
-		build.Stdout, build.Stderr = os.Stderr, os.Stderr
-		if err := build.Run(); err != nil {
-			return "", fmt.Errorf("build.sh: %w", err)
-		}
+	built, err := filepath.Abs("../../_local/bin")
+	if err != nil {
+		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err

@@ -3,7 +3,11 @@ package localcluster
 import (
 	"fmt"
 	"net"
+	"os/exec"
 	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/version"
 )
 
 const (
@@ -36,7 +40,7 @@ func (c *Cluster) etcdArgs() []string {
 
 func (c *Cluster) apiserverArgs() []string {
 	key := c.pki.path
-	return []string{
+	args := []string{
 		"--etcd-servers=unix://" + c.etcdSocket,
 		"--bind-address=127.0.0.1",
 		"--secure-port=" + strconv.Itoa(c.ports.APIServer),
@@ -62,7 +66,6 @@ func (c *Cluster) apiserverArgs() []string {
 		"--requestheader-client-ca-file=" + key("front-proxy-ca.crt"),
 		"--requestheader-allowed-names=" + frontProxyClientName,
 		"--requestheader-username-headers=X-Remote-User",
-		"--requestheader-uid-headers=X-Remote-Uid",
 		"--requestheader-group-headers=X-Remote-Group",
 		"--requestheader-extra-headers-prefix=X-Remote-Extra-",
 		// For kubectl logs.
@@ -71,6 +74,18 @@ func (c *Cluster) apiserverArgs() []string {
 		"--kubelet-certificate-authority=" + key("ca.crt"),
 		"--kubelet-preferred-address-types=InternalIP",
 	}
+	if c.apiserverIsAtLeast(1, 33) {
+		args = append(args, "--requestheader-uid-headers=X-Remote-Uid")
+	}
+	return args
+}
+
+// apiserverIsAtLeast reports whether the program kube-apiserver has this version or a later one.
+func (c *Cluster) apiserverIsAtLeast(major, minor uint) bool {
+	// If the program cannot run, its start reports the error.
+	output, _ := exec.Command(c.program("kube-apiserver"), "--version").Output()
+	actual, err := version.ParseGeneric(strings.TrimPrefix(string(output), "Kubernetes "))
+	return err == nil && actual.AtLeast(version.MajorMinor(major, minor))
 }
 
 func (c *Cluster) controllerManagerArgs() []string {

@@ -1,15 +1,12 @@
 #!/usr/bin/env bash
-# Builds what the tests need into BIN_DIR: kubelet, kube-proxy, containerd, the image of the pods' sandboxes, and Helm.
-#
-#   test/node/build.sh [BIN_DIR]
+# Builds what the tests need into _local/bin: kubelet, kube-proxy, containerd, the image of the pods' sandboxes, and Helm.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
-bin=${1:-../../_local/bin}
-mkdir -p "$bin"
-bin=$(cd "$bin" && pwd)
-../localcluster/build.sh "$bin" nodecomponents
-(cd .. && ../hack/build.sh "$bin/helm" -ldflags "-s -w" helm.sh/helm/v4/cmd/helm)
+../build.sh ./localcluster/nodecomponents helm.sh/helm/v4/cmd/helm
+bin=$(cd ../../_local/bin && pwd)
+ln -sfn nodecomponents "$bin/kubelet"
+ln -sfn nodecomponents "$bin/kube-proxy"
 
 # It is no dependency of the test module, whose modules it would change to other versions.
 containerd=github.com/containerd/containerd/v2/cmd version=v2.4.3

@@ -165,10 +165,9 @@ func directClient(t *testing.T, address string) versioned.Interface {
 
 func freePort(t *testing.T) int {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := env.Cluster.ReservePort()
 	must(t, err)
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).Port
+	return port
 }
 
 // logSince returns the log of the installation's server after this length.

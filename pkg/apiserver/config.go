@@ -11,12 +11,14 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/admission"
+	mutatingadmissionpolicy "k8s.io/apiserver/pkg/admission/plugin/policy/mutating"
 	"k8s.io/apiserver/pkg/endpoints/openapi"
 	genericapiserver "k8s.io/apiserver/pkg/server"
 	"k8s.io/apiserver/pkg/server/dynamiccertificates"
 	"k8s.io/apiserver/pkg/server/flagz"
 	"k8s.io/apiserver/pkg/server/healthz"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
+	"k8s.io/client-go/dynamic"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -164,7 +166,14 @@ func (s *Server) connectHost(settings Settings, config *genericapiserver.Recomme
 	config.ClientConfig = settings.Host
 	config.SharedInformerFactory = kubeinformers.NewSharedInformerFactory(client, 0)
 	s.HostClient, s.HostInformers = client, config.SharedInformerFactory
-	return nil
+	if slices.Contains(settings.Recommended.Admission.DisablePlugins, mutatingadmissionpolicy.PluginName) {
+		return nil
+	}
+	policies, err := dynamic.NewForConfig(settings.Host)
+	if err != nil {
+		return fmt.Errorf("client for admission policies: %w", err)
+	}
+	return addMutatingPolicyInformers(s.HostInformers, client.DiscoveryClient, policies)
 }
 
 // applyRecommended applies all recommended options except three, which it replaces:

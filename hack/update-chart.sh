@@ -8,12 +8,11 @@ base=artifacts/deploy/base
 templates=artifacts/chart/fieldplane/templates/manifests
 rm -rf "$templates"
 mkdir -p "$templates"
-sed -n 's/^- \(.*\.yaml\)$/\1/p' "$base/kustomization.yaml" | grep -vxE '(namespace|storage|deployment|service)\.yaml' | while read -r file; do
+sed -n 's/^- \(.*\.yaml\)$/\1/p' "$base/kustomization.yaml" | grep -vxE '(namespace|storage|deployment|service|serviceaccount)\.yaml' | while read -r file; do
 	{
 		echo "# Generated from $base/$file by make codegen."
 		sed -e 's/namespace: fieldplane-system$/namespace: {{ .Release.Namespace }}/' \
-			-e 's/publishNotReadyAddresses: true$/publishNotReadyAddresses: {{ not .Values.etcd.servers }}/' \
-			-e 's|^\( *\)app.kubernetes.io/part-of: fieldplane$|&\n\1app.kubernetes.io/version: {{ .Chart.AppVersion \| quote }}|' "$base/$file"
+			-e 's|^\( *\)app.kubernetes.io/part-of: fieldplane$|&\n\1{{- include "fieldplane.labels" $ \| nindent 4 }}|' "$base/$file"
 	} >"$templates/$file"
 done
 

@@ -105,6 +105,10 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	volume, err := read(s.root, "artifacts/deploy/local-volume.yaml")
+	if err != nil {
+		return nil, nil, err
+	}
 	profiles, err := profilesManifest(s)
 	if err != nil {
 		return nil, nil, err
@@ -117,6 +121,7 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 		{"install.yaml", 0o644, single},
 		{"install-ha.yaml", 0o644, replicated},
 		{"migrate.yaml", 0o644, migration},
+		{"local-volume.yaml", 0o644, volume},
 		{"profiles.yaml", 0o644, profiles},
 		{"fieldplane-" + chart.version + ".tgz", 0o644, chart.archive},
 	}, chart, nil

@@ -208,7 +208,7 @@ func TestRelease(t *testing.T) {
 		for name, replicas := range map[string]string{"install.yaml": "replicas: 1", "install-ha.yaml": "replicas: 3"} {
 			text := string(contents(name))
 			for _, want := range []string{
-				replicas, "kind: Namespace", "kind: APIService", "app.kubernetes.io/version: 0.2.0",
+				replicas, "kind: Namespace", "kind: PriorityClass", "app.kubernetes.io/version: 0.2.0",
 				"image: ghcr.io/fieldplane/fieldplane-apiserver:v0.2.0@" + digestOf(t, images, server),
 				"--io-probe-image=ghcr.io/fieldplane/io-probe:v0.2.0@" + digestOf(t, images, probe),
 				"--unit-runtime-image=ghcr.io/fieldplane/unit-runtime:v0.2.0@" + digestOf(t, images, runtime),
@@ -372,7 +372,7 @@ func checkImages(t *testing.T, images v1.ImageIndex) {
 	}
 }
 
-// checkBundle runs install.sh with a registry, and with containerd. kubectl and ctr only record what they get.
+// checkBundle runs install.sh with a registry, and with containerd. kubectl and ctr record what they get, and report a suitable cluster.
 func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.PublicKey) {
 	dir := t.TempDir()
 	for path, data := range untar(t, io.NopCloser(bytes.NewReader(archive))) {
@@ -388,7 +388,7 @@ func checkBundle(t *testing.T, archive []byte, images v1.ImageIndex, key *ecdsa.
 		}
 	}
 	for _, tool := range []string{"kubectl", "ctr"} {
-		script := "#!/bin/sh\ncase \"$*\" in *' -') cat >" + dir + "/" + tool + " ;; esac\n"
+		script := "#!/bin/sh\ncase \"$*\" in *' -') cat >" + dir + "/" + tool + " ;; *'get pvc'*) echo Bound ;; 'get --raw'*) echo validatingadmissionpolicies ;; esac\n"
 		if err := os.MkdirAll(filepath.Join(dir, "bin"), 0o755); err != nil {
 			t.Fatal(err)
 		}

@@ -10,39 +10,26 @@ import (
 	genericapiserver "k8s.io/apiserver/pkg/server"
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
-	apiregistrationclient "k8s.io/kube-aggregator/pkg/client/clientset_generated/clientset/typed/apiregistration/v1"
-	"k8s.io/utils/clock"
-
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/pki"
 )
 
 const (
 	readyPollPeriod = 50 * time.Millisecond
 	// republishPeriod is the time between two checks of the APIServices. If one was
-	// replaced and lost its caBundle, the next check repairs it.
+	// deleted or has lost its caBundle, the next check repairs it.
 	republishPeriod = 10 * time.Second
+	// publishTimeout limits one check.
+	publishTimeout = 30 * time.Second
 )
 
-// APIServiceNames returns the names of the APIServices that register the groups in the host cluster.
-func APIServiceNames() []string {
-	return []string{
-		physicalv1alpha1.SchemeGroupVersion.Version + "." + physicalv1alpha1.GroupName,
-		talosv1alpha1.SchemeGroupVersion.Version + "." + talosv1alpha1.GroupName,
-	}
-}
-
-// AddPublisher makes the server write its CA into the APIServices and notify the
-// aggregator when it is ready. It keeps the CA up to date.
-func (s *Server) AddPublisher(apiServices apiregistrationclient.APIServiceInterface, trust func() []byte, clock clock.PassiveClock) error {
+// AddPublisher makes the server register itself with the aggregator when it is ready, and keep the registration up to date.
+func (s *Server) AddPublisher(registration Registration) error {
 	return s.Generic.AddPostStartHook("publish-to-aggregator", func(hook genericapiserver.PostStartHookContext) error {
-		go s.publish(hook.Context, apiServices, trust, clock)
+		go s.publish(hook.Context, registration)
 		return nil
 	})
 }
 
-func (s *Server) publish(ctx context.Context, apiServices apiregistrationclient.APIServiceInterface, trust func() []byte, clock clock.PassiveClock) {
+func (s *Server) publish(ctx context.Context, registration Registration) {
 	ready, err := readyCheck(s.Loopback)
 	if err != nil {
 		klog.ErrorS(err, "Cannot check the server's own readiness")
@@ -53,21 +40,19 @@ func (s *Server) publish(ctx context.Context, apiServices apiregistrationclient.
 	}); err != nil {
 		return
 	}
-	announced := false
+	states := newAPIServiceStates()
+	published := false
 	wait.UntilWithContext(ctx, func(ctx context.Context) {
-		if err := pki.PublishCABundle(ctx, apiServices, APIServiceNames(), trust()); err != nil {
-			klog.ErrorS(err, "Cannot publish the CA; the aggregator will not route to this server")
+		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+		defer cancel()
+		if err := registration.sync(ctx, states); err != nil {
+			klog.ErrorS(err, "Cannot register the API in the host cluster")
 			return
 		}
-		if announced {
-			return
+		if !published {
+			published = true
+			klog.InfoS("Ready and published to the aggregator")
 		}
-		if err := pki.AnnounceReady(ctx, apiServices, APIServiceNames(), clock.Now()); err != nil {
-			klog.ErrorS(err, "Cannot announce readiness; the aggregator will notice it later")
-			return
-		}
-		announced = true
-		klog.InfoS("Ready and published to the aggregator")
 	}, republishPeriod)
 }
 

@@ -1,20 +1,33 @@
 package deploy
 
 import (
+	"context"
 	"fmt"
+	"maps"
+	"path"
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
+	chartutil "helm.sh/helm/v4/pkg/chart/v2/util"
 	"helm.sh/helm/v4/pkg/engine"
 	releaseutil "helm.sh/helm/v4/pkg/release/v1/util"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/client-go/rest"
 )
 
 // RenderChart returns the objects and the hooks of a chart, in the order in which Helm installs them. Like Helm, it checks the values.
 func RenderChart(dir, namespace string, values map[string]any) (objects, hooks []runtime.Object, err error) {
+	return RenderChartFor(nil, dir, namespace, values)
+}
+
+// RenderChartFor is like RenderChart, but the templates can read a cluster, as in `helm install`.
+func RenderChartFor(cluster *rest.Config, dir, namespace string, values map[string]any) (objects, hooks []runtime.Object, err error) {
 	chart, err := loader.Load(dir)
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := chartutil.ProcessDependencies(chart, values); err != nil {
 		return nil, nil, err
 	}
 	release := common.ReleaseOptions{Name: chart.Name(), Namespace: namespace, Revision: 1, IsInstall: true}
@@ -22,12 +35,16 @@ func RenderChart(dir, namespace string, values map[string]any) (objects, hooks [
 	if err != nil {
 		return nil, nil, err
 	}
-	files, err := engine.Render(chart, all)
+	var renderer engine.Engine
+	if cluster != nil {
+		renderer = engine.New(cluster)
+	}
+	files, err := renderer.RenderWithContext(context.Background(), chart, all)
 	if err != nil {
 		return nil, nil, err
 	}
 	// It is a text for the user.
-	delete(files, chart.Name()+"/templates/NOTES.txt")
+	maps.DeleteFunc(files, func(name, _ string) bool { return path.Base(name) == "NOTES.txt" })
 	ofHooks, manifests, err := releaseutil.SortManifests(files, nil, releaseutil.InstallOrder)
 	if err != nil {
 		return nil, nil, err

@@ -211,7 +211,9 @@ func TestNetworkPoliciesSelectFieldPods(t *testing.T) {
 // Req: I-03
 func TestChartRefusesWrongValues(t *testing.T) {
 	for text, want := range map[string]string{
-		"replicas: 3":                           "Set etcd.servers",
+		"replicas: 3":    "Set etcd.servers",
+		"enabled: false": "condition: fieldplane.enabled",
+		"storage: {className: a, existingClaim: b}": "only one of",
 		"replica: 3":                            "replica",
 		"image: {digests: {io-probe: latest}}":  "io-probe",
 		"imagePullSecrets: [registry]":          "imagePullSecrets",

@@ -12,12 +12,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 )
@@ -45,34 +44,13 @@ func has[T any, P interface{ *T }](objects []runtime.Object) bool {
 	return slices.ContainsFunc(objects, func(object runtime.Object) bool { _, ok := object.(P); return ok })
 }
 
-// Req
-func TestAPIServicesAreVerified(t *testing.T) {
-	for kustomization, port := range map[string]int32{"base": 443, "ha": 443, "local": 18443} {
-		t.Run(kustomization, func(t *testing.T) {
-			objects := render(t, kustomization)
-			for _, version := range []struct{ group, version string }{
-				{physicalv1alpha1.SchemeGroupVersion.Group, physicalv1alpha1.SchemeGroupVersion.Version},
-				{talosv1alpha1.SchemeGroupVersion.Group, talosv1alpha1.SchemeGroupVersion.Version},
-			} {
-				service := find[apiregistrationv1.APIService](t, objects, version.version+"."+version.group)
-				spec := service.Spec
-				if spec.Group != version.group || spec.Version != version.version || spec.GroupPriorityMinimum == 0 || spec.VersionPriority == 0 {
-					t.Errorf("%s: %+v", service.Name, spec)
-				}
-				if spec.InsecureSkipTLSVerify || len(spec.CABundle) > 0 {
-					t.Errorf("%s: the server publishes its CA itself, and verification is never skipped", service.Name)
-				}
-				if spec.Service.Name != name || spec.Service.Namespace != namespace || *spec.Service.Port != port {
-					t.Errorf("%s: leads to %s/%s:%d, want port %d", service.Name, spec.Service.Namespace, spec.Service.Name, *spec.Service.Port, port)
-				}
-				role := find[rbacv1.ClusterRole](t, objects, name)
-				if !slices.ContainsFunc(role.Rules, func(rule rbacv1.PolicyRule) bool {
-					return slices.Contains(rule.Resources, "apiservices") && slices.Contains(rule.ResourceNames, service.Name) && slices.Contains(rule.Verbs, "patch")
-				}) {
-					t.Errorf("the server may not patch %s", service.Name)
-				}
-			}
-		})
+// An APIService without a server keeps every namespace from being deleted.
+//
+// Req: A-11, I-11
+func TestManifestsHaveNoAPIService(t *testing.T) {
+	chart, hooks := renderChart(t, allValues)
+	if has[apiregistrationv1.APIService](slices.Concat(chart, hooks, render(t, "base"), render(t, "ha"), render(t, "local"))) {
+		t.Error("only a server that is ready may create APIServices")
 	}
 }
 
@@ -129,7 +107,7 @@ func TestDeployments(t *testing.T) {
 				if !labels.SelectorFromSet(budget.Spec.Selector.MatchLabels).Matches(labels.Set(pod.Labels)) {
 					t.Error("the disruption budget does not select the pods")
 				}
-				if len(pod.Spec.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution) == 0 {
+				if spread := pod.Spec.TopologySpreadConstraints[0]; spread.MaxSkew != 1 || *spread.MinDomains != tc.replicas || spread.WhenUnsatisfiable != corev1.DoNotSchedule {
 					t.Error("nothing keeps the replicas on nodes of their own")
 				}
 			}
@@ -150,6 +128,14 @@ func TestDeployments(t *testing.T) {
 			}
 			if pod.Spec.ServiceAccountName != find[corev1.ServiceAccount](t, objects, name).Name || *pod.Spec.TerminationGracePeriodSeconds != 60 {
 				t.Error("service account or grace period")
+			}
+			if class := find[schedulingv1.PriorityClass](t, objects, pod.Spec.PriorityClassName); class.Value <= 0 {
+				t.Errorf("have priority %d", class.Value)
+			}
+			if !slices.ContainsFunc(pod.Spec.Tolerations, func(toleration corev1.Toleration) bool {
+				return toleration.Key == "node-role.kubernetes.io/control-plane"
+			}) {
+				t.Error("the server cannot run on a control plane")
 			}
 			var env []string
 			for _, variable := range container.Env {
@@ -188,7 +174,7 @@ func TestLocalOverlayChangesOnlyTheServerAddress(t *testing.T) {
 	if has[appsv1.Deployment](local) || has[corev1.PersistentVolumeClaim](local) {
 		t.Error("the server runs as a process here")
 	}
-	if spec := find[corev1.Service](t, local, name).Spec; spec.Type != corev1.ServiceTypeExternalName || spec.ExternalName != "127.0.0.1" || len(spec.Selector)+len(spec.Ports) > 0 {
+	if spec := find[corev1.Service](t, local, name).Spec; spec.Type != corev1.ServiceTypeExternalName || spec.ExternalName != "127.0.0.1" || len(spec.Selector) > 0 || spec.Ports[0].Port != 18443 {
 		t.Errorf("Service: %+v", spec)
 	}
 	rbac := func(objects []runtime.Object) (list []string) {

@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -36,13 +37,15 @@ const (
 	Namespace = "fieldplane-system"
 	// ServiceAccount is the one that the manifests give the server.
 	ServiceAccount = "fieldplane-apiserver"
-	// Port is the one that the local overlay's APIServices name.
+	// serviceName is the name of the server's Service.
+	serviceName = "fieldplane-apiserver"
+	// Port is the one that the local overlay's Service has.
 	Port = 18443
 	// StopLimit is what a pod's server has between SIGTERM and SIGKILL.
 	StopLimit = 60 * time.Second
 )
 
-// APIServices are what the manifests register.
+// apiServices are the APIServices that the server creates.
 var apiServices = []string{"v1alpha1.physical.fieldplane.dev", "v1alpha1.talos.fieldplane.dev"}
 
 // Options say what to install, and where.
@@ -108,6 +111,11 @@ func Start(ctx context.Context, options Options) (*Installation, error) {
 
 // apply installs by the one command that a user has.
 func (i *Installation) apply(ctx context.Context) error {
+	// kubectl merges ports by their number, so it cannot replace the port of a former start.
+	err := i.options.Cluster.Client().CoreV1().Services(Namespace).Delete(ctx, serviceName, metav1.DeleteOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return err
+	}
 	overlay := filepath.Join(i.options.RepoDir, "artifacts", "deploy", "local")
 	if output, err := i.Kubectl(ctx, "apply", "-k", overlay); err != nil {
 		return fmt.Errorf("kubectl apply -k %s: %w\n%s", overlay, err, output)
@@ -115,15 +123,9 @@ func (i *Installation) apply(ctx context.Context) error {
 	if i.options.Port == Port {
 		return nil
 	}
-	client, err := aggregator.NewForConfig(i.options.Cluster.AdminConfig())
-	if err != nil {
-		return err
-	}
-	patch := fmt.Appendf(nil, `[{"op":"replace","path":"/spec/service/port","value":%d}]`, i.options.Port)
-	for _, name := range apiServices {
-		if _, err := client.ApiregistrationV1().APIServices().Patch(ctx, name, types.JSONPatchType, patch, metav1.PatchOptions{}); err != nil {
-			return fmt.Errorf("port of APIService %s: %w", name, err)
-		}
+	patch := fmt.Appendf(nil, `{"spec":{"ports":[{"name":"https","port":%d}]}}`, i.options.Port)
+	if _, err := i.options.Cluster.Client().CoreV1().Services(Namespace).Patch(ctx, serviceName, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+		return fmt.Errorf("port of Service %s: %w", serviceName, err)
 	}
 	return nil
 }

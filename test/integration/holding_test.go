@@ -89,7 +89,7 @@ func TestStopCommandsBypassForeignWebhooks(t *testing.T) {
 				Operations: []admissionregistrationv1.OperationType{admissionregistrationv1.Create},
 				Rule:       admissionregistrationv1.Rule{APIGroups: []string{"*"}, APIVersions: []string{"*"}, Resources: []string{"*/*"}},
 			}}, []admissionregistrationv1.MatchCondition{{Name: "namespace", Expression: fmt.Sprintf(
-				`request.namespace == %[1]q || request.resource.resource == 'subjectaccessreviews' && object.spec.?resourceAttributes.?namespace.orValue('') == %[1]q`, e.namespace)}}
+				`has(request.namespace) && request.namespace == %[1]q || request.resource.resource == 'subjectaccessreviews' && object.spec.?resourceAttributes.?namespace.orValue('') == %[1]q`, e.namespace)}}
 	}
 	away := admissionregistrationv1.WebhookClientConfig{URL: ptr.To("https://127.0.0.1:1/")}
 	validating := admissionregistrationv1.ValidatingWebhook{ClientConfig: away, AdmissionReviewVersions: []string{"v1"}, SideEffects: ptr.To(admissionregistrationv1.SideEffectClassNone)}

@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -387,6 +388,10 @@ func (c *Cluster) logFile(component string) string {
 }
 
 func (c *Cluster) startComponent(name string, args []string) error {
+	return c.startProcess(name, append(args, c.options.ExtraArgs[name]...))
+}
+
+func (c *Cluster) startProcess(name string, args []string) error {
 	// Keep only the log of the previous start.
 	_ = os.Rename(c.logFile(name), c.logFile(name)+".previous")
 	log, err := os.OpenFile(c.logFile(name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -397,7 +402,7 @@ func (c *Cluster) startComponent(name string, args []string) error {
 	process, err := child.Start(child.Spec{
 		Name:    name,
 		Path:    c.program(name),
-		Args:    append(args, c.options.ExtraArgs[name]...),
+		Args:    args,
 		Dir:     c.options.Dir,
 		Output:  log,
 		PidFile: c.path("run", name+".pid"),
@@ -411,7 +416,7 @@ func (c *Cluster) startComponent(name string, args []string) error {
 	go func() {
 		<-process.Done()
 		c.mu.Lock()
-		stopping := c.stopping
+		stopping := c.stopping || !slices.Contains(c.components, process)
 		c.mu.Unlock()
 		if !stopping {
 			c.failOnce.Do(func() {

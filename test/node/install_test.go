@@ -19,7 +19,7 @@ import (
 type way struct {
 	install, uninstall string
 	// keeps is what uninstall keeps.
-	keeps string
+	keeps []string
 }
 
 var (
@@ -30,7 +30,7 @@ var (
 	chart = way{
 		install:   "helm install fieldplane ../../artifacts/chart/fieldplane --namespace fieldplane-system --create-namespace --values testdata/values.yaml",
 		uninstall: "helm uninstall fieldplane --namespace fieldplane-system",
-		keeps:     "persistentvolumeclaim/fieldplane-apiserver",
+		keeps:     []string{"persistentvolumeclaim/fieldplane-apiserver", "persistentvolume/fieldplane-apiserver"},
 	}
 )
 
@@ -49,11 +49,11 @@ func TestManifestsOnRealNodes(t *testing.T) {
 	})
 }
 
-// Req: I-03, I-04, I-05
+// Req: I-03, I-04, I-05, I-11
 func TestChartOnRealNodes(t *testing.T) {
 	before := prepare(t)
 	runSteps(t, []step{
-		{"install", func(t *testing.T, _ *modbustest.Device) { loadImages(t); install(t, chart) }},
+		{"install as on Talos", installOnControlPlane},
 		{"helm test", func(t *testing.T, _ *modbustest.Device) { run(t, "helm test fieldplane --namespace fieldplane-system") }},
 		{"Unit runs and is held", runUnit},
 		{"uninstall is refused while a Unit runs", refuseUninstall},
@@ -137,6 +137,21 @@ func upgrade(t *testing.T, device *modbustest.Device, to way) {
 	expect(t, device, speed)
 }
 
+// installOnControlPlane installs the chart in a cluster without storage. The store is in a folder of root on a control plane.
+func installOnControlPlane(t *testing.T, _ *modbustest.Device) {
+	kubectl(t, "delete pv store --timeout=1m")
+	if output, err := try(t, chart.install+" --set storage.local.node="); err == nil || !strings.Contains(output, "no default StorageClass") {
+		t.Fatalf("an installation without storage is not refused:\n%s", output)
+	}
+	const taint = "taint node node-1 node-role.kubernetes.io/control-plane:NoSchedule"
+	kubectl(t, taint)
+	defer kubectl(t, taint+"-")
+	// Talos does this for a UserVolumeConfig.
+	must(t, nodes[0].Run(t.Context(), "mkdir", "-p", "/var/mnt/fieldplane"))
+	loadImages(t)
+	install(t, chart)
+}
+
 func refuseUninstall(t *testing.T, _ *modbustest.Device) {
 	if output, err := try(t, chart.uninstall); err == nil {
 		t.Errorf("fieldplane is uninstalled while a Unit runs:\n%s", output)
@@ -187,6 +202,9 @@ func install(t *testing.T, by way) {
 func waitForServer(t *testing.T) {
 	t.Helper()
 	kubectl(t, "-n fieldplane-system rollout status deployment/fieldplane-apiserver --timeout=2m")
+	for _, name := range []string{"v1alpha1.physical.fieldplane.dev", "v1alpha1.talos.fieldplane.dev"} {
+		kubectl(t, "wait --for=create --timeout=1m apiservice/"+name)
+	}
 	kubectl(t, "wait apiservices -l app.kubernetes.io/part-of=fieldplane --for=condition=Available --timeout=1m")
 }
 
@@ -196,14 +214,14 @@ func uninstall(t *testing.T, by way, before []string) {
 	kubectl(t, "fieldplane stop mixing --reason=test -n site")
 	run(t, by.uninstall)
 	harness.Eventually(t, 30*time.Second, func() string {
-		left := slices.DeleteFunc(objects(t), func(object string) bool { return object == by.keeps || slices.Contains(before, object) })
+		left := slices.DeleteFunc(objects(t), func(object string) bool { return slices.Contains(by.keeps, object) || slices.Contains(before, object) })
 		if len(left) > 0 {
 			return "these objects are left: " + strings.Join(left, " ")
 		}
 		return ""
 	})
 	kubectl(t, "delete namespace site fieldplane-system --timeout=1m")
-	kubectl(t, "delete pv store --timeout=1m")
+	kubectl(t, "delete pv --all --timeout=1m")
 }
 
 // objects returns the names of all objects in the cluster, except Events and the Leases of nodes.

@@ -1,11 +1,18 @@
 # With these values, the chart installs the same objects as artifacts/deploy/base.
 # docs/howto/install.md explains the installation.
 
+# For a parent chart whose dependency has `condition: fieldplane.enabled`.
+enabled: true
+# Labels of all installed objects.
+commonLabels: {}
+
 image:
   # Registry and folder of all images, also those of probes and runtimes.
   registry: ghcr.io/fieldplane
   # The default is the version of the chart.
   tag: ""
+  # For the pods of this chart. Probes and runtimes use IfNotPresent.
+  pullPolicy: ""
   # For example sha256:4c1f….
   digests:
     fieldplane-apiserver: ""
@@ -28,7 +35,21 @@ etcd:
 storage:
   # The default is the default StorageClass of the cluster.
   className: ""
+  # Instead of a StorageClass: a folder that exists on one node. docs/howto/install.md shows how Talos creates it.
+  local:
+    node: ""
+    path: /var/mnt/fieldplane
+  # Instead of both: your own PersistentVolumeClaim in the namespace of the release.
+  existingClaim: ""
   size: 20Gi
+  annotations: {}
+  # Refuse the installation if the cluster does not have this storage. Set it to false if a parent chart creates the storage.
+  check: true
+
+service:
+  annotations: {}
+serviceAccount:
+  annotations: {}
 
 # The pod of the server.
 resources:
@@ -37,12 +58,44 @@ resources:
     memory: 512Mi
   limits:
     memory: 2Gi
-nodeSelector:
-  kubernetes.io/os: linux
-tolerations: []
-priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+affinity: {}
+# With etcd.servers, the chart adds a constraint that allows one replica on each node.
+topologySpreadConstraints: []
 # Additional flags of the server. docs/reference/flags.md has all of them.
 extraArgs: []
+extraEnv: []
+extraEnvFrom: []
+# Files for flags such as --encryption-provider-config and --audit-policy-file.
+extraVolumes: []
+extraVolumeMounts: []
+initContainers: []
+extraContainers: []
+
+# The pod of the server, and those of `helm test` and `helm uninstall`.
+nodeSelector:
+  kubernetes.io/os: linux
+tolerations:
+- key: node-role.kubernetes.io/control-plane
+  operator: Exists
+  effect: NoSchedule
+# The default for the server is the chart's PriorityClass fieldplane-apiserver.
+priorityClassName: ""
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  # Otherwise each start changes the mode of all files of the store.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
 
 # The pods of probes and runtimes: the field `template` of a core/v1 PodTemplate. artifacts/kustomize/field-pods/podtemplate.yaml shows
 # all fields that you can set.

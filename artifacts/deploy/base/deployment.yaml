@@ -25,6 +25,11 @@ spec:
       terminationGracePeriodSeconds: 60
       nodeSelector:
         kubernetes.io/os: linux
+      tolerations:
+      - key: node-role.kubernetes.io/control-plane
+        operator: Exists
+        effect: NoSchedule
+      priorityClassName: fieldplane-apiserver
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -1,4 +1,4 @@
-# The whole installation: `kubectl apply -k artifacts/deploy/base`.
+# The whole installation: `kubectl apply -k artifacts/deploy/base`. The server creates its APIServices when it is ready.
 #
 # To remove it: `kubectl fieldplane uninstall`.
 apiVersion: kustomize.config.k8s.io/v1beta1
@@ -10,11 +10,11 @@ resources:
 - rbac-namespace.yaml
 - rbac-users.yaml
 - priority.yaml
+- priorityclass.yaml
 - policy.yaml
 - service.yaml
 - storage.yaml
 - deployment.yaml
-- apiservices.yaml
 labels:
 - pairs:
     app.kubernetes.io/version: 0.1.0

@@ -59,13 +59,18 @@ rules:
   resources: [secrets]
   resourceNames: [fieldplane-tls, fieldplane-pull]
   verbs: [get, update]
-# The server's own CA, and the moment at which it became ready.
+# The server registers its API when it is ready. It withdraws a new registration if the kube-apiserver does not reach it.
 - apiGroups: [apiregistration.k8s.io]
   resources: [apiservices]
   resourceNames:
   - v1alpha1.physical.fieldplane.dev
   - v1alpha1.talos.fieldplane.dev
-  verbs: [get, patch]
+  verbs: [get, create, patch, delete]
+# This role owns the APIServices, so that they are deleted with it.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [fieldplane-apiserver]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

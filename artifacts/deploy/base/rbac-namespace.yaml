@@ -15,6 +15,11 @@ rules:
   resources: [secrets]
   resourceNames: [fieldplane-apiserver-tls]
   verbs: [update]
+# The port for the APIServices.
+- apiGroups: [""]
+  resources: [services]
+  resourceNames: [fieldplane-apiserver]
+  verbs: [get]
 # Which replica runs the controllers.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

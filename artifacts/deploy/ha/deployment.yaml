@@ -14,15 +14,17 @@ spec:
       maxUnavailable: 0
   template:
     spec:
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels:
-                app.kubernetes.io/name: fieldplane-apiserver
-            # Old and new replicas may share a node. Otherwise three nodes could not roll.
-            matchLabelKeys: [pod-template-hash]
+      # One replica on each node. Pod anti-affinity has matchLabelKeys only since Kubernetes 1.31.
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        minDomains: 3
+        whenUnsatisfiable: DoNotSchedule
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: fieldplane-apiserver
+        # Old and new replicas may share a node. Otherwise three nodes could not roll.
+        matchLabelKeys: [pod-template-hash]
       containers:
       - name: fieldplane-apiserver
         args:

@@ -13,6 +13,11 @@ spec:
     spec:
       restartPolicy: Never
       automountServiceAccountToken: false
+      # The volume may be on a control plane.
+      tolerations:
+      - key: node-role.kubernetes.io/control-plane
+        operator: Exists
+        effect: NoSchedule
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

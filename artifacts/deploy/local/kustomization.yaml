@@ -7,6 +7,3 @@ resources:
 patches:
 - path: no-pods.yaml
 - path: service.yaml
-- path: port.yaml
-  target:
-    kind: APIService

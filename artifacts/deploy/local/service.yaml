@@ -7,3 +7,6 @@ spec:
   $patch: replace
   type: ExternalName
   externalName: 127.0.0.1
+  ports:
+  - name: https
+    port: 18443

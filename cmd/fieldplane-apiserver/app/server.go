@@ -133,6 +133,9 @@ func Run(parent context.Context, options *Options) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := checkHost(ctx, hostClient.DiscoveryClient); err != nil {
+		return err
+	}
 	podTemplate, err := options.podTemplate(ctx, hostClient.CoreV1())
 	if err != nil {
 		return err
@@ -178,7 +181,10 @@ func Run(parent context.Context, options *Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("client for APIServices: %w", err)
 	}
-	if err := server.AddPublisher(apiServices.ApiregistrationV1().APIServices(), credentials.Authority.TrustPEM, clock); err != nil {
+	if err := server.AddPublisher(apiserver.Registration{
+		Host: hostClient, APIServices: apiServices.ApiregistrationV1().APIServices(),
+		Namespace: options.Namespace, ServiceName: options.ServiceName, CABundle: credentials.Authority.TrustPEM, Clock: clock,
+	}); err != nil {
 		return err
 	}
 	if err := keepCertificates(server, installation.Recognised(), &pki.Keeper{
@@ -269,4 +275,21 @@ func credentials(ctx context.Context, client kubernetes.Interface, clock clock.P
 		return nil, fmt.Errorf("serving certificate: %w", errors.Join(last, err))
 	}
 	return credentials, nil
+}
+
+// checkHost waits until it is clear which admission APIs the host cluster has. Otherwise the server could ignore policies.
+func checkHost(ctx context.Context, discovery apiserver.Discovery) error {
+	var last error
+	err := wait.PollUntilContextTimeout(ctx, time.Second, hostTimeout, true, func(ctx context.Context) (bool, error) {
+		last = apiserver.CheckHost(ctx, discovery)
+		if last == nil || errors.Is(last, apiserver.ErrHostTooOld) {
+			return true, nil
+		}
+		klog.ErrorS(last, "Waiting for the admission APIs of the host cluster")
+		return false, nil
+	})
+	if err := errors.Join(last, err); err != nil {
+		return fmt.Errorf("host cluster: %w", err)
+	}
+	return nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// partOf selects what the manifests install, and the ConfigMaps of the server.
+	// partOf selects what the manifests install, and the APIServices and ConfigMaps of the server.
 	partOf = "app.kubernetes.io/part-of=fieldplane"
 	// fieldPods selects the pods of probes and runtimes, and what belongs to them.
 	fieldPods = "app.kubernetes.io/managed-by=fieldplane,app.kubernetes.io/name in (io-probe,unit-runtime)"
@@ -77,6 +77,8 @@ func steps(namespace string, deleteData, served bool) []step {
 		step{resource: resource("monitoring.coreos.com", "v1", "servicemonitors"), namespace: namespace, labels: partOf},
 		step{resource: resource("monitoring.coreos.com", "v1", "podmonitors"), namespace: namespace, labels: partOf},
 		step{resource: pods, namespace: namespace, labels: "app.kubernetes.io/name=" + server},
+		// The server may have created them again before it ended.
+		step{resource: apiServices, labels: partOf},
 
 		step{resource: resource("policy", "v1", "poddisruptionbudgets"), labels: fieldPods},
 		step{resource: pods, labels: fieldPods},
@@ -94,6 +96,7 @@ func steps(namespace string, deleteData, served bool) []step {
 		step{resource: rbac("roles"), namespace: namespace, labels: partOf},
 		step{resource: rbac("clusterrolebindings"), labels: partOf},
 		step{resource: rbac("clusterroles"), labels: partOf},
+		step{resource: resource("scheduling.k8s.io", "v1", "priorityclasses"), labels: partOf},
 		step{resource: resource("flowcontrol.apiserver.k8s.io", "v1", "flowschemas"), labels: partOf},
 		step{resource: resource("flowcontrol.apiserver.k8s.io", "v1", "prioritylevelconfigurations"), labels: partOf},
 		step{resource: resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings"), labels: partOf},

@@ -123,6 +123,11 @@ func (c cluster) left(t *testing.T, objects []runtime.Object) []string {
 	return left
 }
 
+// apiService returns an APIService as the server creates it.
+func apiService() runtime.Object {
+	return object("apiregistration.k8s.io/v1", "APIService", "", connection.PhysicalAPIService, "app.kubernetes.io/part-of", "fieldplane")
+}
+
 // installed returns everything that an installation with one site has.
 func installed(t *testing.T) []runtime.Object {
 	t.Helper()
@@ -130,6 +135,7 @@ func installed(t *testing.T) []runtime.Object {
 	probe := append([]string{"app.kubernetes.io/name", "io-probe"}, managed...)
 	unit := append([]string{"app.kubernetes.io/name", "unit-runtime"}, managed...)
 	return append(manifests(t),
+		apiService(),
 		object("v1", "Pod", own, "fieldplane-apiserver-x", "app.kubernetes.io/name", "fieldplane-apiserver"),
 		object("v1", "ConfigMap", own, "fieldplane-installation", "app.kubernetes.io/part-of", "fieldplane"),
 		object("v1", "ConfigMap", own, activeUnits, "app.kubernetes.io/part-of", "fieldplane"),
@@ -316,5 +322,18 @@ func TestPodOfLostNodeIsDeletedByForce(t *testing.T) {
 	}
 	if took := c.Clock.Since(begin); took < 40*time.Second+forceAfter {
 		t.Errorf("force after %s, want the grace period to pass first", took)
+	}
+}
+
+// Req: I-05
+func TestAPIServiceOfEndingServerIsDeleted(t *testing.T) {
+	c := newCluster(t, installed(t))
+	c.objects.PrependReactor("delete", "deployments", func(clienttesting.Action) (bool, runtime.Object, error) {
+		err := c.objects.Tracker().Add(apiService())
+		return err != nil, nil, err
+	})
+	c.Run(t, "uninstall", "--yes").WantOK(t)
+	if left := c.left(t, []runtime.Object{apiService()}); len(left) > 0 {
+		t.Errorf("%s is left", left)
 	}
 }

@@ -94,14 +94,7 @@ func TestAPIServicesTrustOnlyServersCA(t *testing.T) {
 	services, names := apiServices(t), apiserver.APIServiceNames()
 	_, err := services.Patch(t.Context(), names[0], types.JSONPatchType, []byte(`[{"op":"remove","path":"/spec/caBundle"}]`), metav1.PatchOptions{})
 	must(t, err)
-	old, err := services.Get(t.Context(), names[1], metav1.GetOptions{})
-	must(t, err)
 	must(t, services.Delete(t.Context(), names[1], metav1.DeleteOptions{}))
-	// The new APIService has no CA, like in the manifests.
-	fresh := &apiregistrationv1.APIService{ObjectMeta: metav1.ObjectMeta{Name: old.Name, Labels: old.Labels}, Spec: old.Spec}
-	fresh.Spec.CABundle = nil
-	_, err = services.Create(t.Context(), fresh, metav1.CreateOptions{})
-	must(t, err)
 
 	eventually(t, 25*time.Second, func() error { return checkCABundles(t, ca) })
 	must(t, env.Installation.WaitAvailable(t.Context()))

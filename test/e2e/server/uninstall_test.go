@@ -195,6 +195,9 @@ func expectNothingLeft(t *testing.T) {
 	if output := env.MustKubectl(t, "", "get", "pods,configmaps,secrets", "-A", "-l", "app.kubernetes.io/managed-by=fieldplane", "-o", "name"); output != "" {
 		t.Errorf("these objects are left:\n%s", output)
 	}
+	if output := env.MustKubectl(t, "", "get", "apiservices", "-o", "name"); strings.Contains(output, "fieldplane") {
+		t.Errorf("APIServices are left:\n%s", output)
+	}
 	env.MustKubectl(t, "", "create", "namespace", "after-uninstall")
 	env.MustKubectl(t, "", "delete", "namespace", "after-uninstall", "--timeout=1m")
 }

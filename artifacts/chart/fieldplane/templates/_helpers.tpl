@@ -6,6 +6,12 @@
 {{- if $digest }}@{{ $digest }}{{ end }}
 {{- end }}
 
+{{- /* The version and commonLabels. The labels by which fieldplane selects its objects cannot be changed. */}}
+{{- define "fieldplane.labels" }}
+{{- $common := omit (.Values.commonLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/part-of" }}
+{{- merge (dict "app.kubernetes.io/version" .Chart.AppVersion) $common | toYaml }}
+{{- end }}
+
 {{- /* Settings of probe and runtime pods, or nothing. */}}
 {{- define "fieldplane.podTemplate" }}
 {{- $template := deepCopy .Values.fieldPods }}
@@ -17,8 +23,8 @@
 {{- end }}
 {{- end }}
 
-{{- /* Where pods of this chart run, and how they get their images. */}}
-{{- define "fieldplane.placement" }}
+{{- /* Settings of all pods of this chart. */}}
+{{- define "fieldplane.podSettings" }}
 {{- with .Values.imagePullSecrets }}
 imagePullSecrets:
 {{- toYaml . | nindent 0 }}
@@ -34,23 +40,21 @@ nodeSelector:
 tolerations:
 {{- toYaml . | nindent 0 }}
 {{- end }}
+{{- with .Values.podSecurityContext }}
+securityContext:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
-{{- /* Security settings of the pods of hooks, for the Pod Security Standard "restricted". */}}
-{{- define "fieldplane.restricted" }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  seccompProfile:
-    type: RuntimeDefault
+{{- /* Settings of their containers. */}}
+{{- define "fieldplane.containerSettings" }}
+{{- with .Values.image.pullPolicy }}
+imagePullPolicy: {{ . }}
 {{- end }}
-{{- define "fieldplane.restrictedContainer" }}
+{{- with .Values.securityContext }}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: [ALL]
+  {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- /* Annotations of what the pod of a hook needs. */}}

@@ -1,8 +1,5 @@
 {{- $external := not (empty .Values.etcd.servers) }}
 {{- $podTemplate := include "fieldplane.podTemplate" . }}
-{{- if and (gt (int .Values.replicas) 1) (not $external) }}
-{{- fail (printf "replicas is %v, but fieldplane's own etcd allows only 1. Set etcd.servers to use your own etcd" .Values.replicas) }}
-{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -11,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fieldplane-apiserver
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   replicas: {{ .Values.replicas }}
   {{- if $external }}
@@ -33,39 +30,52 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: fieldplane-apiserver
-        app.kubernetes.io/part-of: fieldplane
-        app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
-      {{- if $podTemplate }}
+        {{- $labels := dict "app.kubernetes.io/name" "fieldplane-apiserver" "app.kubernetes.io/part-of" "fieldplane" }}
+        {{- merge $labels .Values.podLabels (include "fieldplane.labels" . | fromYaml) | toYaml | nindent 8 }}
+      {{- if or $podTemplate .Values.podAnnotations }}
       annotations:
+        {{- if $podTemplate }}
         # The server reads the file only at its start.
         checksum/field-pods: {{ sha256sum $podTemplate }}
+        {{- end }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- end }}
     spec:
       serviceAccountName: fieldplane-apiserver
       # Watches of the kube-apiserver need time to end.
       terminationGracePeriodSeconds: 60
-      {{- include "fieldplane.placement" . | trim | nindent 6 }}
-      {{- if $external }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels:
-                app.kubernetes.io/name: fieldplane-apiserver
-            # Old and new replicas may share a node. Otherwise three nodes could not roll.
-            matchLabelKeys: [pod-template-hash]
+      {{- include "fieldplane.podSettings" . | trim | nindent 6 }}
+      {{- if not .Values.priorityClassName }}
+      priorityClassName: fieldplane-apiserver
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # Otherwise each start changes the mode of all files of the store.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      {{- with .Values.affinity }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- if or $external .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+      {{- if $external }}
+      # One replica on each node. Pod anti-affinity has matchLabelKeys only since Kubernetes 1.31.
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        minDomains: {{ .Values.replicas }}
+        whenUnsatisfiable: DoNotSchedule
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: fieldplane-apiserver
+        # Old and new replicas may share a node. Otherwise three nodes could not roll.
+        matchLabelKeys: [pod-template-hash]
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
       - name: fieldplane-apiserver
         image: {{ include "fieldplane.image" (list . "fieldplane-apiserver") }}
@@ -106,6 +116,13 @@ spec:
             fieldRef:
               apiVersion: v1
               fieldPath: metadata.name
+        {{- with .Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+        {{- with .Values.extraEnvFrom }}
+        envFrom:
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
         ports:
         - name: https
           containerPort: 8443
@@ -135,11 +152,7 @@ spec:
           failureThreshold: 3
         resources:
           {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities:
-            drop: [ALL]
+        {{- include "fieldplane.containerSettings" . | trim | nindent 8 }}
         volumeMounts:
         {{- if $external }}
         - name: etcd-client
@@ -154,7 +167,16 @@ spec:
           mountPath: /etc/fieldplane/field-pods
           readOnly: true
         {{- end }}
+        {{- with .Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.extraContainers }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       volumes:
+      {{- with .Values.extraVolumes }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       {{- if $external }}
       - name: etcd-client
         secret:
@@ -163,7 +185,7 @@ spec:
       {{- else }}
       - name: store
         persistentVolumeClaim:
-          claimName: fieldplane-apiserver
+          claimName: {{ .Values.storage.existingClaim | default "fieldplane-apiserver" | quote }}
       {{- end }}
       {{- if $podTemplate }}
       - name: field-pods
@@ -177,7 +199,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 data:
   podtemplate.yaml: |
     {{- $podTemplate | nindent 4 }}

@@ -2,7 +2,7 @@
 {{- if .Values.monitoring.enabled }}
 {{- range $path, $_ := .Files.Glob "monitoring/*.yaml" }}
 {{- $object := $.Files.Get $path | replace "fieldplane-system" $.Release.Namespace | fromYaml }}
-{{- $_ := set $object.metadata "labels" (merge (dict "app.kubernetes.io/version" $.Chart.AppVersion) $object.metadata.labels $.Values.monitoring.labels) }}
+{{- $_ := set $object.metadata "labels" (merge (dict "app.kubernetes.io/version" $.Chart.AppVersion) $object.metadata.labels $.Values.monitoring.labels $.Values.commonLabels) }}
 ---
 {{ toYaml $object }}
 {{- end }}
@@ -14,7 +14,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
     grafana_dashboard: "1"
 data:
   fieldplane.json: |

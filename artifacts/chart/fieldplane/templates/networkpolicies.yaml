@@ -7,7 +7,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
@@ -26,7 +26,7 @@ metadata:
   namespace: {{ . }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   podSelector:
     matchLabels:

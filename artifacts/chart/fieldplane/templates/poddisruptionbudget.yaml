@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: fieldplane-apiserver
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:

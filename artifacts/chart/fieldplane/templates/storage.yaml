@@ -1,4 +1,4 @@
-{{- if not .Values.etcd.servers }}
+{{- if not (or .Values.etcd.servers .Values.storage.existingClaim) }}
 # The store of the server. Its quota is 8 GiB; the rest is for the write-ahead log and for defragmentation.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -8,16 +8,49 @@ metadata:
   labels:
     app.kubernetes.io/name: fieldplane-apiserver
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
   annotations:
     # `kubectl fieldplane uninstall --delete-data` deletes it.
     helm.sh/resource-policy: keep
+    {{- with .Values.storage.annotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 spec:
   accessModes: [ReadWriteOnce]
-  {{- with .Values.storage.className }}
-  storageClassName: {{ . }}
+  {{- if or .Values.storage.className .Values.storage.local.node }}
+  storageClassName: {{ .Values.storage.className | quote }}
   {{- end }}
   resources:
     requests:
       storage: {{ .Values.storage.size }}
+{{- if .Values.storage.local.node }}
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata:
+  name: fieldplane-apiserver
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  capacity:
+    storage: {{ .Values.storage.size }}
+  persistentVolumeReclaimPolicy: Retain
+  claimRef:
+    name: fieldplane-apiserver
+    namespace: {{ .Release.Namespace }}
+  # The kubelet makes a local volume writable for the server. It does not do that for hostPath.
+  local:
+    path: {{ .Values.storage.local.path | quote }}
+  nodeAffinity:
+    required:
+      nodeSelectorTerms:
+      - matchExpressions:
+        - key: kubernetes.io/hostname
+          operator: In
+          values: [{{ .Values.storage.local.node | quote }}]
+{{- end }}
 {{- end }}

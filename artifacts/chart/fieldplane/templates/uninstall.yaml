@@ -22,13 +22,12 @@ spec:
     spec:
       restartPolicy: Never
       serviceAccountName: fieldplane-uninstall
-      {{- include "fieldplane.placement" . | trim | nindent 6 }}
-      {{- include "fieldplane.restricted" . | trim | nindent 6 }}
+      {{- include "fieldplane.podSettings" . | trim | nindent 6 }}
       containers:
       - name: uninstall
         image: {{ include "fieldplane.image" (list . "kubectl-fieldplane") }}
         args: [uninstall, --yes, --server-namespace={{ .Release.Namespace }}]
-        {{- include "fieldplane.restrictedContainer" . | trim | nindent 8 }}
+        {{- include "fieldplane.containerSettings" . | trim | nindent 8 }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -98,6 +97,9 @@ rules:
   verbs: [get, list, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterrolebindings, clusterroles, rolebindings, roles]
+  verbs: [list, delete]
+- apiGroups: [scheduling.k8s.io]
+  resources: [priorityclasses]
   verbs: [list, delete]
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]

@@ -8,7 +8,7 @@ metadata:
   name: fieldplane-active-units
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   failurePolicy: Fail
   paramKind:
@@ -38,7 +38,7 @@ metadata:
   name: fieldplane-active-units
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   policyName: fieldplane-active-units
   validationActions: [Deny]

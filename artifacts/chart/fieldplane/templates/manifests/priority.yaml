@@ -9,7 +9,7 @@ metadata:
   name: fieldplane-commands
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   type: Limited
   limited:
@@ -28,7 +28,7 @@ metadata:
   name: fieldplane-commands
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   priorityLevelConfiguration:
     name: fieldplane-commands
@@ -53,7 +53,7 @@ metadata:
   name: fieldplane-apiserver
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   type: Limited
   limited:
@@ -72,7 +72,7 @@ metadata:
   name: fieldplane-apiserver
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 spec:
   priorityLevelConfiguration:
     name: fieldplane-apiserver

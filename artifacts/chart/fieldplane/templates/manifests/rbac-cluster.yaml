@@ -6,7 +6,7 @@ metadata:
   name: fieldplane-apiserver
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 # Admission: NamespaceLifecycle and namespace selectors of policies.
 - apiGroups: [""]
@@ -61,13 +61,18 @@ rules:
   resources: [secrets]
   resourceNames: [fieldplane-tls, fieldplane-pull]
   verbs: [get, update]
-# The server's own CA, and the moment at which it became ready.
+# The server registers its API when it is ready. It withdraws a new registration if the kube-apiserver does not reach it.
 - apiGroups: [apiregistration.k8s.io]
   resources: [apiservices]
   resourceNames:
   - v1alpha1.physical.fieldplane.dev
   - v1alpha1.talos.fieldplane.dev
-  verbs: [get, patch]
+  verbs: [get, create, patch, delete]
+# This role owns the APIServices, so that they are deleted with it.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterroles]
+  resourceNames: [fieldplane-apiserver]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -75,7 +80,7 @@ metadata:
   name: fieldplane-apiserver
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -92,7 +97,7 @@ metadata:
   name: fieldplane-apiserver:auth-delegator
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

@@ -7,7 +7,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 # The bundles that TalosClusters name, and the server's own certificates.
 - apiGroups: [""]
@@ -17,6 +17,11 @@ rules:
   resources: [secrets]
   resourceNames: [fieldplane-apiserver-tls]
   verbs: [update]
+# The port for the APIServices.
+- apiGroups: [""]
+  resources: [services]
+  resourceNames: [fieldplane-apiserver]
+  verbs: [get]
 # Which replica runs the controllers.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -33,7 +38,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -51,7 +56,7 @@ metadata:
   namespace: kube-system
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

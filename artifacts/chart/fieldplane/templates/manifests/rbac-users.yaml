@@ -8,7 +8,7 @@ metadata:
   name: fieldplane-view
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -43,7 +43,7 @@ metadata:
   name: fieldplane-edit
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -62,7 +62,7 @@ metadata:
   name: fieldplane-approver
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosclusters, talosmachines]
@@ -79,7 +79,7 @@ metadata:
   name: fieldplane-talos-operator
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosclusters, talosmachines]
@@ -98,7 +98,7 @@ metadata:
   name: fieldplane-unit-operator
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [controllers, controlmodules, iomodules, units]
@@ -118,7 +118,7 @@ metadata:
   name: fieldplane-unit-override
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
@@ -131,7 +131,7 @@ metadata:
   name: fieldplane-device-scanner
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [devicescans]
@@ -144,7 +144,7 @@ metadata:
   name: fieldplane-simulator
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [controllers]

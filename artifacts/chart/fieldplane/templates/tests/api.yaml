@@ -11,13 +11,12 @@ metadata:
 spec:
   restartPolicy: Never
   serviceAccountName: fieldplane-test
-  {{- include "fieldplane.placement" . | trim | nindent 2 }}
-  {{- include "fieldplane.restricted" . | trim | nindent 2 }}
+  {{- include "fieldplane.podSettings" . | trim | nindent 2 }}
   containers:
   - name: status
     image: {{ include "fieldplane.image" (list . "kubectl-fieldplane") }}
     args: [status, --namespace={{ .Release.Namespace }}]
-    {{- include "fieldplane.restrictedContainer" . | trim | nindent 4 }}
+    {{- include "fieldplane.containerSettings" . | trim | nindent 4 }}
 ---
 apiVersion: v1
 kind: ServiceAccount

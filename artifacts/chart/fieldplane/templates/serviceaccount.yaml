@@ -1,4 +1,3 @@
-# Generated from artifacts/deploy/base/serviceaccount.yaml by make codegen.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,4 +5,8 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     app.kubernetes.io/part-of: fieldplane
-    app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+  {{- with .Values.serviceAccount.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}

@@ -1,0 +1,12 @@
+# A node that lacks memory or disk space evicts other pods before the server, and the scheduler places the server first.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: fieldplane-apiserver
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+description: For the server of fieldplane, which supervises Units.
+# The highest value below the classes of Kubernetes itself.
+value: 1000000000
+# Preemption could end the runtime of a running Unit.
+preemptionPolicy: Never

@@ -1,0 +1,26 @@
+# A volume for the store in a folder of one node, for clusters without a StorageClass. Set the name of the node in the last line.
+# docs/howto/install.md shows how Talos creates the folder.
+apiVersion: v1
+kind: PersistentVolume
+metadata:
+  name: fieldplane-apiserver
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+spec:
+  accessModes: [ReadWriteOnce]
+  capacity:
+    storage: 20Gi
+  persistentVolumeReclaimPolicy: Retain
+  claimRef:
+    name: fieldplane-apiserver
+    namespace: fieldplane-system
+  # The kubelet makes a local volume writable for the server. It does not do that for hostPath.
+  local:
+    path: /var/mnt/fieldplane
+  nodeAffinity:
+    required:
+      nodeSelectorTerms:
+      - matchExpressions:
+        - key: kubernetes.io/hostname
+          operator: In
+          values: ["NODE"]

@@ -1,3 +1,0 @@
-- op: replace
-  path: /spec/service/port
-  value: 18443

@@ -1,0 +1,179 @@
+package apiserver
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
+	"k8s.io/kube-aggregator/pkg/apis/apiregistration/v1/helper"
+	applyv1 "k8s.io/kube-aggregator/pkg/client/applyconfiguration/apiregistration/v1"
+	apiregistrationclient "k8s.io/kube-aggregator/pkg/client/clientset_generated/clientset/typed/apiregistration/v1"
+	"k8s.io/utils/clock"
+
+	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+const (
+	// readyAtAnnotation contains the time at which a ready server last wrote the APIService. A change makes the aggregator check the server
+	// immediately; otherwise it could take 30 s.
+	readyAtAnnotation = "fieldplane.dev/ready-at"
+	// unconfirmedAnnotation marks an APIService that has never been available.
+	unconfirmedAnnotation = "fieldplane.dev/unconfirmed"
+	// ownerRole is the ClusterRole that owns the APIServices, so that they are deleted with the manifests. An object in a namespace
+	// cannot own them.
+	ownerRole = "fieldplane-apiserver"
+
+	// confirmTimeout is the time in which a new APIService must become available. Then the server deletes it.
+	confirmTimeout = time.Minute
+	// registerAgainAfter is the time until the server creates that APIService again.
+	registerAgainAfter = 5 * time.Minute
+)
+
+// APIServiceNames returns the names of the APIServices that register the groups in the host cluster.
+func APIServiceNames() []string {
+	return []string{
+		physicalv1alpha1.SchemeGroupVersion.Version + "." + physicalv1alpha1.GroupName,
+		talosv1alpha1.SchemeGroupVersion.Version + "." + talosv1alpha1.GroupName,
+	}
+}
+
+// Registration creates and updates the APIServices. They are not in the manifests, because an APIService without a server keeps every
+// namespace of the host cluster from being deleted.
+type Registration struct {
+	Host        kubernetes.Interface
+	APIServices apiregistrationclient.APIServiceInterface
+	// Namespace and ServiceName name the server's Service.
+	Namespace, ServiceName string
+	// CABundle returns the CAs that the aggregator must trust.
+	CABundle func() []byte
+	Clock    clock.PassiveClock
+}
+
+// apiServiceState is what this process remembers about an APIService.
+type apiServiceState struct {
+	name string
+	// announced is true after this process has written readyAtAnnotation.
+	announced bool
+	// unconfirmedSince is zero unless the APIService has unconfirmedAnnotation.
+	unconfirmedSince time.Time
+	// registerAt is the earliest time at which the APIService is created again.
+	registerAt time.Time
+}
+
+func newAPIServiceStates() []*apiServiceState {
+	var states []*apiServiceState
+	for _, name := range APIServiceNames() {
+		states = append(states, &apiServiceState{name: name})
+	}
+	return states
+}
+
+// sync brings all APIServices up to date.
+func (r Registration) sync(ctx context.Context, states []*apiServiceState) error {
+	service, err := r.Host.CoreV1().Services(r.Namespace).Get(ctx, r.ServiceName, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	port := slices.IndexFunc(service.Spec.Ports, func(port corev1.ServicePort) bool { return port.Name == "https" })
+	if port < 0 {
+		return fmt.Errorf("spec.ports of Service %s/%s needs a port with the name https", r.Namespace, r.ServiceName)
+	}
+	owner, err := r.Host.RbacV1().ClusterRoles().Get(ctx, ownerRole, metav1.GetOptions{})
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, state := range states {
+		if err := r.syncAPIService(ctx, state, service.Spec.Ports[port].Port, owner.UID); err != nil {
+			errs = append(errs, fmt.Errorf("APIService %s: %w", state.name, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState, port int32, owner types.UID) error {
+	now := r.Clock.Now()
+	current, err := r.APIServices.Get(ctx, state.name, metav1.GetOptions{})
+	missing := apierrors.IsNotFound(err)
+	if err != nil && !missing {
+		return err
+	}
+	if missing && now.Before(state.registerAt) {
+		return nil
+	}
+
+	marked := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
+	unconfirmed := missing || marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
+	switch {
+	case !unconfirmed:
+		// It stays if it becomes unavailable later. Without it, the host cluster would delete namespaces and leave their objects in our store.
+		state.unconfirmedSince = time.Time{}
+	case missing || state.unconfirmedSince.IsZero():
+		state.unconfirmedSince = now
+	case now.Sub(state.unconfirmedSince) >= confirmTimeout:
+		return r.withdraw(ctx, state, current)
+	}
+	if !missing && state.announced && marked == unconfirmed && r.upToDate(current, port, owner) {
+		return nil
+	}
+
+	desired := r.apiService(state.name, port, owner).WithAnnotations(map[string]string{readyAtAnnotation: now.UTC().Format(time.RFC3339Nano)})
+	if unconfirmed {
+		desired.WithAnnotations(map[string]string{unconfirmedAnnotation: "true"})
+	}
+	// RBAC can restrict the names that server-side apply creates. It cannot do that for POST.
+	if _, err := r.APIServices.Apply(ctx, desired, metav1.ApplyOptions{FieldManager: ComponentName, Force: true}); err != nil {
+		return err
+	}
+	state.announced = true
+	return nil
+}
+
+// withdraw deletes an APIService through which the aggregator has never reached the server. It returns the reason as an error.
+func (r Registration) withdraw(ctx context.Context, state *apiServiceState, current *apiregistrationv1.APIService) error {
+	if err := r.APIServices.Delete(ctx, state.name, *metav1.NewRVDeletionPrecondition(current.ResourceVersion)); err != nil {
+		return err
+	}
+	state.unconfirmedSince = time.Time{}
+	state.registerAt = r.Clock.Now().Add(registerAgainAfter)
+	reason := "no status"
+	if condition := helper.GetAPIServiceConditionByType(current, apiregistrationv1.Available); condition != nil {
+		reason = condition.Message
+	}
+	return fmt.Errorf("deleted for %s, because the kube-apiserver does not reach this server; check firewalls and network policies: %s", registerAgainAfter, reason)
+}
+
+func (r Registration) upToDate(current *apiregistrationv1.APIService, port int32, owner types.UID) bool {
+	service := &apiregistrationv1.ServiceReference{Namespace: r.Namespace, Name: r.ServiceName, Port: &port}
+	owned := slices.ContainsFunc(current.OwnerReferences, func(reference metav1.OwnerReference) bool { return reference.UID == owner })
+	verified := !current.Spec.InsecureSkipTLSVerify && bytes.Equal(current.Spec.CABundle, r.CABundle())
+	return owned && verified && equality.Semantic.DeepEqual(current.Spec.Service, service)
+}
+
+func (r Registration) apiService(name string, port int32, owner types.UID) *applyv1.APIServiceApplyConfiguration {
+	version, group, _ := strings.Cut(name, ".")
+	return applyv1.APIService(name).
+		WithLabels(map[string]string{"app.kubernetes.io/part-of": "fieldplane"}).
+		WithOwnerReferences(applymetav1.OwnerReference().
+			WithAPIVersion(rbacv1.SchemeGroupVersion.String()).WithKind("ClusterRole").WithName(ownerRole).WithUID(owner)).
+		WithSpec(applyv1.APIServiceSpec().
+			WithGroup(group).WithGroupPriorityMinimum(1000).
+			WithVersion(version).WithVersionPriority(15).
+			WithService(applyv1.ServiceReference().WithNamespace(r.Namespace).WithName(r.ServiceName).WithPort(port)).
+			WithCABundle(r.CABundle()...).
+			WithInsecureSkipTLSVerify(false))
+}

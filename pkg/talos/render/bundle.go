@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 )
 
 const redacted = "***"
@@ -23,6 +24,10 @@ var errNotABundle = errors.New("render: the secrets bundle must be the YAML outp
 // ParseBundle parses a secrets bundle, the YAML output of `talosctl gen secrets`, and checks that it is complete. Its errors
 // contain no secrets.
 func ParseBundle(data []byte) (*secrets.Bundle, error) {
+	if plainyaml.CheckDocuments(data) != nil {
+		return nil, errNotABundle
+	}
+
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
 

@@ -8,6 +8,7 @@ import (
 	"reflect"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
@@ -65,14 +66,20 @@ func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
 // maxPatch is the maximum length of a patch. It is enough for the manifests of a network plugin.
 const maxPatch = 512 << 10
 
-// checkDocuments refuses empty patches, JSON patches, and YAML that is too expensive to
+// checkDocuments refuses empty patches, empty list items, JSON patches, and YAML that is too expensive to
 // parse.
 func checkDocuments(patch []byte) error {
 	if len(patch) > maxPatch {
 		return fmt.Errorf("must have at most %d KiB, but has %d: divide it into several patches", maxPatch>>10, (len(patch)+1023)>>10)
 	}
 
-	decoder := yaml.NewDecoder(bytes.NewReader(bytes.TrimSpace(patch)))
+	if len(bytes.TrimSpace(patch)) == 0 {
+		return errEmptyPatch
+	}
+
+	// Check exactly the bytes that the machinery gets.
+	decoder := yaml.NewDecoder(bytes.NewReader(patch))
+	checker := plainyaml.NewChecker(patch)
 	empty := true
 
 	for {
@@ -87,11 +94,15 @@ func checkDocuments(patch []byte) error {
 			return nil // The machinery returns the error for invalid YAML.
 		}
 
-		for _, root := range document.Content {
-			if err := plainyaml.Check(root); err != nil {
-				return err
-			}
+		if err := checker.Check(&document); err != nil {
+			return err
+		}
 
+		if item := nullItem(&document); item != nil {
+			return fmt.Errorf("must not have an empty item in a list, but has one in line %d: remove it", item.Line)
+		}
+
+		for _, root := range document.Content {
 			switch root.Kind {
 			case yaml.SequenceNode:
 				return errJSONPatch
@@ -110,6 +121,21 @@ func checkDocuments(patch []byte) error {
 	return nil
 }
 
+// nullItem returns the first item of a list that is null, or nil. The machinery panics on many such items.
+func nullItem(node *yaml.Node) *yaml.Node {
+	for _, child := range node.Content {
+		if node.Kind == yaml.SequenceNode && child.ShortTag() == "!!null" {
+			return child
+		}
+
+		if item := nullItem(child); item != nil {
+			return item
+		}
+	}
+
+	return nil
+}
+
 func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 	loaded, err := configpatcher.LoadPatch(patch)
 	if err != nil {
@@ -121,7 +147,24 @@ func merge(provider config.Provider, patch []byte) (config.Provider, error) {
 		return nil, err
 	}
 
-	return out.Config()
+	merged, err := out.Config()
+	if err != nil {
+		return nil, err
+	}
+
+	// The machinery appends a deletion that matches no document, and panics when it encodes the result.
+	for _, document := range merged.Documents() {
+		if _, ok := document.(configloader.Selector); ok {
+			name := document.Kind()
+			if named, ok := document.(interface{ Name() string }); ok {
+				name += "/" + named.Name()
+			}
+
+			return nil, fmt.Errorf("no such document: %s. Correct its kind and name, or remove $patch: delete", name)
+		}
+	}
+
+	return merged, nil
 }
 
 // protectedField is a part of a configuration that patches must not change, because it makes the machine a member of its cluster,

@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-func newBundle(t *testing.T) *secrets.Bundle {
+func newBundle(t testing.TB) *secrets.Bundle {
 	t.Helper()
 
 	data, err := GenerateBundle("v1.13")

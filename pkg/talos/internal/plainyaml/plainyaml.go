@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -15,10 +16,44 @@ import (
 // could occupy a core of the server for minutes or fill its memory.
 const maxKeys = 1024
 
-// Check refuses mappings with more than maxKeys keys or with duplicate keys, because the machinery creates an error for each
-// pair of equal keys. It does not follow aliases, because it also checks the nodes that they refer to. Its errors do not quote
-// the text.
-func Check(node *yaml.Node) error {
+// maxDepth limits nesting. An alias inside its own anchor nests without end, and a stack overflow ends the process.
+const maxDepth = 64
+
+// With its aliases replaced and its lines indented, a text may have maxGrowth times its size, plus freeGrowth bytes.
+const (
+	maxGrowth  = 4
+	freeGrowth = 64 << 10
+)
+
+// Checker checks the documents of one text.
+type Checker struct {
+	// left is the number of bytes that the remaining nodes may take.
+	left int
+}
+
+// NewChecker returns the checker for a text.
+func NewChecker(text []byte) *Checker { return &Checker{left: maxGrowth*len(text) + freeGrowth} }
+
+// Check refuses a document that exceeds a limit. It also refuses duplicate keys, because the machinery creates an error for each
+// pair of equal keys. Its errors do not quote the text.
+func (c *Checker) Check(document *yaml.Node) error { return c.check(document, 0) }
+
+func (c *Checker) check(node *yaml.Node, depth int) error {
+	if node.Kind == yaml.AliasNode {
+		node = node.Alias
+	}
+
+	if depth > maxDepth {
+		return fmt.Errorf("must have at most %d levels, but has more in line %d: remove levels, or an alias inside its anchor", maxDepth, node.Line)
+	}
+
+	lines := 1 + strings.Count(node.Value, "\n")
+
+	c.left -= len(node.Value) + lines*depth
+	if c.left < 0 {
+		return fmt.Errorf("must not grow to more than %d times its size by aliases and indentation: use fewer aliases or levels", maxGrowth)
+	}
+
 	if node.Kind == yaml.MappingNode {
 		if keys := len(node.Content) / 2; keys > maxKeys {
 			return fmt.Errorf("must have at most %d keys in a mapping, but has %d in line %d", maxKeys, keys, node.Line)
@@ -41,7 +76,7 @@ func Check(node *yaml.Node) error {
 	}
 
 	for _, child := range node.Content {
-		if err := Check(child); err != nil {
+		if err := c.check(child, depth+1); err != nil {
 			return err
 		}
 	}
@@ -52,6 +87,7 @@ func Check(node *yaml.Node) error {
 // CheckDocuments checks all documents of a text. It also refuses invalid YAML.
 func CheckDocuments(text []byte) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	checker := NewChecker(text)
 
 	for {
 		var document yaml.Node
@@ -63,7 +99,7 @@ func CheckDocuments(text []byte) error {
 			return errors.New("must be YAML") // the cause may quote it
 		}
 
-		if err := Check(&document); err != nil {
+		if err := checker.Check(&document); err != nil {
 			return err
 		}
 	}

@@ -170,6 +170,15 @@ spec:
         description: >-
           Check the CPU of the server and the disk of its store. If its log repeats an error, remove the cause.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneReconcileFailed
+      expr: max by (controller, kind) (max_over_time(fieldplane_reconcile_failures[5m])) > 0
+      labels:
+        severity: critical
+      annotations:
+        summary: 'The controller {{ $labels.controller }} cannot reconcile an object of kind {{ $labels.kind }}'
+        description: >-
+          Running Units may get no orders. The log of the server names the object. Do what its condition ReconcileFailed says.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneStoreAlmostFull
       expr: max(apiserver_storage_size_bytes{job="fieldplane-apiserver"}) / max(fieldplane_store_quota_bytes) > 0.8
       for: 10m

@@ -17,7 +17,7 @@ type rule struct {
 func rules() []rule {
 	const plugin = "cmd/kubectl-fieldplane"
 	var (
-		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/ranges", "pkg/wildcard"}
+		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/panics", "pkg/ranges", "pkg/wildcard"}
 		types      = append([]string{"apis"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
@@ -28,6 +28,7 @@ func rules() []rule {
 	return []rule{
 		{path: "pkg/driver"},
 		{path: "pkg/isa88"},
+		{path: "pkg/panics"},
 		{path: "pkg/ranges"},
 		{path: "pkg/version"},
 		{path: "pkg/wildcard"},
@@ -48,7 +49,7 @@ func rules() []rule {
 		{path: "pkg/field/runtime", imports: except(field, "pkg/talos"), kubernetes: true},
 		{path: "pkg/talos", imports: except(field, "pkg/field"), kubernetes: true},
 		// Nodes are spoken to without Kubernetes.
-		{path: "pkg/talos/maintenance", imports: []string{"pkg/talos/identity", "pkg/talos/internal"}},
+		{path: "pkg/talos/maintenance", imports: []string{"pkg/panics", "pkg/talos/identity", "pkg/talos/internal"}},
 		{path: "pkg/talos/machine", imports: []string{"pkg/talos/identity", "pkg/talos/internal", "pkg/talos/maintenance"}},
 
 		// Side by side, and never one from another: what the registry needs

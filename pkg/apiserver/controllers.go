@@ -26,6 +26,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/devicescan"
 	"github.com/fieldplane/fieldplane/pkg/controllers/discovery"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/heartbeat"
 	"github.com/fieldplane/fieldplane/pkg/controllers/iomodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/machineconfiguration"
@@ -37,6 +39,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -60,6 +63,8 @@ type ControllerSettings struct {
 	ProbeImage, RuntimeImage string
 	// PodTemplate has the administrator's settings for their pods.
 	PodTemplate corev1.PodTemplateSpec
+	// Controllers selects the controllers that run.
+	Controllers ControllerSelection
 	// Elect enables leader election between replicas. The embedded store does not need
 	// it, because only one server can lock its data directory.
 	Elect bool
@@ -139,8 +144,10 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 
 	plant, holds := newPlantMetrics(s.Informers, settings.Clock.Now), unit.NewMetrics(settings.Metrics)
 	settings.Metrics.MustRegister(plant)
+	failures := failure.NewMetrics(settings.Metrics)
 
 	newControllers := func() map[string]runner {
+		tracker := failure.NewTracker(failures, settings.Controllers.disabled()...)
 		// These controllers need each other: one manages the pods, the other one monitors them and reports bad certificates.
 		var states *iomodule.Controller
 		var links *runtimelink.Controller
@@ -170,7 +177,10 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 			Pods: runtimePods, Connect: runtimelink.ConnectRuntimes(controllerClient, DialProbe, settings.Clock),
 			Distrusted: running.Reconsider, Clock: settings.Clock,
 		})
-		return map[string]runner{
+		return settings.Controllers.apply(tracker, map[string]runner{
+			"failurestatus": failurestatus.New(failurestatus.Options{
+				Client: s.Client, Informers: s.Informers, Tracker: tracker, Clock: settings.Clock,
+			}),
 			"machineconfiguration": machineconfiguration.New(machineconfiguration.Options{
 				Client: s.Client, Clusters: clusters, Machines: machines, Bundles: bundles,
 				Recorder: recorder, Clock: settings.Clock, Dial: maintenance.Dial, DialConfigured: machine.Dial,
@@ -218,9 +228,9 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 			"unit": unit.New(unit.Options{
 				Client: s.Client.PhysicalV1alpha1(), Units: units, ControlModules: controlModules, Modules: modules, Profiles: profiles,
 				Runtimes: links, Evidence: states, Recorder: recorder, Clock: settings.Clock, Wall: settings.Clock.Now,
-				NewEpisode: func() string { return string(uuid.NewUUID()) }, Metrics: holds,
+				NewEpisode: func() string { return string(uuid.NewUUID()) }, Metrics: holds, Tracker: tracker,
 			}),
-		}
+		})
 	}
 	afterRestore := restored.New(restored.Options{
 		Client: s.Client, Marks: restoreMarks{settings.Restored}, Recorder: recorder, Clock: settings.Clock,
@@ -231,6 +241,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		if retryUntilDone(ctx, settings.Installation.Claim, settings.Clock) && retryUntilDone(ctx, afterRestore.Process, settings.Clock) {
 			plant.running.Store(true)
 			defer plant.running.Store(false)
+			defer failures.Reset()
 			runControllers(ctx, newControllers)
 		}
 	}
@@ -319,7 +330,7 @@ func runControllers(ctx context.Context, newControllers func() map[string]runner
 			stopped.Go(func() {
 				defer stop()
 				if err := controller.Run(ctx); err != nil && ctx.Err() == nil {
-					klog.ErrorS(fmt.Errorf("controller %s: %w", name, err), "A controller failed; all are started again")
+					klog.ErrorS(fmt.Errorf("controller %s: %w", name, err), "A controller failed; all are started again", "stack", panics.Stack(err))
 				}
 			})
 		}

@@ -114,6 +114,11 @@ var alertCases = map[string][]alertCase{
 		{`workqueue_depth{job="fieldplane-apiserver",instance="a",name="unit"} 0x170 1000x4 0x4
 		  workqueue_depth{job="kube-controller-manager",instance="c",name="job"} 5000x180`, ""},
 	},
+	"FieldplaneReconcileFailed": {
+		{`fieldplane_reconcile_failures{controller="iomodule",kind="IOModule"} 0x170 1x9`,
+			"The controller iomodule cannot reconcile an object of kind IOModule"},
+		{`fieldplane_reconcile_failures{controller="iomodule",kind="IOModule"} 1x170 0x9`, ""},
+	},
 	"FieldplaneStoreAlmostFull": {
 		{`apiserver_storage_size_bytes{job="fieldplane-apiserver",storage_cluster_id="etcd-0"} 900x180
 		  apiserver_storage_size_bytes{job="apiserver",storage_cluster_id="etcd-0"} 5000x180

@@ -4,6 +4,9 @@ package v1alpha1
 // Online, a ControlModule's references resolve and no other tag writes its outputs, a Unit can run. kubectl wait, Flux and Argo CD read it.
 const ConditionReady = "Ready"
 
+// ConditionReconcileFailed can be on every kind with a status, in both groups. It exists only while a controller cannot handle the object.
+const ConditionReconcileFailed = "ReconcileFailed"
+
 // Condition types of an IOModule.
 const (
 	// ConditionControllerFound is False when the Controller that spec.controllerRef names does not exist.

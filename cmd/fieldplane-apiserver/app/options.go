@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -50,6 +51,8 @@ type Options struct {
 	RuntimeImage string
 	// PodTemplateFile is the path of a core/v1 PodTemplate with settings for the pods of both.
 	PodTemplateFile string
+	// Controllers selects the controllers that run.
+	Controllers []string
 	// Identity is this replica's name in the Lease.
 	Identity string
 	// ReplaceInstallation contains the ids of lost installations that this one may replace.
@@ -69,6 +72,7 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 		QuotaBytes:     etcd.DefaultQuotaBytes,
 		Namespace:      os.Getenv("POD_NAMESPACE"),
 		Identity:       os.Getenv("POD_NAME"),
+		Controllers:    []string{"*"},
 		ServiceAccount: "fieldplane-apiserver",
 		ServiceName:    "fieldplane-apiserver",
 		ProbeImage:     "ghcr.io/fieldplane/io-probe:v" + version.Version,
@@ -109,6 +113,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	serverFlags.StringVar(&o.ProbeImage, "io-probe-image", o.ProbeImage, "Image of io-probe pods.")
 	serverFlags.StringVar(&o.RuntimeImage, "unit-runtime-image", o.RuntimeImage, "Image of unit-runtime pods.")
 	serverFlags.StringVar(&o.PodTemplateFile, "field-pod-template", o.PodTemplateFile, "File with a core/v1 PodTemplate. Its pull secrets, tolerations, priority class, node selector, resources, labels and annotations apply to the pods of probes and runtimes.")
+	serverFlags.StringSliceVar(&o.Controllers, "controllers", o.Controllers, "Controllers to run. '*' enables all, 'NAME' enables one, '-NAME' disables one. Running Units get no orders while a controller that supervises them is off. Names: "+strings.Join(apiserver.ControllerNames(), ", ")+".")
 	serverFlags.StringVar(&o.Identity, "leader-election-identity", o.Identity, "Name of this replica in the Lease. Default: $POD_NAME or the host name.")
 	serverFlags.StringSliceVar(&o.ReplaceInstallation, "replace-installation", o.ReplaceInstallation, "Id of an installation whose store is lost. A new installation replaces it. The readiness message of the server contains the id. Works only once.")
 
@@ -185,6 +190,9 @@ func (o *Options) Validate() error {
 		if problems := validation.IsDNS1123Subdomain(name.value); len(problems) > 0 {
 			errs = append(errs, fmt.Errorf("%s %q must name %s: %v", name.flag, name.value, name.what, problems))
 		}
+	}
+	if err := apiserver.ControllerSelection(o.Controllers).Validate(); err != nil {
+		errs = append(errs, fmt.Errorf("--controllers: %w", err))
 	}
 	if o.ProbeImage == "" {
 		errs = append(errs, fmt.Errorf("--io-probe-image must name the image of the io-probe pods"))

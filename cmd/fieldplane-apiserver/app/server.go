@@ -198,6 +198,7 @@ func Run(parent context.Context, options *Options) (err error) {
 		Namespace:  options.Namespace,
 		ProbeImage: options.ProbeImage, RuntimeImage: options.RuntimeImage,
 		PodTemplate: podTemplate,
+		Controllers: options.Controllers,
 		// The lock on the data directory already prevents a second server.
 		Elect:        !embedded(storeHealth),
 		Identity:     options.Identity,

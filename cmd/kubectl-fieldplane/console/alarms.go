@@ -220,6 +220,7 @@ var unitConditions = []struct {
 }{
 	{physical.ConditionHoldValuesWritten, metav1.ConditionFalse, priorityHigh, false},
 	{physical.ConditionTransientStateTimeout, metav1.ConditionTrue, priorityHigh, false},
+	{physical.ConditionReconcileFailed, metav1.ConditionTrue, priorityHigh, false},
 	{physical.ConditionRestored, metav1.ConditionTrue, priorityMedium, true},
 	{physical.ConditionWatchdogFailed, metav1.ConditionTrue, priorityMedium, false},
 	{physical.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, priorityMedium, false},

@@ -4,6 +4,7 @@
 package unitguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -26,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 const (
@@ -80,10 +83,16 @@ func (g *Guard) SetFieldplaneClient(client versioned.Interface) { g.client = cli
 // SetFieldplaneInformers implements initializer.WantsFieldplaneInformers.
 func (g *Guard) SetFieldplaneInformers(f informers.SharedInformerFactory) {
 	index := effective.NewIndex()
+	changed := func(before, after metav1.Object) {
+		// The controllers have the same index. They fail the object, and stop the orders of its Units.
+		if err := panics.Try(func() { index.Changed(before, after) }); err != nil {
+			klog.ErrorS(err, "UnitGuard cannot index an object", "object", klog.KObj(cmp.Or(after, before)), "stack", panics.Stack(err))
+		}
+	}
 	events := cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(object any) { index.Changed(nil, objectOf(object)) },
-		UpdateFunc: func(before, after any) { index.Changed(objectOf(before), objectOf(after)) },
-		DeleteFunc: func(object any) { index.Changed(objectOf(object), nil) },
+		AddFunc:    func(object any) { changed(nil, objectOf(object)) },
+		UpdateFunc: func(before, after any) { changed(objectOf(before), objectOf(after)) },
+		DeleteFunc: func(object any) { changed(objectOf(object), nil) },
 	}
 	var synced []cache.InformerSynced
 	for _, informer := range []cache.SharedIndexInformer{

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -69,7 +70,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	c.enqueue()
-	return work.Run(ctx, "activeunits", c.queue, c.sources, work.Workers{Kind: "configMap", Count: 1, Timeout: timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, "activeunits", c.queue, c.sources, work.Workers{Object: failure.ConfigMap.Named, Count: 1, Timeout: timeout, Reconcile: c.reconcile})
 }
 
 func (c *Controller) enqueue() { c.queue.Add(types.NamespacedName{Name: ConfigMapName}) }

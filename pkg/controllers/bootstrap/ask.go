@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
 
@@ -52,7 +52,7 @@ type answer struct {
 // ask asks machines for their etcd. It limits the number at the same time and the time for each.
 func (c *Controller) ask(ctx context.Context, subjects []subject, bundle *secrets.Bundle, atOnce int, each time.Duration) []answer {
 	var (
-		asking  sync.WaitGroup
+		asking  panics.Group
 		answers = make([]answer, len(subjects))
 		places  = make(chan struct{}, atOnce)
 	)

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	informers "github.com/fieldplane/fieldplane/generated/informers/talos/v1alpha1"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -113,7 +114,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "bootstrap", c.queue, c.sources,
-		work.Workers{Kind: "cluster", Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
 // clusterChanged ignores the controller's own writes. They would end every delay.

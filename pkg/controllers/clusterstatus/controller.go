@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	informers "github.com/fieldplane/fieldplane/generated/informers/talos/v1alpha1"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -89,9 +90,9 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.bundleQueue.ShutDown()
 
 	return work.Run(ctx, "clusterstatus", c.queue, c.sources,
-		work.Workers{Kind: "cluster", Count: 1, Timeout: writeTimeout, Reconcile: c.reconcile},
+		work.Workers{Object: failure.TalosCluster.Named, Count: 1, Timeout: writeTimeout, Reconcile: c.reconcile},
 		func(ctx context.Context) {
-			work.Workers{Kind: "bundle", Count: readers, Timeout: readTimeout, Reconcile: c.readBundle}.Run(ctx, c.bundleQueue)
+			work.Workers{Object: failure.TalosCluster.Named, Count: readers, Timeout: readTimeout, Reconcile: c.readBundle}.Run(ctx, c.bundleQueue)
 		})
 }
 

@@ -13,6 +13,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -79,7 +80,7 @@ func New(o Options) *Controller {
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	return work.Run(ctx, "controlmodule", c.queue, c.sources, work.Workers{Kind: "controlModule", Count: workers, Timeout: timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, "controlmodule", c.queue, c.sources, work.Workers{Object: failure.ControlModule.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile})
 }
 
 func (c *Controller) controlModuleChanged(before, after metav1.Object) {

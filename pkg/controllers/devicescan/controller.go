@@ -22,6 +22,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -133,7 +134,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "devicescan", c.queue, c.sources,
-		work.Workers{Kind: "namespace", Count: workers, Timeout: timeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.DeviceScan.InNamespace, Count: workers, Timeout: timeout, Reconcile: c.reconcile})
 }
 
 func (c *Controller) enqueue(object metav1.Object) {

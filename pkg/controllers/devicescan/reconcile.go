@@ -24,6 +24,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -76,18 +77,18 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 
 	var errs []error
 	for _, scan := range scans {
-		status := scan.Status.DeepCopy()
-		switch {
-		case scan == current && left:
-			status.Message = "The pod of the last scan is being deleted"
-		case scan == current:
-			soon, err := c.advance(ctx, scan, status, pod, configMap)
-			after = soon
-			errs = append(errs, err)
-		case !ended(scan):
-			status.Message = fmt.Sprintf("DeviceScan %s runs first", current.Name)
-		}
-		errs = append(errs, c.write(ctx, scan, status, known))
+		errs = append(errs, failure.Guard(ctx, "scan", failure.Of(scan), func() (err error) {
+			status := scan.Status.DeepCopy()
+			switch {
+			case scan == current && left:
+				status.Message = "The pod of the last scan is being deleted"
+			case scan == current:
+				after, err = c.advance(ctx, scan, status, pod, configMap)
+			case !ended(scan):
+				status.Message = fmt.Sprintf("DeviceScan %s runs first", current.Name)
+			}
+			return errors.Join(err, c.write(ctx, scan, status, known))
+		}))
 	}
 	return work.After(after), errors.Join(errs...)
 }

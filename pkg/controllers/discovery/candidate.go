@@ -134,10 +134,11 @@ func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Ident
 	switch {
 	case err == nil:
 		s.mu.Lock()
+		defer s.mu.Unlock()
+
 		s.wroteLocked(created)
 		s.registered++
 		delete(s.creating, created.Name)
-		s.mu.Unlock()
 
 		return created, nil
 	case apierrors.IsAlreadyExists(err):

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	informers "github.com/fieldplane/fieldplane/generated/informers/talos/v1alpha1"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -132,9 +133,9 @@ func (c *Controller) Run(ctx context.Context) error {
 	}
 
 	return work.Run(ctx, "discovery", c.queue, c.sources,
-		work.Workers{Kind: "machine", Count: workers, Timeout: writeTimeout, Reconcile: c.reconcileSharing},
+		work.Workers{Object: failure.TalosMachine.Named, Count: workers, Timeout: writeTimeout, Reconcile: c.reconcileSharing},
 		func(ctx context.Context) {
-			work.Workers{Kind: "cluster", Count: workers, Timeout: writeTimeout, Reconcile: c.reconcileUnswept}.Run(ctx, c.unswept)
+			work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: writeTimeout, Reconcile: c.reconcileUnswept}.Run(ctx, c.unswept)
 		},
 		c.sweepInTurn)
 }

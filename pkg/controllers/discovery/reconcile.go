@@ -11,8 +11,12 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
+
+// sweepStep names the sweeps in failures.
+const sweepStep = "sweep"
 
 // sweepInTurn sweeps the clusters that are due, one at a time, until ctx ends.
 func (c *Controller) sweepInTurn(ctx context.Context) {
@@ -22,10 +26,18 @@ func (c *Controller) sweepInTurn(ctx context.Context) {
 			return
 		}
 
-		rest, again := c.sweep(within, t)
+		var (
+			rest  *sweep
+			again bool
+		)
+
+		err := failure.Guard(ctx, sweepStep, failure.TalosCluster.Named(t.key), func() error {
+			rest, again = c.sweep(within, t)
+			return nil
+		})
 		c.schedule.done(t, rest)
 
-		if again {
+		if again || err != nil {
 			c.schedule.after(t.key, Interval)
 		}
 	}
@@ -50,10 +62,7 @@ func (c *Controller) sweep(ctx context.Context, t *turn) (rest *sweep, again boo
 		c.findings.remember(cluster, c.clock.Now())
 	}
 
-	stopProgress := c.showProgress(ctx, s)
-	done := s.run(ctx, t.suspend)
-
-	stopProgress()
+	done := c.runWithProgress(ctx, s, t.suspend)
 
 	if ctx.Err() != nil {
 		return nil, false // Stopped. A change of the cluster has requested the next sweep.
@@ -82,12 +91,21 @@ func (c *Controller) sweep(ctx context.Context, t *turn) (rest *sweep, again boo
 	return nil, true
 }
 
+func (c *Controller) runWithProgress(ctx context.Context, s *sweep, suspend <-chan struct{}) (done bool) {
+	stop := c.showProgress(ctx, s)
+	defer stop()
+
+	return s.run(ctx, suspend)
+}
+
 // reconcileUnswept writes into a cluster's status why no sweep runs.
 func (c *Controller) reconcileUnswept(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	cluster, err := c.clusters.TalosClusters(key.Namespace).Get(key.Name)
 	if err != nil || !cluster.DeletionTimestamp.IsZero() {
 		return work.Again{}, nil // deleted
 	}
+
+	failure.Clear(ctx, sweepStep, failure.TalosCluster.Named(key))
 
 	return work.Again{}, c.writeStatus(ctx, cluster, func(cluster *v1alpha1.TalosCluster) {
 		_, ready := readiness(cluster)

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 // Indexes of the machines.
@@ -38,7 +39,12 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 				return nil, nil
 			}
 
-			return parts(machine), nil
+			// An informer ends the process if an index fails. The handler of the machine has the same panic, and reports it.
+			var keys []string
+
+			_ = panics.Try(func() { keys = parts(machine) })
+
+			return keys, nil
 		},
 	}
 
@@ -132,7 +138,18 @@ func (s *sweep) sharing(machine *v1alpha1.TalosMachine) []machines.Sharing {
 // reportSharing reports the machines of this sweep that share hardware. It runs last, because only then the order of machines of the same
 // second is known.
 func (s *sweep) reportSharing() {
+	for machine, addr := range s.seenAt() {
+		if sharing := s.sharing(machine); len(sharing) > 0 {
+			s.report(sharingFindingAt(addr, machine, sharing))
+		}
+	}
+}
+
+// seenAt returns the lowest address of each machine of this sweep.
+func (s *sweep) seenAt() map[*v1alpha1.TalosMachine]netip.Addr {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	at := make(map[*v1alpha1.TalosMachine]netip.Addr, len(s.seen))
 
 	for name, addrs := range s.seen {
@@ -140,13 +157,8 @@ func (s *sweep) reportSharing() {
 			at[machine] = slices.MinFunc(addrs, netip.Addr.Compare)
 		}
 	}
-	s.mu.Unlock()
 
-	for machine, addr := range at {
-		if sharing := s.sharing(machine); len(sharing) > 0 {
-			s.report(sharingFindingAt(addr, machine, sharing))
-		}
-	}
+	return at
 }
 
 // setSharing sets or removes the condition.

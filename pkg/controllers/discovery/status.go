@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -14,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 )
 
@@ -95,7 +95,7 @@ func startOf(cluster *v1alpha1.TalosCluster, now time.Time) time.Time {
 func (c *Controller) showProgress(ctx context.Context, s *sweep) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 
-	var telling sync.WaitGroup
+	var telling panics.Group
 
 	telling.Go(func() {
 		ticker := c.clock.NewTicker(progressInterval)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -153,21 +154,21 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 }
 
 // forEach calls a function for every item, Concurrency at a time, each within CandidateTimeout. After ctx ends or suspend is closed it
-// starts no new calls, and returns the remaining items.
+// starts no new calls, and returns the remaining items. It passes a panic on after the calls for the other items.
 func forEach[T any](ctx context.Context, suspend <-chan struct{}, items []T, call func(context.Context, T)) (left []T) {
 	queue := make(chan T)
 
-	var workers sync.WaitGroup
+	var workers panics.Group
 
 	for range min(Concurrency, len(items)) {
 		workers.Go(func() {
 			for item := range queue {
-				func() {
+				workers.Do(func() {
 					ctx, cancel := context.WithTimeout(ctx, CandidateTimeout)
 					defer cancel()
 
 					call(ctx, item)
-				}()
+				})
 			}
 		})
 	}

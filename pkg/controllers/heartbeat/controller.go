@@ -15,6 +15,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
@@ -84,7 +85,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "heartbeat", c.queue, c.sources,
-		work.Workers{Kind: "controller", Count: workers, Timeout: writeTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.Controller.Named, Count: workers, Timeout: writeTimeout, Reconcile: c.reconcile})
 }
 
 // controllerChanged ignores heartbeats.

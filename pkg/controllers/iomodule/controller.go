@@ -24,6 +24,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -119,7 +120,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	c.begin()
 	defer c.probes.ShutDown()
 	return work.Run(ctx, "iomodule", c.queue, c.sources,
-		work.Workers{Kind: "module", Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile},
+		work.Workers{Object: failure.IOModule.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile},
 		c.followProbes, c.checkSilence)
 }
 
@@ -127,7 +128,7 @@ func (c *Controller) Run(ctx context.Context) error {
 func (c *Controller) followProbes(ctx context.Context) {
 	defer c.streams.stop()
 	work.Workers{
-		Kind: "probe", Count: 1, Timeout: reconcileTimeout,
+		Object: failure.Pod.Named, Count: 1, Timeout: reconcileTimeout,
 		Reconcile: func(_ context.Context, probe types.NamespacedName) (work.Again, error) {
 			pod, err := c.podOf(probe)
 			if err == nil {

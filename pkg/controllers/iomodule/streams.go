@@ -11,6 +11,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
@@ -89,7 +90,11 @@ func (s *streams) ensure(ctx context.Context, probe types.NamespacedName, pod po
 	s.mu.Unlock()
 	go func() {
 		defer close(st.done)
-		s.run(ctx, probe, st)
+		failure.GuardLoop(ctx, s.clock, "stream", failure.Pod.Named(probe), func(ctx context.Context) {
+			// A panic may have lost a change.
+			s.changedAll(probe)
+			s.run(ctx, probe, st)
+		})
 	}()
 }
 

@@ -52,7 +52,7 @@ func TestRunningMachineIsAdopted(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNode()
-				n.dialErr = failure(c.class, "dial")
+				n.dialErr = maintenanceError(c.class, "dial")
 
 				member := n.configured.Node(c.at + ":50000").SetHardware(maintenance.Hardware{UUID: c.uuid}).OfCluster(bundleOf(t))
 				if c.foreign {

@@ -212,12 +212,12 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 		{"no serial", none, func(n *node) { n.hardware.Serial = "" }, reasonIdentityMismatch},
 		{"missing MAC address", none, func(n *node) { n.hardware.Links = n.hardware.Links[:1] }, reasonIdentityMismatch},
 		{"no identity", none, func(n *node) { n.hardware = maintenance.Hardware{} }, reasonIdentityMismatch},
-		{"no system information", none, func(n *node) { n.readErr = failure(maintenance.ClassIdentityAbsent, "read identity") }, reasonIdentityAbsent},
-		{"no machine", none, func(n *node) { n.dialErr = failure(maintenance.ClassUnreachable, "dial") }, reasonUnreachable},
+		{"no system information", none, func(n *node) { n.readErr = maintenanceError(maintenance.ClassIdentityAbsent, "read identity") }, reasonIdentityAbsent},
+		{"no machine", none, func(n *node) { n.dialErr = maintenanceError(maintenance.ClassUnreachable, "dial") }, reasonUnreachable},
 		{"unknown error", none, func(n *node) { n.dialErr = fmt.Errorf("boom") }, reasonUnreachable},
-		{"not Talos", none, func(n *node) { n.dialErr = failure(maintenance.ClassNotTalos, "dial") }, reasonNotTalos},
-		{"machine already configured", none, func(n *node) { n.readErr = failure(maintenance.ClassNotInMaintenance, "read identity") }, reasonNotInMaintenance},
-		{"machine error", none, func(n *node) { n.readErr = failure(maintenance.ClassNodeError, "read identity") }, reasonNodeError},
+		{"not Talos", none, func(n *node) { n.dialErr = maintenanceError(maintenance.ClassNotTalos, "dial") }, reasonNotTalos},
+		{"machine already configured", none, func(n *node) { n.readErr = maintenanceError(maintenance.ClassNotInMaintenance, "read identity") }, reasonNotInMaintenance},
+		{"machine error", none, func(n *node) { n.readErr = maintenanceError(maintenance.ClassNodeError, "read identity") }, reasonNodeError},
 		{"installation in progress", none, func(n *node) { n.hardware.Stage = "installing" }, reasonMachineBusy},
 		{"no endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "" }, func(*node) {}, reasonEndpointNotSet},
 		{"host name as endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "node.example" }, func(*node) {}, reasonEndpointNotSet},
@@ -288,7 +288,7 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 // Req: T-15
 func TestRefusalIsFinalUntilNewDecision(t *testing.T) {
 	data := bundleYAML(t)
-	refuse := func([]byte) error { return failure(maintenance.ClassRejected, "apply configuration") }
+	refuse := func([]byte) error { return maintenanceError(maintenance.ClassRejected, "apply configuration") }
 
 	for name, decide := range map[string]func(*world){
 		"another configuration": func(w *world) {
@@ -338,7 +338,7 @@ func TestSecondRefusalIsFinalToo(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
-		n.applyErr = func([]byte) error { return failure(maintenance.ClassRejected, "apply configuration") }
+		n.applyErr = func([]byte) error { return maintenanceError(maintenance.ClassRejected, "apply configuration") }
 
 		w := start(t, n, cluster(), secret(data), machine())
 		w.pass(time.Hour)
@@ -374,7 +374,7 @@ func TestBusyMachineIsRetriedLessOften(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode()
-		n.applyErr = func([]byte) error { return failure(maintenance.ClassBusy, "apply configuration") }
+		n.applyErr = func([]byte) error { return maintenanceError(maintenance.ClassBusy, "apply configuration") }
 
 		w := start(t, n, cluster(), secret(data), machine())
 		w.pass(10 * time.Minute)
@@ -427,7 +427,7 @@ func TestWithdrawnApprovalStopsConfiguration(t *testing.T) {
 	t.Run("while the machine does not respond", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode()
-			n.dialErr = failure(maintenance.ClassUnreachable, "dial")
+			n.dialErr = maintenanceError(maintenance.ClassUnreachable, "dial")
 
 			w := start(t, n, cluster(), secret(data), machine())
 			w.pass(time.Minute)

@@ -95,8 +95,8 @@ func TestUnknownResultIsDetermined(t *testing.T) {
 	}{
 		{"machine requests a certificate: configured", nil, func(n *node) { n.accepted = true }, reasonAppliedUnconfirmed, reasonAppliedUnconfirmed, 0},
 		{"machine in maintenance mode: not configured", nil, func(*node) {}, reasonOutcomeUnknown, reasonApplied, 1},
-		{"no response: possibly installing", nil, func(n *node) { n.dialErr = failure(maintenance.ClassUnreachable, "dial") }, reasonOutcomeUnknown, reasonOutcomeUnknown, 0},
-		{"machine booting", nil, func(n *node) { n.readErr = failure(maintenance.ClassIdentityAbsent, "read identity") }, reasonOutcomeUnknown, reasonOutcomeUnknown, 0},
+		{"no response: possibly installing", nil, func(n *node) { n.dialErr = maintenanceError(maintenance.ClassUnreachable, "dial") }, reasonOutcomeUnknown, reasonOutcomeUnknown, 0},
+		{"machine booting", nil, func(n *node) { n.readErr = maintenanceError(maintenance.ClassIdentityAbsent, "read identity") }, reasonOutcomeUnknown, reasonOutcomeUnknown, 0},
 		{"installation in progress", nil, func(n *node) { n.hardware.Stage = "installing" }, reasonOutcomeUnknown, reasonOutcomeUnknown, 0},
 		{"another machine at the address", nil, func(n *node) { n.hardware.Serial = "SN-9" }, reasonIdentityMismatch, reasonIdentityMismatch, 0},
 		{
@@ -113,7 +113,7 @@ func TestUnknownResultIsDetermined(t *testing.T) {
 			"machine busy with the configuration",
 			nil,
 			func(n *node) {
-				n.applyErr = func([]byte) error { return failure(maintenance.ClassBusy, "apply configuration") }
+				n.applyErr = func([]byte) error { return maintenanceError(maintenance.ClassBusy, "apply configuration") }
 			},
 			reasonOutcomeUnknown, reasonOutcomeUnknown, 2, // each attempt has its own settling time
 		},
@@ -147,7 +147,7 @@ func TestUnknownResultIsDetermined(t *testing.T) {
 // Req: A-06, T-18
 func TestLostConnectionIsResolvedInSameProcess(t *testing.T) {
 	data := bundleYAML(t)
-	lost := func([]byte) error { return failure(maintenance.ClassOutcomeUnknown, "apply configuration") }
+	lost := func([]byte) error { return maintenanceError(maintenance.ClassOutcomeUnknown, "apply configuration") }
 
 	t.Run("configuration received", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -160,7 +160,7 @@ func TestLostConnectionIsResolvedInSameProcess(t *testing.T) {
 			w.expect(reasonOutcomeUnknown)
 
 			// The machine installs and restarts.
-			n.set(func(n *node) { n.dialErr = failure(maintenance.ClassUnreachable, "dial") })
+			n.set(func(n *node) { n.dialErr = maintenanceError(maintenance.ClassUnreachable, "dial") })
 			w.pass(10 * time.Minute)
 			w.expect(reasonOutcomeUnknown)
 			n.set(func(n *node) { n.dialErr, n.accepted = nil, true })

@@ -192,7 +192,7 @@ type session struct {
 	read bool
 }
 
-func failure(class maintenance.Class, op string) error {
+func maintenanceError(class maintenance.Class, op string) error {
 	return &maintenance.Error{Class: class, Address: endpoint, Op: op}
 }
 
@@ -205,7 +205,7 @@ func (n *node) Dial(_ context.Context, address string) (maintenance.Client, erro
 	if target, err := netip.ParseAddrPort(address); err != nil || target.Port() != 50000 {
 		n.odd = append(n.odd, "dialed "+address)
 	} else if target.Addr().String() != endpoint {
-		return nil, failure(maintenance.ClassUnreachable, "dial")
+		return nil, maintenanceError(maintenance.ClassUnreachable, "dial")
 	}
 
 	if n.dialErr != nil {
@@ -222,7 +222,7 @@ func (s *session) Identity(context.Context) (maintenance.Hardware, error) {
 	defer s.node.mu.Unlock()
 
 	if s.node.accepted {
-		return maintenance.Hardware{}, failure(maintenance.ClassNotInMaintenance, "read identity")
+		return maintenance.Hardware{}, maintenanceError(maintenance.ClassNotInMaintenance, "read identity")
 	}
 
 	s.read = true

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	informers "github.com/fieldplane/fieldplane/generated/informers/talos/v1alpha1"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -111,7 +112,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "machinestate", c.queue, c.sources,
-		work.Workers{Kind: "machine", Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.TalosMachine.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
 func (c *Controller) enqueue(all ...*v1alpha1.TalosMachine) {

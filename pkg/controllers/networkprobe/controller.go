@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -131,7 +132,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "networkprobe", c.queue, c.sources,
-		work.Workers{Kind: "namespace", Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.IOModule.InNamespace, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
 // Reconsider checks the probes and the certificate of a namespace soon. Call it when a peer refuses a certificate: no informer watches

@@ -14,12 +14,14 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 const (
@@ -65,18 +67,20 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	maps.DeleteFunc(configMaps, func(_ string, configMap *corev1.ConfigMap) bool { return !probepod.IsProbe(configMap) })
 	maps.DeleteFunc(pods, func(_ string, pod *corev1.Pod) bool { return !probepod.IsProbe(pod) })
-	profiles, err := configfile.ProfilesOf(modules, c.profiles.DeviceProfiles(namespace).Get)
-	if err != nil {
-		return work.Again{}, err
-	}
-	shards, err := c.plan(modules, profiles, controllers, configMaps)
+	shards, failed, err := planWithoutFailed(ctx, modules, func(modules []*v1alpha1.IOModule) ([]shard, error) {
+		profiles, err := configfile.ProfilesOf(modules, c.profiles.DeviceProfiles(namespace).Get)
+		if err != nil {
+			return nil, err
+		}
+		return c.plan(modules, profiles, controllers, configMaps)
+	})
 	if err != nil {
 		return work.Again{}, err
 	}
 
 	// Delete probes first, then update those that lose modules. Many devices accept only one connection, so the former probe of a module
 	// must disconnect before the new one connects.
-	errs := []error{c.deleteExcept(ctx, shards, configMaps, pods)}
+	errs := append(failed, c.deleteExcept(ctx, shards, configMaps, pods))
 	if len(shards) == 0 {
 		return work.Again{}, errors.Join(errs...)
 	}
@@ -95,6 +99,31 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		errs = append(errs, err)
 	}
 	return work.After(after), errors.Join(errs...)
+}
+
+// planWithoutFailed calls plan. After a panic it tries each module separately, and leaves out those that fail. It returns their errors.
+func planWithoutFailed(ctx context.Context, modules []*v1alpha1.IOModule, plan func([]*v1alpha1.IOModule) ([]shard, error)) (shards []shard, failed []error, err error) {
+	const step = "plan"
+	if panics.Try(func() { shards, err = plan(modules) }) == nil {
+		for _, module := range modules {
+			failure.Clear(ctx, step, failure.Of(module))
+		}
+		return shards, nil, err
+	}
+	var others []*v1alpha1.IOModule
+	for _, module := range modules {
+		err := failure.Guard(ctx, step, failure.Of(module), func() error {
+			_, err := plan([]*v1alpha1.IOModule{module})
+			return err
+		})
+		if panics.Is(err) {
+			failed = append(failed, err)
+		} else {
+			others = append(others, module)
+		}
+	}
+	shards, err = plan(others)
+	return shards, failed, err
 }
 
 func byName[T metav1.Object](objects []T, err error) (map[string]T, error) {

@@ -24,6 +24,7 @@ import (
 	informers "github.com/fieldplane/fieldplane/generated/informers/talos/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -92,7 +93,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, "nodebinding", c.queue, c.sources,
-		work.Workers{Kind: "binding", Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.TalosMachine.All, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
 // everything is the only key: each binding depends on all Nodes and machines.

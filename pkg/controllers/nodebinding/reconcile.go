@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
@@ -38,7 +39,9 @@ func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (wor
 			return work.Again{}, ctx.Err()
 		}
 
-		failures = append(failures, c.writeMachine(ctx, machine, matches))
+		failures = append(failures, failure.Guard(ctx, "status", failure.Of(machine), func() error {
+			return c.writeMachine(ctx, machine, matches)
+		}))
 	}
 
 	for _, controller := range controllers {
@@ -46,7 +49,9 @@ func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (wor
 			return work.Again{}, ctx.Err()
 		}
 
-		failures = append(failures, c.writeController(ctx, controller, matches))
+		failures = append(failures, failure.Guard(ctx, "status", failure.Of(controller), func() error {
+			return c.writeController(ctx, controller, matches)
+		}))
 	}
 
 	return work.Again{}, errors.Join(failures...)

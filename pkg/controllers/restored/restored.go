@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 const (
@@ -146,7 +147,11 @@ func each(ctx context.Context, objects []types.NamespacedName, do func(context.C
 		done.Go(func() {
 			for object := range next {
 				ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-				did, err := do(ctx, object)
+				var did bool
+				var err error
+				if caught := panics.Try(func() { did, err = do(ctx, object) }); caught != nil {
+					err = fmt.Errorf("%s: %w. Correct or delete this object", object, caught)
+				}
 				cancel()
 				mu.Lock()
 				if did {

@@ -16,6 +16,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
@@ -102,7 +103,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer c.stop()
 	// One worker: only one goroutine may start and stop the links.
 	return work.Run(ctx, "runtimelink", c.queue, c.sources,
-		work.Workers{Kind: "unit", Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile}, c.checkContacts)
+		work.Workers{Object: failure.Unit.Named, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile}, c.checkContacts)
 }
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -75,8 +76,9 @@ func (l *link) start(ctx context.Context, order *api.Order) {
 	if order != nil {
 		l.setOrder(*order)
 	}
-	l.running.Go(func() { l.follow(ctx) })
-	l.running.Go(func() { l.send(ctx) })
+	unit := failure.Unit.Named(l.unit)
+	l.running.Go(func() { failure.GuardLoop(ctx, l.clock, "reports of "+string(l.pod.uid), unit, l.follow) })
+	l.running.Go(func() { failure.GuardLoop(ctx, l.clock, "orders to "+string(l.pod.uid), unit, l.send) })
 }
 
 // stop returns when all goroutines of the link have ended.
@@ -90,11 +92,11 @@ func (l *link) stop() {
 // hold.
 func (l *link) setOrder(order api.Order) {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.interrupt != nil && l.ending.IsZero() && l.order != nil && !l.order.SameTask(&order) {
 		l.interrupt()
 	}
 	l.order = &order
-	l.mu.Unlock()
 	l.wake()
 }
 
@@ -184,15 +186,13 @@ func (l *link) send(ctx context.Context) {
 	}
 }
 
-// sendOrder sends the current order, if any.
-func (l *link) sendOrder(ctx context.Context) error {
-	ctx, interrupt := context.WithCancel(ctx)
-	defer interrupt()
+// beginOrder returns the order to send, if any. A new order calls interrupt.
+func (l *link) beginOrder(interrupt context.CancelFunc) (api.Order, bool) {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	current := l.current()
 	if current == nil {
-		l.mu.Unlock()
-		return nil
+		return api.Order{}, false
 	}
 	order := *current
 	order.Heard = l.report.Runtime.Uptime
@@ -201,7 +201,17 @@ func (l *link) sendOrder(ctx context.Context) error {
 		order.Contested = true
 	}
 	l.interrupt = interrupt
-	l.mu.Unlock()
+	return order, true
+}
+
+// sendOrder sends the current order, if any.
+func (l *link) sendOrder(ctx context.Context) error {
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	order, ok := l.beginOrder(interrupt)
+	if !ok {
+		return nil
+	}
 
 	_, err := l.runtime.Put(ctx, order)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Code == http.StatusBadRequest && order.Alarms != "" {
@@ -263,7 +273,15 @@ func (l *link) suspect(err error) {
 
 // receive handles a report.
 func (l *link) receive(report api.Report) {
+	if l.storeReport(report) {
+		l.changed(l.unit)
+	}
+}
+
+// storeReport reports whether the Unit must be reconciled now.
+func (l *link) storeReport(report api.Report) bool {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	news := !sameReport(l.report, report)
 	l.report, l.heard = report, l.clock.Now()
 	contact := l.contact()
@@ -272,10 +290,7 @@ func (l *link) receive(report api.Report) {
 	if news && !l.allowChange() {
 		news, l.owed = false, true
 	}
-	l.mu.Unlock()
-	if news {
-		l.changed(l.unit)
-	}
+	return news
 }
 
 // allowChange reports whether a report may cause a change now.
@@ -293,14 +308,19 @@ func (l *link) allowChange() bool {
 
 // check reports changes of the contact and delayed changes.
 func (l *link) check() {
+	if l.updateContact() {
+		l.changed(l.unit)
+	}
+}
+
+// updateContact reports whether the Unit must be reconciled now.
+func (l *link) updateContact() bool {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	contact := l.contact()
 	news := contact != l.inContact || l.owed
 	l.inContact, l.owed = contact, false
-	l.mu.Unlock()
-	if news {
-		l.changed(l.unit)
-	}
+	return news
 }
 
 // contact reports whether the runtime sends reports, takes orders and belongs to the Unit.

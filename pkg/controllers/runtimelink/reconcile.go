@@ -51,20 +51,32 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 		}
 		l.stop()
 		news = true
+		_, runs := pods[uid]
+		doubtful := !runs && l.state().leavesDoubt(ended[uid])
 		c.mu.Lock()
 		delete(c.links[unit], uid)
-		if _, runs := pods[uid]; !runs && l.state().leavesDoubt(ended[uid]) {
+		if doubtful {
 			c.gone[unit] = append(c.gone[unit], l)
 		}
 		c.mu.Unlock()
 	}
+	if c.startLinks(ctx, unit, pods, going) || news {
+		changed(unit)
+	}
+	// After a timeout, some pods have no link yet.
+	return work.Again{}, ctx.Err()
+}
+
+// startLinks starts a link to each pod that has none, and reports whether it started any.
+func (c *Controller) startLinks(ctx context.Context, unit types.NamespacedName, pods map[types.UID]podFacts, going map[types.UID]bool) (started bool) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	for uid, pod := range pods {
 		if c.links[unit][uid] != nil || ctx.Err() != nil {
 			continue
 		}
 		l := &link{
-			unit: unit, pod: pod, clock: c.clock, began: c.clock.Now(), terminating: going[uid], changed: changed, distrusted: c.distrusted,
+			unit: unit, pod: pod, clock: c.clock, began: c.clock.Now(), terminating: going[uid], changed: c.changed, distrusted: c.distrusted,
 			runtime: c.connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(api.Port))),
 			news:    make(chan struct{}, 1),
 		}
@@ -78,17 +90,12 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 		c.links[unit][uid] = l
 		// The link outlives the reconcile. Run stops it.
 		l.start(context.WithoutCancel(ctx), order)
-		news = true
+		started = true
 	}
 	if len(c.links[unit]) == 0 {
 		delete(c.links, unit)
 	}
-	c.mu.Unlock()
-	if news {
-		changed(unit)
-	}
-	// After a timeout, some pods have no link yet.
-	return work.Again{}, ctx.Err()
+	return started
 }
 
 // podsOf returns the running pods of a Unit's runtimes, those that are being deleted, and those whose containers have ended.

@@ -102,6 +102,11 @@ func (d *draft) executeIfReady() {
 		d.refuseCommand(c, "the Unit is being deleted")
 		return
 	}
+	if d.unsupervised != "" {
+		// An override cannot help: the runtime would not get the order.
+		d.refuseCommand(c, "%s", d.unsupervised)
+		return
+	}
 	if latch := d.runtime.latch(d.unit); latch != nil {
 		d.refuseCommand(c, "%s. Try again in a moment", joinSome(latchMessages(latch)))
 		return

@@ -18,6 +18,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -57,6 +58,8 @@ type Options struct {
 	// NewEpisode returns a unique name for a new hold.
 	NewEpisode func() string
 	Metrics    *Metrics
+	// Tracker has the objects that controllers cannot reconcile.
+	Tracker *failure.Tracker
 }
 
 // Evidence has facts about modules that are not stored. *iomodule.Controller implements it.
@@ -84,8 +87,10 @@ type Controller struct {
 	wall       func() time.Time
 	newEpisode func() string
 
-	units   physicallisters.UnitLister
-	modules physicallisters.IOModuleLister
+	units          physicallisters.UnitLister
+	modules        physicallisters.IOModuleLister
+	controlModules physicallisters.ControlModuleLister
+	tracker        *failure.Tracker
 
 	required             *required
 	index                *effective.Index
@@ -110,17 +115,17 @@ type Controller struct {
 	alarmEvents *hosted.Events
 }
 
-// New returns a controller, and registers it with the runtimes and the evidence.
+// New returns a controller, and registers it with the runtimes, the evidence and the tracker.
 func New(o Options) *Controller {
 	c := &Controller{
 		client: o.Client, runtimes: o.Runtimes, evidence: o.Evidence, clock: o.Clock, wall: o.Wall, newEpisode: o.NewEpisode,
-		units: o.Units.Lister(), modules: o.Modules.Lister(),
+		units: o.Units.Lister(), modules: o.Modules.Lister(), controlModules: o.ControlModules.Lister(), tracker: o.Tracker,
 		required:    newRequired(),
 		index:       effective.NewIndex(),
 		newestUnits: newNewest[*v1alpha1.Unit](), newestModules: newNewest[*v1alpha1.IOModule](),
 		unitAges: newStateAges(o.Clock), moduleAges: newStateAges(o.Clock), losses: newLosses(o.Clock), runtimesLost: newStateAges(o.Clock),
 		failures: newFailures(), metrics: o.Metrics,
-		queue:      work.NewQueue("unit", firstRetry, lastRetry, o.Clock),
+		queue:      work.NewQueue(controllerName, firstRetry, lastRetry, o.Clock),
 		alarmQueue: work.NewQueue("unitalarms", firstRetry, lastRetry, o.Clock),
 		alarmPace:  flowcontrol.NewTokenBucketRateLimiter(alarmWrites, 1), alarmEvents: hosted.NewEvents(o.Recorder, o.Clock),
 	}
@@ -138,12 +143,13 @@ func New(o Options) *Controller {
 	})
 	o.Evidence.OnUnstored(func(module types.NamespacedName) { c.addUrgent(c.required.unitsOf(module)) })
 	o.Evidence.Prefer(c.canHold)
+	o.Tracker.OnChange(c.failureChanged)
 	return c
 }
 
 // Run reconciles until the context ends, and returns after all of its goroutines have ended. Call it once.
 func (c *Controller) Run(ctx context.Context) error {
-	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName("unit"))
+	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName(controllerName))
 	defer c.queue.ShutDown()
 	defer c.alarmQueue.ShutDown()
 	// With incomplete caches, a Unit would require too few modules.
@@ -156,11 +162,11 @@ func (c *Controller) Run(ctx context.Context) error {
 	var beside sync.WaitGroup
 	beside.Go(func() { c.runPatrols(ctx) })
 	beside.Go(func() {
-		work.Workers{Kind: "unit", Count: 1, Timeout: reconcileTimeout, Reconcile: c.storeAlarms}.Run(ctx, c.alarmQueue)
+		work.Workers{Object: failure.Unit.Named, Count: 1, Timeout: reconcileTimeout, Reconcile: c.storeAlarms}.Run(ctx, c.alarmQueue)
 	})
 	defer beside.Wait()
 	defer c.delayedEvents.sendAll()
-	work.Workers{Kind: "unit", Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile}.Run(ctx, c.queue)
+	work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.supervise}.Run(ctx, c.queue)
 	return nil
 }
 

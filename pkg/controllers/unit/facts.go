@@ -23,7 +23,9 @@ type facts struct {
 	live bool
 	// invalid has a message for each tag that cannot work.
 	invalid []string
-	runtime runtime
+	// unsupervised is why the server may miss a fault of the Unit, or "".
+	unsupervised string
+	runtime      runtime
 	// inState is how long this process has seen the Unit in its state.
 	inState time.Duration
 	now     metav1.Time

@@ -30,6 +30,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -72,6 +73,9 @@ type plant struct {
 	metrics  *prometheus.Registry
 	episodes int
 	events   []string
+	tracker  *failure.Tracker
+	// tracksPanics lets the test continue after a panic of the controller.
+	tracksPanics bool
 }
 
 // wallClock is a clock that users can set.
@@ -424,15 +428,23 @@ type leader struct {
 	informs informers.SharedInformerFactory
 }
 
+func newTracker() *failure.Tracker {
+	return failure.NewTracker(failure.NewMetrics(prometheus.NewRegistry()))
+}
+
 // lead starts controllers without any state.
 func (p *plant) lead() *leader {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &leader{cancel: cancel, plant: p, informs: informers.NewSharedInformerFactory(p.fake, 0)}
 	physical := l.informs.Physical().V1alpha1()
 	p.metrics = prometheus.NewRegistry()
+	p.tracker = newTracker()
+	if p.tracksPanics {
+		ctx = p.tracker.NewContext(ctx, controllerName)
+	}
 	c := New(Options{
-		Metrics: NewMetrics(p.metrics),
-		Client:  p.client, Units: physical.Units(), ControlModules: physical.ControlModules(), Modules: physical.IOModules(), Profiles: physical.DeviceProfiles(),
+		Metrics: NewMetrics(p.metrics), Tracker: p.tracker,
+		Client: p.client, Units: physical.Units(), ControlModules: physical.ControlModules(), Modules: physical.IOModules(), Profiles: physical.DeviceProfiles(),
 		Runtimes: p.runtimes, Evidence: evidence{p},
 		Recorder: p, Clock: clock.RealClock{}, Wall: p.clock.Now,
 		NewEpisode: func() string {

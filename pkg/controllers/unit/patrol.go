@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 // patrolPeriod is the time between two checks of the store. It bounds the time until a fault holds a Unit if a watch does not deliver it.
@@ -132,7 +133,6 @@ func inPages[L kruntime.Object, T any](ctx context.Context, list func(context.Co
 	})
 	pages.PageSize, pages.PageBufferSize = pageSize, 0
 	return pages.EachListItem(ctx, metav1.ListOptions{FieldSelector: selector.String()}, func(object kruntime.Object) error {
-		each(any(object).(*T))
-		return nil
+		return panics.Try(func() { each(any(object).(*T)) })
 	})
 }

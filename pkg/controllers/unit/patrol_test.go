@@ -76,7 +76,7 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 		informs := informers.NewSharedInformerFactory(p.fake, 0).Physical().V1alpha1()
 		c := New(Options{
 			Client: hangingModules{p.fake.PhysicalV1alpha1()}, Units: informs.Units(), ControlModules: informs.ControlModules(), Modules: informs.IOModules(), Profiles: informs.DeviceProfiles(),
-			Runtimes: p.runtimes, Evidence: evidence{p}, Recorder: p, Clock: clock.RealClock{}, Wall: p.clock.Now,
+			Runtimes: p.runtimes, Evidence: evidence{p}, Recorder: p, Clock: clock.RealClock{}, Wall: p.clock.Now, Tracker: newTracker(),
 		})
 		defer c.queue.ShutDown()
 		defer c.alarmQueue.ShutDown()

@@ -143,6 +143,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		f.runtime.lostFor = c.runtimesLost.age(keyOf(unit), observedState{uid: unit.UID})
 	}
 	c.addLinks(&f)
+	f.unsupervised = c.checkSupervision(unit, modules)
 	return f
 }
 

@@ -41,6 +41,10 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if err != nil {
 		return work.Again{}, err
 	}
+	if f.unsupervised != "" && isa88.Holdable(stateOf(f.unit)) {
+		// Stop the orders also if the status cannot be stored.
+		c.runtimes.Forget(key)
+	}
 	var conflict error
 	for attempt := 0; attempt < attempts; attempt++ {
 		d := decide(f)
@@ -77,7 +81,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			}
 			return work.Again{}, ignoreNotFound(err)
 		}
-		if order := orderOf(stored, f.runtime); isa88.Holdable(order.State) && c.storeMayMissFault(f) {
+		if order := orderOf(stored, f.runtime); isa88.Holdable(order.State) && (f.unsupervised != "" || c.storeMayMissFault(f)) {
 			// The same: the server may not know of a fault.
 			c.runtimes.Forget(key)
 		} else {

@@ -27,6 +27,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers/physical/v1alpha1"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -162,7 +163,7 @@ func New(o Options) *Controller {
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	return work.Run(ctx, "unitruntime", c.queue, c.sources, work.Workers{Kind: "unit", Count: workers, Timeout: timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, "unitruntime", c.queue, c.sources, work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile})
 }
 
 // Reconsider checks the certificate and the Units of a namespace soon. Call it when a peer refuses a certificate: no informer watches the

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"sync"
 	"syscall"
 
 	"github.com/cosi-project/runtime/pkg/safe"
@@ -16,6 +15,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc/codes"
 
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
@@ -50,7 +50,7 @@ func ReadHardware(ctx context.Context, cosi state.State) (Hardware, error) {
 	var (
 		hw                                   Hardware
 		system, links, disks, stage, version error
-		reading                              sync.WaitGroup
+		reading                              panics.Group
 	)
 
 	// Send all requests in parallel over the same connection, to save round trips.

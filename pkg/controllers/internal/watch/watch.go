@@ -26,13 +26,14 @@ func Follow(ctx context.Context, sources ...Source) (stop func(), synced bool, e
 	}
 	var have []cache.InformerSynced
 	for _, s := range sources {
-		registration, err := s.Informer.AddEventHandler(s.Handler)
+		handler := newGuarded(ctx, s.Handler)
+		registration, err := s.Informer.AddEventHandler(handler)
 		if err != nil {
 			stop()
 			return func() {}, false, fmt.Errorf("add an event handler: %w", err)
 		}
 		// It fails only for the registration of another informer.
-		undo = append(undo, func() { _ = s.Informer.RemoveEventHandler(registration) })
+		undo = append(undo, func() { _ = s.Informer.RemoveEventHandler(registration) }, handler.stop)
 		have = append(have, registration.HasSynced)
 	}
 	return stop, cache.WaitForCacheSync(ctx.Done(), have...), nil

@@ -13,13 +13,14 @@ import (
 // delay the others.
 type Queue struct {
 	workqueue.TypedRateLimitingInterface[types.NamespacedName]
+	name  string
 	order *order
 }
 
 // NewQueue returns a queue. The delays after failed reconciles grow from first to last.
 func NewQueue(name string, first, last time.Duration, c clock.WithTicker) Queue {
 	o := newOrder()
-	return Queue{order: o, TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(
+	return Queue{name: name, order: o, TypedRateLimitingInterface: workqueue.NewTypedRateLimitingQueueWithConfig(
 		workqueue.NewTypedItemExponentialFailureRateLimiter[types.NamespacedName](first, last),
 		workqueue.TypedRateLimitingQueueConfig[types.NamespacedName]{
 			Name: name, Clock: c,

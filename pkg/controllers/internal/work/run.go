@@ -2,15 +2,17 @@ package work
 
 import (
 	"context"
-	"sync"
 
+	"golang.org/x/sync/errgroup"
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 // Run runs a controller until ctx ends, and returns when all its goroutines have ended. The handlers of the sources add keys to the queue.
-// The workers start when the handlers have seen all existing objects. The functions in beside run at the same time as the workers.
+// The workers start when the handlers have seen all existing objects. The functions in beside run at the same time as the workers. If one
+// of them panics, the controller ends with an error.
 func Run(ctx context.Context, name string, q Queue, sources []watch.Source, workers Workers, beside ...func(context.Context)) error {
 	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName(name))
 	defer q.ShutDown()
@@ -22,14 +24,13 @@ func Run(ctx context.Context, name string, q Queue, sources []watch.Source, work
 		return err
 	}
 
-	var running sync.WaitGroup
-	defer running.Wait()
+	running, ctx := errgroup.WithContext(ctx)
 
 	for _, run := range beside {
-		running.Go(func() { run(ctx) })
+		running.Go(func() error { return panics.Try(func() { run(ctx) }) })
 	}
 
 	workers.Run(ctx, q)
 
-	return nil
+	return running.Wait()
 }

@@ -10,6 +10,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 // Key returns the key of an object in a queue.
@@ -31,12 +34,12 @@ func Backoff() Again { return Again{backoff: true} }
 
 // Workers reconcile the keys of a queue.
 type Workers struct {
-	// Kind is the kind of the keys in the log.
-	Kind string
+	// Object returns the object of a key. It fails if Reconcile panics.
+	Object func(types.NamespacedName) failure.Object
 	// Count is the number of keys that are reconciled at the same time. Timeout bounds one reconcile.
 	Count   int
 	Timeout time.Duration
-	// Reconcile updates the object of a key. After an error it is repeated like Backoff.
+	// Reconcile updates the object of a key. After an error or a panic it is repeated like Backoff.
 	Reconcile func(context.Context, types.NamespacedName) (Again, error)
 }
 
@@ -68,12 +71,18 @@ func (w Workers) next(ctx context.Context, q Queue) bool {
 		return true // Only drain the queue.
 	}
 
-	logger := klog.FromContext(ctx).WithValues(w.Kind, key)
+	object := w.Object(key)
+	logger := klog.FromContext(ctx).WithValues("object", object)
 
 	reconcileCtx, cancel := context.WithTimeout(klog.NewContext(ctx, logger), w.Timeout)
 	defer cancel()
 
-	again, err := w.Reconcile(reconcileCtx, key)
+	var again Again
+
+	err := failure.Guard(ctx, q.name, object, func() (err error) {
+		again, err = w.Reconcile(reconcileCtx, key)
+		return err
+	})
 
 	switch {
 	case apierrors.IsConflict(err):
@@ -82,6 +91,11 @@ func (w Workers) next(ctx context.Context, q Queue) bool {
 	case err != nil && ctx.Err() == nil:
 		logger.Error(err, "Reconcile failed")
 		q.AddRateLimited(key)
+
+		if panics.Is(err) && again.after > 0 {
+			// The other objects of the key do not wait for the one that failed.
+			q.AddAfter(key, again.after)
+		}
 	case err != nil: // The controller stops.
 	case again.backoff:
 		q.AddRateLimited(key)

@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 )
 
 // Req: A-06
@@ -39,7 +41,7 @@ func TestNextReconcile(t *testing.T) {
 					defer close(done)
 
 					Workers{
-						Kind: "thing", Count: 1, Timeout: time.Second,
+						Object: failure.Unit.Named, Count: 1, Timeout: time.Second,
 						Reconcile: func(ctx context.Context, key types.NamespacedName) (Again, error) {
 							if _, bounded := ctx.Deadline(); !bounded || key.Name != "a" {
 								t.Errorf("have key %v, deadline %v", key, bounded)
@@ -82,7 +84,7 @@ func TestRunReturnsAfterReconciles(t *testing.T) {
 		}()
 
 		Workers{
-			Kind: "thing", Count: 1, Timeout: time.Hour,
+			Object: failure.Unit.Named, Count: 1, Timeout: time.Hour,
 			Reconcile: func(ctx context.Context, _ types.NamespacedName) (Again, error) {
 				started++
 				<-ctx.Done()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 const (
@@ -57,7 +58,7 @@ func follow(ctx context.Context, runtimes Runtimes, unit *physical.Unit, bookmar
 		pending: map[api.TagKey]api.TagValue{}, removed: map[api.TagKey]bool{},
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- runtimes.FollowTags(ctx, unit, f.handle) }()
+	go func() { ended <- panics.Catch(func() error { return runtimes.FollowTags(ctx, unit, f.handle) }) }()
 
 	timeout := clock.NewTimer(snapshotTimeout)
 	defer timeout.Stop()

@@ -1,0 +1,68 @@
+package apiserver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+)
+
+// ControllerNames returns the controllers that --controllers can select.
+func ControllerNames() []string {
+	return []string{
+		"activeunits", "bootstrap", "clusterstatus", "controlmodule", "devicescan", "discovery", "heartbeat", "iomodule",
+		"machineconfiguration", "machinestate", "networkprobe", "nodebinding", "runtimelink", "unit", "unitruntime",
+	}
+}
+
+// ControllerSelection is the value of --controllers. NAME enables a controller, -NAME disables it, and * enables all others. As in
+// kube-controller-manager, the first entry with a name decides.
+type ControllerSelection []string
+
+// Validate refuses unknown names.
+func (s ControllerSelection) Validate() error {
+	for _, entry := range s {
+		if entry != "*" && !slices.Contains(ControllerNames(), strings.TrimPrefix(entry, "-")) {
+			return fmt.Errorf("%q is not a controller. Use *, NAME or -NAME with: %s", entry, strings.Join(ControllerNames(), ", "))
+		}
+	}
+	return nil
+}
+
+func (s ControllerSelection) enables(name string) bool {
+	for _, entry := range s {
+		if strings.TrimPrefix(entry, "-") == name {
+			return entry == name
+		}
+	}
+	return slices.Contains(s, "*")
+}
+
+func (s ControllerSelection) disabled() []string {
+	return slices.DeleteFunc(ControllerNames(), s.enables)
+}
+
+// apply disables the controllers that are not selected, and connects all to the tracker.
+func (s ControllerSelection) apply(tracker *failure.Tracker, controllers map[string]runner) map[string]runner {
+	selected := make(map[string]runner, len(controllers))
+	for name, controller := range controllers {
+		selected[name] = runnerFunc(func(ctx context.Context) error {
+			if slices.Contains(s.disabled(), name) {
+				klog.InfoS("--controllers disables a controller", "controller", name)
+				// With an ended context, Run only releases the queues.
+				<-ctx.Done()
+			}
+			return controller.Run(tracker.NewContext(ctx, name))
+		})
+	}
+	return selected
+}
+
+type runnerFunc func(context.Context) error
+
+// Run implements runner.
+func (f runnerFunc) Run(ctx context.Context) error { return f(ctx) }

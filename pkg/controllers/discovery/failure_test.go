@@ -1,0 +1,24 @@
+package discovery
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+// Req: I-09
+func TestPanicsSkipNoOtherCandidate(t *testing.T) {
+	var calls atomic.Int32
+
+	err := panics.Try(func() {
+		forEach(t.Context(), nil, make([]int, 2*Concurrency), func(context.Context, int) {
+			calls.Add(1)
+			panic("bug")
+		})
+	})
+	if err == nil || calls.Load() != 2*Concurrency {
+		t.Errorf("have %d calls, error %v", calls.Load(), err)
+	}
+}

@@ -1,0 +1,156 @@
+// Package failure limits a panic in a controller to the object that caused it, and tracks the objects that failed (I-09).
+package failure
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Reasons of the condition ReconcileFailed.
+const (
+	ReasonInternalError      = "InternalError"
+	ReasonDependencyFailed   = "DependencyFailed"
+	ReasonControllerDisabled = "ControllerDisabled"
+)
+
+// Failure is why an object is not reconciled. The zero value means that it is.
+type Failure struct{ Reason, Message string }
+
+// Source is the part of a controller that reports a failure.
+type Source struct{ Controller, Step string }
+
+// Supervises reports whether the server needs the controller to notice a fault and to hold a Unit.
+func (s Source) Supervises() bool {
+	return slices.Contains([]string{"controlmodule", "iomodule", "networkprobe", "runtimelink", "unit", "unitruntime"}, s.Controller)
+}
+
+// Metrics count the failures. They outlive a Tracker.
+type Metrics struct {
+	panics   *prometheus.CounterVec
+	failures *prometheus.GaugeVec
+}
+
+// NewMetrics registers the metrics.
+func NewMetrics(registry prometheus.Registerer) *Metrics {
+	m := &Metrics{
+		panics: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "fieldplane_reconcile_panics_total", Help: "Panics of a controller while it worked on an object.",
+		}, []string{"controller"}),
+		failures: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "fieldplane_reconcile_failures", Help: "Current causes of the condition ReconcileFailed, by the kind of the failed object.",
+		}, []string{"controller", "kind"}),
+	}
+	registry.MustRegister(m.panics, m.failures)
+	return m
+}
+
+// Reset removes the current failures. Call it when the controllers have stopped.
+func (m *Metrics) Reset() { m.failures.Reset() }
+
+// Tracker has the current failures of one set of controllers.
+type Tracker struct {
+	metrics   *Metrics
+	listeners []func(Object, Source)
+
+	mu       sync.Mutex
+	failures map[Object]map[Source]Failure
+}
+
+// NewTracker returns a tracker. If a disabled controller supervises Units, all Units are failed.
+func NewTracker(metrics *Metrics, disabled ...string) *Tracker {
+	metrics.Reset()
+	t := &Tracker{metrics: metrics, failures: map[Object]map[Source]Failure{}}
+	for _, name := range disabled {
+		if source := (Source{Controller: name}); source.Supervises() {
+			message := fmt.Sprintf("The Unit is not supervised: controller %s is off. Enable it in --controllers of the server", name)
+			t.Set(Object{Kind: Unit}, source, Failure{ReasonControllerDisabled, message})
+		}
+	}
+	return t
+}
+
+// OnChange adds a function that is called when a failure begins, changes or ends. Call it before the controllers run. The function must
+// not block.
+func (t *Tracker) OnChange(changed func(Object, Source)) { t.listeners = append(t.listeners, changed) }
+
+// Set stores a failure or its end, and reports whether that is a change.
+func (t *Tracker) Set(object Object, source Source, f Failure) bool {
+	if !t.store(object, source, f) {
+		return false
+	}
+	for _, changed := range t.listeners {
+		changed(object, source)
+	}
+	return true
+}
+
+func (t *Tracker) store(object Object, source Source, f Failure) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	sources := t.failures[object]
+	if sources[source] == f {
+		return false
+	}
+	if sources == nil {
+		sources = map[Source]Failure{}
+		t.failures[object] = sources
+	}
+	before := len(sources)
+	sources[source] = f
+	if f == (Failure{}) {
+		delete(sources, source)
+	}
+	if len(sources) == 0 {
+		delete(t.failures, object)
+	}
+	t.metrics.failures.WithLabelValues(source.Controller, string(object.Kind)).Add(float64(len(sources) - before))
+	return true
+}
+
+// Forget ends the failures of a deleted object.
+func (t *Tracker) Forget(object Object) {
+	t.mu.Lock()
+	sources := maps.Clone(t.failures[object])
+	t.mu.Unlock()
+	for source := range sources {
+		t.Set(object, source, Failure{})
+	}
+}
+
+// Empty reports whether no object is failed.
+func (t *Tracker) Empty() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.failures) == 0
+}
+
+// Find returns a failure of an object from the sources that match. Of several failures, it always returns the same one.
+func (t *Tracker) Find(object Object, matches func(Source) bool) (first Failure, found bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, scope := range []Object{object, {Kind: object.Kind, Namespace: object.Namespace}, {Kind: object.Kind}} {
+		for source, f := range t.failures[scope] {
+			if matches(source) && (!found || f.Message < first.Message) {
+				first, found = f, true
+			}
+		}
+	}
+	return first, found
+}
+
+// Names returns the names of the failed objects of a kind in a namespace.
+func (t *Tracker) Names(kind Kind, namespace string) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var names []string
+	for object := range t.failures {
+		if object.Kind == kind && object.Namespace == namespace {
+			names = append(names, object.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,31 @@
+package networkprobe
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+)
+
+// Req: I-09
+func TestPlanLeavesOutModulesThatPanic(t *testing.T) {
+	tracker := failure.NewTracker(failure.NewMetrics(prometheus.NewRegistry()))
+	ctx := tracker.NewContext(t.Context(), "networkprobe")
+	modules := []*v1alpha1.IOModule{{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, {ObjectMeta: metav1.ObjectMeta{Name: "b"}}}
+	for _, bad := range [][]string{{"a"}, {"b"}, nil} {
+		shards, failed, err := planWithoutFailed(ctx, modules, func(modules []*v1alpha1.IOModule) ([]shard, error) {
+			if slices.ContainsFunc(modules, func(m *v1alpha1.IOModule) bool { return slices.Contains(bad, m.Name) }) {
+				panic("bug")
+			}
+			return make([]shard, len(modules)), nil
+		})
+		names := tracker.Names(failure.IOModule, "")
+		if err != nil || len(shards) != len(modules)-len(bad) || len(failed) != len(bad) || !slices.Equal(names, bad) {
+			t.Errorf("%v: have %d shards, failed modules %v, errors %v, %v", bad, len(shards), names, failed, err)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package unit
+
+import (
+	"context"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+const (
+	// controllerName is also the name of the queue, and of its step in failures.
+	controllerName = "unit"
+	// dependenciesStep fails a Unit because an object that it needs has failed.
+	dependenciesStep = "dependencies"
+)
+
+// supervise reconciles a Unit. After a panic it stops the orders, so that the runtime holds the Unit by itself if it loses a device.
+func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (again work.Again, err error) {
+	if caught := panics.Try(func() { again, err = c.reconcile(ctx, key) }); caught != nil {
+		c.runtimes.Forget(key)
+		panic(caught)
+	}
+	return again, err
+}
+
+// endsSupervision reports whether the server may miss a fault because of a failure. The results of former reconciles do not count.
+func endsSupervision(s failure.Source) bool {
+	return s.Supervises() && (s.Controller != controllerName || s.Step != controllerName && s.Step != dependenciesStep)
+}
+
+// failureChanged queues the Units that may depend on an object.
+func (c *Controller) failureChanged(object failure.Object, source failure.Source) {
+	if !endsSupervision(source) {
+		return
+	}
+	if object.Kind == failure.Unit && object.Name != "" {
+		c.queue.AddUrgent(types.NamespacedName{Namespace: object.Namespace, Name: object.Name})
+		return
+	}
+	// The error of a cache is always nil.
+	units, _ := c.units.Units(object.Namespace).List(labels.Everything())
+	for _, unit := range units {
+		c.queue.Add(keyOf(unit))
+	}
+}
+
+// checkSupervision returns why the server may miss a fault of the Unit, or "". It fails the Unit if an object that it needs has failed.
+func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) string {
+	if c.tracker.Empty() {
+		return ""
+	}
+	// Take the first name, so that the message is stable.
+	var first string
+	for _, object := range c.dependencies(unit, modules) {
+		name := fmt.Sprintf("%s %s", object.Kind, object.Name)
+		if _, failed := c.tracker.Find(object, endsSupervision); failed && (first == "" || name < first) {
+			first = name
+		}
+	}
+	var inherited failure.Failure
+	if first != "" {
+		inherited.Reason = failure.ReasonDependencyFailed
+		inherited.Message = fmt.Sprintf("The Unit is not supervised: %s cannot be reconciled. See its conditions and the server's log", first)
+	}
+	c.tracker.Set(failure.Of(unit), failure.Source{Controller: controllerName, Step: dependenciesStep}, inherited)
+	if f, failed := c.tracker.Find(failure.Of(unit), endsSupervision); failed {
+		return f.Message
+	}
+	return inherited.Message
+}
+
+// dependencies returns the objects from which the server learns of the Unit's faults.
+func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failure.Object {
+	var objects []failure.Object
+	add := func(kind failure.Kind, name string) {
+		if name != "" {
+			objects = append(objects, failure.Object{Kind: kind, Namespace: unit.Namespace, Name: name})
+		}
+	}
+	add(failure.Pod, unit.Status.RuntimePodName)
+	// The index of required modules may lack a ControlModule that failed.
+	for _, name := range c.tracker.Names(failure.ControlModule, unit.Namespace) {
+		if stored, err := c.controlModules.ControlModules(unit.Namespace).Get(name); err == nil && stored.Spec.UnitRef.Name == unit.Name {
+			add(failure.ControlModule, name)
+		}
+	}
+	for _, m := range modules {
+		stored, err := c.modules.IOModules(unit.Namespace).Get(m.name)
+		if err != nil {
+			continue // A missing module holds the Unit.
+		}
+		add(failure.IOModule, m.name)
+		add(failure.DeviceProfile, effective.ProfileName(&stored.Spec))
+		add(failure.Pod, stored.Status.ProbePodName)
+		add(failure.ConfigMap, stored.Status.ProbePodName)
+		if ref := stored.Spec.ControllerRef; ref != nil {
+			add(failure.Controller, ref.Name)
+		}
+	}
+	return objects
+}

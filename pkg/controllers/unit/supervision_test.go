@@ -1,0 +1,102 @@
+package unit
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// wantOrder checks the order that the server repeats; "" means none.
+func (p *plant) wantOrder(unit string, want isa88.State) {
+	p.t.Helper()
+	synctest.Wait()
+	p.runtimes.mu.Lock()
+	defer p.runtimes.mu.Unlock()
+	if have := p.runtimes.of(unit).order.State; have != want {
+		p.t.Errorf("%s: have order %q, want %q", unit, have, want)
+	}
+}
+
+func (p *plant) runTwoUnits() {
+	p.module("flow", v1alpha1.ModuleOnline)
+	p.module("level", v1alpha1.ModuleOnline)
+	p.unit("reactor", isa88.Running, "flow")
+	p.unit("mixer", isa88.Running, "level")
+	p.lead()
+	p.wantOrder("reactor", isa88.Running)
+}
+
+// Req: I-09, P-16b
+func TestFailedDependencyStopsOrders(t *testing.T) {
+	for _, test := range []struct {
+		controller string
+		kind       failure.Kind
+		name       string
+		// mixer is the order of the other Unit.
+		mixer isa88.State
+	}{
+		{"iomodule", failure.IOModule, "flow", isa88.Running},
+		{"unit", failure.ControlModule, "reactor", isa88.Running},
+		{"unitruntime", failure.Unit, "reactor", isa88.Running},
+		{"runtimelink", failure.Pod, "unit-runtime-reactor", isa88.Running},
+		{"networkprobe", failure.IOModule, "", ""},
+	} {
+		t.Run(test.controller, func(t *testing.T) {
+			inPlant(t, func(t *testing.T, p *plant) {
+				p.runTwoUnits()
+				object := failure.Object{Kind: test.kind, Namespace: ns, Name: test.name}
+				source := failure.Source{Controller: test.controller, Step: "events"}
+				bug := failure.Failure{Reason: failure.ReasonInternalError, Message: "bug"}
+
+				p.tracker.Set(object, source, bug)
+				p.wantOrder("reactor", "")
+				p.wantOrder("mixer", test.mixer)
+				if _, failed := p.tracker.Find(failure.Of(p.get("reactor")), failure.Source.Supervises); !failed {
+					t.Error("the Unit does not report the failure")
+				}
+
+				p.tracker.Set(object, source, failure.Failure{})
+				p.wantOrder("reactor", isa88.Running)
+				if !p.tracker.Empty() {
+					t.Error("the Unit still reports the failure")
+				}
+
+				// Units do not need scans.
+				p.tracker.Set(object, failure.Source{Controller: "devicescan"}, bug)
+				p.change("reactor", func(*v1alpha1.Unit) {})
+				p.wantOrder("reactor", isa88.Running)
+
+				p.tracker.Set(object, source, bug)
+				p.send("reactor", v1alpha1.CommandHold, false)
+				p.wantOrder("reactor", isa88.Held)
+				p.send("reactor", v1alpha1.CommandRestart, true)
+				if command := p.want("reactor", isa88.Held).Status.LastCommand; command.Outcome != v1alpha1.CommandRefused {
+					t.Errorf("have %+v", command)
+				}
+			})
+		})
+	}
+}
+
+// Req: I-09, P-16b
+func TestPanicStopsOrdersOfOneUnit(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.tracksPanics = true
+		p.runTwoUnits()
+		p.hook(func(string, int) error { panic("bug") }, nil)
+		p.module("flow", v1alpha1.ModuleFault)
+		p.wantOrder("reactor", "")
+		p.wantOrder("mixer", isa88.Running)
+
+		p.hook(nil, nil)
+		time.Sleep(lastRetry)
+		p.wantOrder("reactor", isa88.Held)
+		if !p.tracker.Empty() {
+			t.Error("the Unit still reports the failure")
+		}
+	})
+}

@@ -1,0 +1,58 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// The test restarts the server, so it cannot run in parallel.
+//
+// Req: I-09, P-16b
+func TestUnitHoldsWithDisabledController(t *testing.T) {
+	restart := func(args ...string) {
+		ctx := context.WithoutCancel(t.Context())
+		env.Installation.Stop(ctx)
+		must(t, env.Installation.StartServer(ctx, args...))
+		must(t, env.Installation.WaitAvailable(ctx))
+	}
+	s, pump, other := newSite(t), newDevice(t, 1), newDevice(t, 1)
+	s.addModule(t, "pump", pump, 1)
+	s.addModule(t, "valve", other, 1)
+	s.addUnit(t, "mixer", v1alpha1.UnitSpec{}, outputTag("speed", "pump", speed, "5"), outputTag("valve", "valve", valve, "7"))
+	s.ready(t, "mixer")
+	s.run(t, "mixer", v1alpha1.CommandStart)
+	s.set(t, "mixer", "valve", "50")
+
+	waitForHeld := func(wantReason string) {
+		t.Helper()
+		until(t, api.Contact+faultLimit+contactLimit, "mixer", s.units().Get, func(u *v1alpha1.Unit) string {
+			reason := ""
+			if c := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionReconcileFailed); c != nil {
+				reason = c.Reason
+			}
+			if u.Status.State != v1alpha1.UnitHeld || reason != wantReason {
+				return fmt.Sprintf("is %s, and ReconcileFailed has the reason %q", u.Status.State, reason)
+			}
+			return ""
+		})
+	}
+	func() {
+		defer restart()
+		restart("--controllers=*,-iomodule")
+		pump.cut(t, "silent")
+		waitForHeld("ControllerDisabled")
+		// No controller has stored the fault.
+		s.waitForModule(t, settleLimit, "pump", v1alpha1.ModuleOnline)
+	}()
+	waitForHeld("")
+	if written := other.written(1); !slices.Contains(written, "3=7") {
+		t.Errorf("the other device was written %q", written)
+	}
+}

@@ -5,12 +5,13 @@ import (
 	"crypto/subtle"
 	"embed"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/gorilla/websocket"
+
+	"github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane/connection"
 )
 
 // page has the files of the page. hack/update-console.sh makes them from web/.
@@ -24,8 +25,10 @@ const (
 	contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self' ws://%s; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
 
-// server serves the page to one user on this computer. Other pages in the user's browser reach it too, so each request must prove that it
-// comes from the page.
+// server serves the page to one user on this computer. The files of the page are public. All data and actions use one WebSocket,
+// which begins with a login.
+//
+// There is no cookie, because browsers send cookies to all ports of a host, and other users can listen on these.
 type server struct {
 	*clusters
 	// address is HOST:PORT, as in the address bar.
@@ -34,8 +37,14 @@ type server struct {
 	mu sync.Mutex
 	// token is in the printed link and works once. It is empty after that.
 	token string
-	// secret is the value of the cookie.
+	// secret is what the page gets for the token. It is valid until this process ends.
 	secret string
+}
+
+// login is the first message of a page. The response to it has only the secret.
+type login struct {
+	Token  string `json:"token,omitempty"`
+	Secret string `json:"secret,omitempty"`
 }
 
 func newServer(all *clusters, address string) *server {
@@ -43,12 +52,6 @@ func newServer(all *clusters, address string) *server {
 }
 
 func (s *server) link() string { return "http://" + s.address + "/?token=" + s.token }
-
-// cookie has the port in its name, because browsers send cookies to all ports of a host.
-func (s *server) cookie() string {
-	_, port, _ := net.SplitHostPort(s.address)
-	return "fieldplane-console-" + port
-}
 
 func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
@@ -70,15 +73,6 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Only the console itself may use this address.", http.StatusForbidden)
 	case r.Method != http.MethodGet:
 		http.Error(w, "The console takes only GET.", http.StatusMethodNotAllowed)
-	case s.enters(r):
-		http.SetCookie(w, &http.Cookie{Name: s.cookie(), Value: s.secret, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
-		// The browser does not send the cookie with a redirect from another site, such as a terminal in the browser. A refresh is a new request of this site.
-		header.Set("Refresh", "0; url=/")
-		// The browser must not look for an icon before it has the cookie.
-		header.Set("Content-Type", "text/html")
-		_, _ = io.WriteString(w, `<!doctype html><link rel="icon" href="icon.svg">`)
-	case !s.known(r):
-		http.Error(w, "This link works only once. To open the console again, run: kubectl fieldplane console", http.StatusForbidden)
 	case r.URL.Path == "/live":
 		s.serveLive(w, r, origin)
 	case r.URL.Path == "/":
@@ -88,36 +82,45 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// enters reports whether the request has the token of the link, which works once.
-func (s *server) enters(r *http.Request) bool {
-	given := r.URL.Query().Get("token")
-	if r.URL.Path != "/" || given == "" {
-		return false
-	}
+// authenticate reports whether a login has the secret or the unused token. It uses up the token.
+func (s *server) authenticate(given login) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.token == "" || !equal(given, s.token) {
-		return s.known(r) // The user loads the link again.
+	if s.token != "" && equal(given.Token, s.token) {
+		s.token = ""
+		return true
 	}
-	s.token = ""
-	return true
+	return equal(given.Secret, s.secret)
 }
 
-// known reports whether the request has the cookie.
-func (s *server) known(r *http.Request) bool {
-	cookie, err := r.Cookie(s.cookie())
-	return err == nil && equal(cookie.Value, s.secret)
+// logIn answers the first message of a page, and reports whether the page may continue.
+func (s *server) logIn(socket *websocket.Conn) bool {
+	deadline := time.Now().Add(connection.ReadTimeout)
+	_ = socket.SetReadDeadline(deadline)
+	var given login
+	if err := socket.ReadJSON(&given); err != nil {
+		return false
+	}
+	if !s.authenticate(given) {
+		_ = socket.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.ClosePolicyViolation, ""), deadline)
+		return false
+	}
+	_ = socket.SetReadDeadline(time.Time{})
+	return socket.WriteJSON(login{Secret: s.secret}) == nil
 }
 
 func (s *server) serveLive(w http.ResponseWriter, r *http.Request, origin string) {
 	// A browser always sends the origin here.
 	upgrader := websocket.Upgrader{CheckOrigin: func(*http.Request) bool { return origin != "" }}
-	connection, err := upgrader.Upgrade(w, r, nil)
+	socket, err := upgrader.Upgrade(w, r, nil)
 	if err != nil {
 		return // The upgrader has answered.
 	}
-	defer connection.Close()
-	connection.SetReadLimit(maxRequest)
+	defer socket.Close()
+	socket.SetReadLimit(maxRequest)
+	if !s.logIn(socket) {
+		return
+	}
 	// A page that ends needs no answer.
-	_ = (&session{cluster: s.selected, all: s.clusters, page: connection}).run(s.context)
+	_ = (&session{cluster: s.selected, all: s.clusters, page: socket}).run(s.context)
 }

@@ -58,7 +58,7 @@ func startServer(t *testing.T, objects ...runtime.Object) (*server, *fake.Client
 // Req: U-01
 func TestOnlyThePageReachesTheConsole(t *testing.T) {
 	s, _ := startServer(t)
-	link, address := s.link(), "http://"+s.address
+	address := "http://" + s.address
 	request := func(url string, edit func(*http.Request)) *http.Response {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -75,57 +75,83 @@ func TestOnlyThePageReachesTheConsole(t *testing.T) {
 		answer.Body.Close()
 		return answer
 	}
-	for _, path := range []string{"/", "/main.js", "/live", "/?token=", "/?token=guessed"} {
-		if answer := request(address+path, nil); answer.StatusCode != http.StatusForbidden {
-			t.Errorf("%s without the cookie: %s", path, answer.Status)
+	for _, url := range []string{s.link(), address + "/", address + "/main.js", address + "/live"} {
+		header := request(url, nil).Header
+		if header.Get("Set-Cookie") != "" || header.Get("Referrer-Policy") != "no-referrer" {
+			t.Errorf("%s lets the browser send something to other servers: %v", url, header)
+		}
+		if policy := header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
+			t.Errorf("%s has the policy %q", url, policy)
+		}
+		for want, edit := range map[int]func(*http.Request){
+			http.StatusMisdirectedRequest: func(r *http.Request) { r.Host = "attacker.example:80" },
+			http.StatusForbidden:          func(r *http.Request) { r.Header.Set("Origin", "http://127.0.0.1:1") },
+			http.StatusMethodNotAllowed:   func(r *http.Request) { r.Method = http.MethodPost },
+		} {
+			if answer := request(url, edit); answer.StatusCode != want {
+				t.Errorf("%s: have %s, want %d", url, answer.Status, want)
+			}
 		}
 	}
-	if answer := request(link, func(r *http.Request) { r.Host = "attacker.example:80" }); answer.StatusCode != http.StatusMisdirectedRequest {
-		t.Errorf("by another name: %s", answer.Status)
+	if answer := request(s.link(), nil); answer.StatusCode != http.StatusOK {
+		t.Errorf("the link gives %s", answer.Status)
 	}
-	entry := request(link, nil)
-	cookies := entry.Cookies()
-	if entry.StatusCode != http.StatusOK || len(cookies) != 1 || !cookies[0].HttpOnly || cookies[0].SameSite != http.SameSiteStrictMode || entry.Header.Get("Refresh") != "0; url=/" {
-		t.Fatalf("the link gives %s and %v", entry.Status, entry.Header)
-	}
-	if answer := request(link, nil); answer.StatusCode != http.StatusForbidden {
-		t.Errorf("the link works twice: %s", answer.Status)
-	}
-	known := func(r *http.Request) { r.AddCookie(cookies[0]) }
-	page := request(address+"/", known)
-	if policy := page.Header.Get("Content-Security-Policy"); page.StatusCode != http.StatusOK || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
-		t.Errorf("the page: %s, %s", page.Status, policy)
-	}
-	if answer := request(address+"/main.js", func(r *http.Request) { known(r); r.Header.Set("Origin", "http://127.0.0.1:1") }); answer.StatusCode != http.StatusForbidden {
-		t.Errorf("from another page: %s", answer.Status)
-	}
-	if answer := request(address+"/", func(r *http.Request) { known(r); r.Method = http.MethodPost }); answer.StatusCode != http.StatusMethodNotAllowed {
-		t.Errorf("POST: %s", answer.Status)
-	}
-	for origin, allowed := range map[string]bool{"": false, "http://attacker.example": false, address: true} {
-		header := http.Header{"Cookie": {cookies[0].String()}}
-		if origin != "" {
-			header.Set("Origin", origin)
-		}
-		connected, answer, err := websocket.DefaultDialer.DialContext(t.Context(), "ws://"+s.address+"/live", header)
-		if (err == nil) != allowed {
-			t.Errorf("a connection from %q: %v %v", origin, err, answer)
-		}
-		if err == nil {
+	for _, origin := range [][]string{nil, {"null"}, {"http://attacker.example"}, {"http://127.0.0.1:1"}} {
+		if connected, _, err := websocket.DefaultDialer.DialContext(t.Context(), "ws://"+s.address+"/live", http.Header{"Origin": origin}); err == nil {
 			connected.Close()
+			t.Errorf("a connection from %q is accepted", origin)
 		}
 	}
 }
 
-// connect opens the page's connection.
-func (s *server) connect(t *testing.T) *websocket.Conn {
+// Req: U-01
+func TestLoginNeedsUnusedLinkOrSecret(t *testing.T) {
+	s, _ := startServer(t)
+	former := newServer(s.clusters, s.address)
+	for _, step := range []struct {
+		name     string
+		first    any
+		accepted bool
+	}{
+		{"nothing", login{}, false},
+		{"a request", request{Show: &place{Site: "site-a", View: viewPlant}}, false},
+		{"login of a former console at this port", login{Token: former.token, Secret: former.secret}, false},
+		{"the token as secret", login{Secret: s.token}, false},
+		{"the link", login{Token: s.token, Secret: former.secret}, true},
+		{"the link again", login{Token: s.token}, false},
+		{"nothing, after the link was used", login{}, false},
+		{"the link again, in the same browser", login{Token: s.token, Secret: s.secret}, true},
+		{"a new tab", login{Secret: s.secret}, true},
+	} {
+		var response login
+		err := s.dial(t, step.first).ReadJSON(&response)
+		if step.accepted && response.Secret != s.secret || !step.accepted && !websocket.IsCloseError(err, websocket.ClosePolicyViolation) {
+			t.Errorf("%s: have %+v and error %v, want accepted=%t", step.name, response, err, step.accepted)
+		}
+	}
+}
+
+// dial opens a connection and sends its first message.
+func (s *server) dial(t *testing.T, first any) *websocket.Conn {
 	t.Helper()
-	header := http.Header{"Cookie": {s.cookie() + "=" + s.secret}, "Origin": {"http://" + s.address}}
-	connected, _, err := websocket.DefaultDialer.DialContext(t.Context(), "ws://"+s.address+"/live", header)
+	connected, _, err := websocket.DefaultDialer.DialContext(t.Context(), "ws://"+s.address+"/live", http.Header{"Origin": {"http://" + s.address}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { connected.Close() })
+	if err := connected.WriteJSON(first); err != nil {
+		t.Fatal(err)
+	}
+	return connected
+}
+
+// connect opens the page's connection and logs in.
+func (s *server) connect(t *testing.T) *websocket.Conn {
+	t.Helper()
+	connected := s.dial(t, login{Secret: s.secret})
+	if err := connected.ReadJSON(&login{}); err != nil {
+		t.Fatal(err)
+	}
 	return connected
 }
 

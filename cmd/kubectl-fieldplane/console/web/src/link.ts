@@ -1,9 +1,12 @@
 // The connection to the plugin. It keeps what the plugin sent, and knows whether that is current.
 import { batch, computed, signal, type Signal } from '@preact/signals'
+import { loggedIn, login } from './login'
 import type { Frame, Place, Update } from './model'
 
 // silence is the time without a message after which the page counts as disconnected. The plugin sends something each second.
 const silence = 3000
+// policyViolation is the code with which the plugin closes the connection after a wrong login.
+const policyViolation = 1008
 
 export const frame = signal<Frame | null>(null)
 export const head = signal<unknown>(null)
@@ -11,6 +14,7 @@ export const order = signal<string[]>([])
 export const shown = signal<Place | null>(null)
 export const now = signal(Date.now())
 export const delay = signal(0)
+export const refused = signal(false)
 
 const rows = new Map<string, Signal<unknown>>()
 const heard = signal(0)
@@ -20,6 +24,7 @@ export const row = <T>(key: string) => rows.get(key) as Signal<T> | undefined
 
 // outage says since when the values on the page may be old, or null.
 export const outage = computed(() => {
+  if (refused.value) return { since: heard.value, why: 'The link works only once. End the console with Ctrl-C, run kubectl fieldplane console again, and open the new link.' }
   if (!connected.value || now.value - heard.value > silence) return { since: heard.value, why: 'kubectl fieldplane console does not answer. Check whether it still runs.' }
   return frame.value?.outage ?? null
 })
@@ -65,18 +70,27 @@ function apply(update: Update) {
   }
 }
 
-export function connect() {
-  socket = new WebSocket(`ws://${location.host}/live`)
-  socket.onopen = () => {
-    send({ show: place })
-    if (sight.length) send({ sight })
-  }
-  socket.onmessage = event => batch(() => {
+function receive(event: MessageEvent) {
+  batch(() => {
     connected.value = true
     heard.value = now.value = Date.now()
     apply(JSON.parse(event.data))
   })
-  socket.onclose = () => {
+}
+
+export function connect() {
+  const opening = new WebSocket(`ws://${location.host}/live`)
+  opening.onopen = () => opening.send(JSON.stringify(login()))
+  opening.onmessage = event => {
+    loggedIn(JSON.parse(event.data))
+    refused.value = false
+    socket = opening
+    socket.onmessage = receive
+    send({ show: place })
+    if (sight.length) send({ sight })
+  }
+  opening.onclose = event => {
+    refused.value = event.code === policyViolation
     connected.value = false
     for (const action of waiting.values()) action.reject(new Error('The connection was lost. The result is unknown. Check the state before you try again.'))
     waiting.clear()

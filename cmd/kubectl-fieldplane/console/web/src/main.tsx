@@ -3,7 +3,7 @@ import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
 import { Alarms } from './alarms'
 import { Devices } from './devices'
-import { connect, delay, frame, outage, shown } from './link'
+import { connect, delay, frame, outage, refused, shown } from './link'
 import { Machines } from './machines'
 import type { Frame } from './model'
 import { Priority } from './parts'
@@ -55,7 +55,7 @@ function Header({ of }: { of: Frame }) {
 function Page() {
   const now = frame.value
   const lost = outage.value
-  if (!now) return <p class="empty">{lost && lost.since ? lost.why : 'Connecting.'}</p>
+  if (!now) return <p class="empty">{lost && (lost.since || refused.value) ? lost.why : 'Connecting.'}</p>
   const View = views[route.value.view] ?? Plant
   const hidden = Object.entries(needed).flatMap(([resource, name]) => (now.denied?.includes(resource) ? [name] : []))
   const ready = shown.value && now.ready

@@ -1,0 +1,12 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/fieldplane/fieldplane/test/browser"
+)
+
+// Req: U-01
+func TestSecretStaysInItsOrigin(t *testing.T) {
+	browser.Run(t, "origin.mjs", dayShift(t).serve(t), nil)
+}

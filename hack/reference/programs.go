@@ -36,12 +36,13 @@ func writeHelp(out *bytes.Buffer, command []string) error {
 		fmt.Fprintf(out, "\n## %s\n", strings.Join(command, " "))
 	}
 	fmt.Fprintf(out, "\n```text\n%s\n```\n", strings.TrimSpace(help.String()))
-	_, list, _ := strings.Cut(help.String(), "\nAvailable Commands:\n")
-	list, _, _ = strings.Cut(list, "\n\n")
-	for line := range strings.Lines(list) {
-		if name := strings.Fields(line)[0]; name != "help" {
-			if err := writeHelp(out, append(command[:len(command):len(command)], name)); err != nil {
-				return err
+	for _, group := range strings.Split(help.String(), " Commands:\n")[1:] {
+		list, _, _ := strings.Cut(group, "\n\n")
+		for line := range strings.Lines(list) {
+			if name := strings.Fields(line)[0]; name != "help" {
+				if err := writeHelp(out, append(command[:len(command):len(command)], name)); err != nil {
+					return err
+				}
 			}
 		}
 	}

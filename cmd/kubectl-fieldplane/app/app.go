@@ -90,12 +90,22 @@ func newCommand(env connection.Environment) *cobra.Command {
 		help(cmd, args)
 		fmt.Fprintln(env.Out, "\nUse \"kubectl options\" for a list of the flags that all commands take, for example --namespace.")
 	})
-	cmd.AddCommand(plant.NewStatusCommand(env), console.NewCommand(env))
-	cmd.AddCommand(devices.Commands(env)...)
-	cmd.AddCommand(machines.Commands(env)...)
-	cmd.AddCommand(units.Commands(env)...)
-	cmd.AddCommand(uninstall.NewCommand(env))
+	addGroup(cmd, "Plant", plant.NewStatusCommand(env), console.NewCommand(env))
+	addGroup(cmd, "Unit", units.Commands(env)...)
+	addGroup(cmd, "Device", devices.Commands(env)...)
+	addGroup(cmd, "Machine", machines.Commands(env)...)
+	addGroup(cmd, "Other", uninstall.NewCommand(env))
+	cmd.SetHelpCommandGroupID("Other")
 	return cmd
+}
+
+// addGroup adds commands that the help shows under one heading.
+func addGroup(root *cobra.Command, name string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: name, Title: name + " Commands:"})
+	for _, command := range commands {
+		command.GroupID = name
+		root.AddCommand(command)
+	}
 }
 
 // commandNames lists the commands that a user may type.

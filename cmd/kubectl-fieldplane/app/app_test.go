@@ -1,6 +1,8 @@
 package app
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,4 +45,14 @@ func TestHelpShowsExamples(t *testing.T) {
 		})
 	}
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`, "The commands are: abort, add, approve, channels, config, console, discover, doctor, export, gen-secrets, hold, import, mode, pause, pending, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, stop, tags, trust, unapprove, uninstall, unreject, write. See")
+}
+
+func TestHelpShowsEveryCommandInAGroup(t *testing.T) {
+	help := newSession().Run(t, "--help").WantOK(t).Out
+	// Commands without a group get another heading: "Additional Commands".
+	have := regexp.MustCompile(`(?m)^.* Commands:$`).FindAllString(help, -1)
+	want := []string{"Plant Commands:", "Unit Commands:", "Device Commands:", "Machine Commands:", "Other Commands:"}
+	if !slices.Equal(have, want) {
+		t.Errorf("have the headings %q, want %q. Add each command with addGroup:\n%s", have, want, help)
+	}
 }

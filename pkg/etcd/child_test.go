@@ -14,6 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 )
 
@@ -25,16 +26,26 @@ const (
 // TestMain runs a server in the test binary if a test has started it as a child
 // process.
 func TestMain(m *testing.M) {
+	// Small files are quick to copy, and the log continues in a new file after a few writes.
+	wal.SegmentSizeBytes = 32 << 10
 	if dir := os.Getenv(childDataDir); dir != "" {
 		os.Exit(serveAsChild(dir))
 	}
 	os.Exit(m.Run())
 }
 
+// hurry makes etcd elect itself at once, and do after a few writes what it does after thousands.
+func hurry(cfg *embed.Config) {
+	cfg.TickMs = 5
+	cfg.ElectionMs = 50
+	cfg.SnapshotCount = 40
+}
+
 func serveAsChild(dir string) int {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	s, err := start(ctx, Options{DataDir: dir}, func(cfg *embed.Config) {
+		hurry(cfg)
 		cfg.UnsafeNoFsync = os.Getenv(childUnsafe) != ""
 	})
 	if err != nil {

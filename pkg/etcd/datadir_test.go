@@ -30,9 +30,11 @@ func TestPrepareDataDir(t *testing.T) {
 		{name: "file is refused", want: "not a directory", setup: func(t *testing.T, dir string) {
 			must(t, os.WriteFile(dir, nil, 0o600))
 		}},
-		{name: "directory of another user is refused", want: "belongs to uid 1", setup: func(t *testing.T, dir string) {
+		{name: "directory of another user is refused", want: "belongs to uid ", setup: func(t *testing.T, dir string) {
 			if os.Geteuid() != 0 {
-				t.Skip("only root can give a directory away")
+				// Only root can give a directory away, so use one that root has.
+				must(t, os.Symlink("/proc", dir))
+				return
 			}
 			makeDir(t, dir, 0o700)
 			must(t, os.Chown(dir, 1, -1))

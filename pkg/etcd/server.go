@@ -62,7 +62,8 @@ type Server struct {
 // Start starts an embedded etcd and returns when it is ready.
 //
 // ctx limits only the start. Start returns a *DataDirInUseError if another process
-// uses the directory. After the error of the context, etcd may still be starting. It
+// uses the directory, and a *DamagedError if files of the store are missing or corrupt.
+// After the error of the context, etcd may still be starting. It
 // is then stopped in the background, and the directory stays locked until then.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	return start(ctx, opts, func(*embed.Config) {})
@@ -99,7 +100,7 @@ func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Serve
 	cfg := s.config(dir)
 	alter(cfg)
 
-	// StartEtcd waits forever if another etcd has locked the database. Run it in a
+	// Both steps wait forever if another etcd has locked the database. Run them in a
 	// goroutine, so that a SIGTERM still ends the process.
 	type outcome struct {
 		etcd *embed.Etcd
@@ -107,6 +108,10 @@ func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Serve
 	}
 	started := make(chan outcome, 1)
 	go func() {
+		if err := prepareStore(dir); err != nil {
+			started <- outcome{nil, err}
+			return
+		}
 		e, err := embed.StartEtcd(cfg)
 		started <- outcome{e, err}
 	}()
@@ -135,6 +140,11 @@ func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Serve
 		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, err), s.closeNow())
 	case <-ctx.Done():
 		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, context.Cause(ctx)), s.closeNow())
+	}
+	// The next start expects the member in the database.
+	s.etcd.Server.Backend().ForceCommit()
+	if err := finishCreation(dir); err != nil {
+		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, err), s.closeNow())
 	}
 	if err := s.recoverSpace(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start etcd in %s: %w", dir, err), s.closeNow())

@@ -233,9 +233,8 @@ func TestCloseDoesNotWaitForWatches(t *testing.T) {
 // Req: A-02
 func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 	dataDir := filepath.Join(t.TempDir(), "store")
-	snap := filepath.Join(dataDir, memberDir, "snap")
-	must(t, os.MkdirAll(snap, 0o700))
-	database, err := os.OpenFile(filepath.Join(snap, "db"), os.O_RDWR|os.O_CREATE, 0o600)
+	must(t, startServer(t, Options{DataDir: dataDir}).Close(t.Context()))
+	database, err := os.Open(filepath.Join(dataDir, databaseFile))
 	must(t, err)
 	defer database.Close()
 	must(t, flockNonBlocking(database))

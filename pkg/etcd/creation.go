@@ -1,0 +1,52 @@
+package etcd
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"go.etcd.io/etcd/server/v3/storage/datadir"
+)
+
+// creatingFile is in the member directory until a new store is ready for the first time. It distinguishes an interrupted
+// creation, which etcd cannot always continue, from a store that has lost files.
+const creatingFile = "creating"
+
+// prepareStore checks the store in a locked data directory. If there is no store yet, it prepares the creation.
+func prepareStore(dir string) error {
+	member := filepath.Join(dir, memberDir)
+	entries, err := os.ReadDir(member)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(entries) > 0 && !creationInterrupted(dir) {
+		return checkStore(dir)
+	}
+	if err := os.MkdirAll(member, wantedMode); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(member, creatingFile), nil, 0o600); err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(datadir.ToWALDir(dir)), os.RemoveAll(datadir.ToSnapDir(dir)), syncDir(member), syncDir(dir))
+}
+
+// creationInterrupted reports whether the store was never ready, so that its files have no objects.
+func creationInterrupted(dir string) bool {
+	if _, err := os.Lstat(filepath.Join(dir, memberDir, creatingFile)); err != nil {
+		return false
+	}
+	// A user may have copied the files of another store here.
+	database, err := readDatabase(datadir.ToBackendFileName(dir))
+	return database.revisions == 0 && !errors.Is(err, fs.ErrPermission)
+}
+
+// finishCreation records that the store is complete. Call it before the first write.
+func finishCreation(dir string) error {
+	member := filepath.Join(dir, memberDir)
+	if err := syncDir(datadir.ToSnapDir(dir)); err != nil {
+		return err
+	}
+	return errors.Join(os.RemoveAll(filepath.Join(member, creatingFile)), syncDir(member))
+}

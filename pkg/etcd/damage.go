@@ -1,0 +1,182 @@
+package etcd
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"runtime/debug"
+	"syscall"
+
+	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/server/v3/storage/datadir"
+	"go.etcd.io/etcd/server/v3/storage/mvcc"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"go.etcd.io/etcd/server/v3/storage/wal"
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+)
+
+// DamagedError means that a file of the store is missing or corrupt.
+type DamagedError struct {
+	DataDir string
+	// Cause names the file and its damage.
+	Cause error
+}
+
+func (e *DamagedError) Error() string {
+	return fmt.Sprintf("the store is damaged: %v. Nothing was changed. Restore a snapshot: "+
+		"fieldplane-apiserver snapshot restore FILE --data-dir=%s --set-aside", e.Cause, e.DataDir)
+}
+
+// checkStore returns a *DamagedError if etcd must not start with an existing store. It only reads.
+//
+// etcd has no such check. It replaces missing files with empty ones, and then panics or ignores all writes.
+func checkStore(dir string) error {
+	err := findDamage(dir)
+	// A restore does not help against missing permissions or resources.
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.EMFILE) {
+		return err
+	}
+	return &DamagedError{DataDir: dir, Cause: err}
+}
+
+// findDamage reads the database and the write-ahead log, and checks that the log continues where the database ends. That is also
+// true after a crash: etcd syncs an entry before it applies it, and syncs the database before it gives up entries.
+// etcd does not read the files member/snap/*.snap, so they may be missing.
+func findDamage(dir string) error {
+	database, err := readDatabase(datadir.ToBackendFileName(dir))
+	if err != nil {
+		return fmt.Errorf("member/snap/db: %w", err)
+	}
+	first, last, err := readWAL(datadir.ToWALDir(dir))
+	switch {
+	case err != nil:
+		return fmt.Errorf("member/wal: %w", err)
+	case database.applied > last:
+		return fmt.Errorf("member/wal ends at entry %d, but member/snap/db already has entry %d", last, database.applied)
+	case database.applied < first:
+		return fmt.Errorf("member/snap/db ends at entry %d, but member/wal continues after entry %d", database.applied, first)
+	}
+	return nil
+}
+
+// readWAL verifies the checksums of the write-ahead log. It returns the index after which etcd replays it, and its last index.
+// A crash can leave an incomplete last record. That is no error, because etcd removes it.
+func readWAL(dir string) (first, last uint64, err error) {
+	defer recoverCorruption(&err)
+	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), dir)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, wal.ErrFileNotFound) {
+		return 0, 0, errors.New("the write-ahead log is missing")
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	if len(snapshots) == 0 {
+		return 0, 0, errors.New("the beginning of the write-ahead log is missing")
+	}
+	newest := snapshots[len(snapshots)-1]
+	log, err := wal.OpenForRead(zap.NewNop(), dir, newest)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer log.Close()
+	_, _, entries, err := log.ReadAll()
+	return newest.GetIndex(), newest.GetIndex() + uint64(len(entries)), err
+}
+
+// databaseSummary describes the readable part of a database.
+type databaseSummary struct {
+	// applied is the index of the last entry of the write-ahead log that the database contains.
+	applied   uint64
+	revisions int
+	members   int
+}
+
+// readDatabase reads all records of a database. They have no checksums, so it finds only damage to their structure.
+func readDatabase(path string) (summary databaseSummary, err error) {
+	// bbolt maps the file into memory and follows the offsets in it. Its own check uses a goroutine, where a fault ends the process.
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer recoverCorruption(&err)
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+		return summary, errors.New("the database is missing or empty")
+	}
+	if err != nil {
+		return summary, err
+	}
+	if err := readThrough(path); err != nil {
+		return summary, err
+	}
+	database, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true})
+	if err != nil {
+		return summary, err
+	}
+	defer database.Close()
+	err = database.View(func(tx *bbolt.Tx) error {
+		if info.Size() < tx.Size() {
+			return fmt.Errorf("the file has only %d of %d bytes", info.Size(), tx.Size())
+		}
+		return tx.ForEach(summary.addBucket)
+	})
+	if err == nil && summary.members == 0 {
+		err = errors.New("the database names no etcd member")
+	}
+	return summary, err
+}
+
+// readThrough reads a file into the cache of the kernel. bbolt would read single pages, which is slow on a disk.
+func readThrough(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = io.Copy(io.Discard, file)
+	return err
+}
+
+func (s *databaseSummary) addBucket(name []byte, bucket *bbolt.Bucket) error {
+	var previous []byte
+	search := bucket.Cursor()
+	return bucket.ForEach(func(key, value []byte) error {
+		// The search also reads the inner pages of the tree.
+		found, _ := search.Seek(key)
+		if !bytes.Equal(found, key) || bytes.Compare(previous, key) >= 0 || !s.addRecord(name, key, value) {
+			return fmt.Errorf("record %.20x in bucket %.20q is corrupt", key, name)
+		}
+		previous = key
+		return nil
+	})
+}
+
+// addRecord counts a record, and reports whether it is valid.
+func (s *databaseSummary) addRecord(bucket, key, value []byte) bool {
+	switch {
+	case bytes.Equal(bucket, schema.Key.Name()):
+		s.revisions++
+		if len(value) == 0 {
+			return true // A restore raises the revision with an empty record.
+		}
+		var record mvccpb.KeyValue
+		return proto.Unmarshal(value, &record) == nil && (mvcc.IsTombstone(key) || record.ModRevision == mvcc.BytesToRev(key).Main)
+	case bytes.Equal(bucket, schema.Members.Name()):
+		s.members++
+		return json.Valid(value)
+	case bytes.Equal(bucket, schema.Meta.Name()) && bytes.Equal(key, schema.MetaConsistentIndexKeyName):
+		s.applied = binary.BigEndian.Uint64(value)
+	}
+	return true
+}
+
+// recoverCorruption turns a panic into an error. etcd and bbolt panic if they read corrupt data.
+func recoverCorruption(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("corrupt data: %.200v", fmt.Sprint(cause))
+	}
+}

@@ -11,46 +11,48 @@ import (
 
 // Req: P-13 (at most 20 connects at once)
 func TestSuspectPeersLeavePlaces(t *testing.T) {
-	limit := NewConnectLimit(20)
-	acquire := func(suspect bool) (*Place, error) {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		defer cancel()
-		return limit.Acquire(ctx, "peer", suspect, &Turn{})
-	}
-	var places []*Place
-	take := func(n int, suspect bool) {
-		t.Helper()
-		for range n {
-			place, err := acquire(suspect)
-			if err != nil {
-				t.Fatal(err)
-			}
-			places = append(places, place)
+	synctest.Test(t, func(t *testing.T) {
+		limit := NewConnectLimit(20)
+		acquire := func(suspect bool) (*Place, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			defer cancel()
+			return limit.Acquire(ctx, "peer", suspect, &Turn{})
 		}
-	}
-	take(14, true)
-	if _, err := acquire(true); ReasonOf(err) != ReasonTimeout {
-		t.Fatalf("have %v for suspect peer 15, want Timeout, because it did not answer before", err)
-	}
-	take(6, false)
-	if _, err := acquire(false); ReasonOf(err) != ReasonNotMeasured {
-		t.Fatalf("have %v for connection 21, want NotMeasured", err)
-	}
-	if n := limit.InUse(); n != 20 {
-		t.Errorf("have %d places in use, want 20", n)
-	}
-	for _, place := range places {
-		place.Release()
-		place.Release()
-	}
-	if n := limit.InUse(); n != 0 || limit.suspectInUse != 0 || len(limit.waiting) != 0 {
-		t.Errorf("after all were released: have %d places in use, %d of them by suspects, and %d waiting, want 0", n, limit.suspectInUse, len(limit.waiting))
-	}
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := limit.Acquire(ended, "peer", false, &Turn{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("have %v for a cancelled caller, want context.Canceled", err)
-	}
+		var places []*Place
+		take := func(n int, suspect bool) {
+			t.Helper()
+			for range n {
+				place, err := acquire(suspect)
+				if err != nil {
+					t.Fatal(err)
+				}
+				places = append(places, place)
+			}
+		}
+		take(14, true)
+		if _, err := acquire(true); ReasonOf(err) != ReasonTimeout {
+			t.Fatalf("have %v for suspect peer 15, want Timeout, because it did not answer before", err)
+		}
+		take(6, false)
+		if _, err := acquire(false); ReasonOf(err) != ReasonNotMeasured {
+			t.Fatalf("have %v for connection 21, want NotMeasured", err)
+		}
+		if n := limit.InUse(); n != 20 {
+			t.Errorf("have %d places in use, want 20", n)
+		}
+		for _, place := range places {
+			place.Release()
+			place.Release()
+		}
+		if n := limit.InUse(); n != 0 || limit.suspectInUse != 0 || len(limit.waiting) != 0 {
+			t.Errorf("after all were released: have %d places in use, %d of them by suspects, and %d waiting, want 0", n, limit.suspectInUse, len(limit.waiting))
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := limit.Acquire(ended, "peer", false, &Turn{}); !errors.Is(err, context.Canceled) {
+			t.Errorf("have %v for a cancelled caller, want context.Canceled", err)
+		}
+	})
 }
 
 // Req: P-16

@@ -26,9 +26,9 @@ func TestAbandonedConnectionIsClosed(t *testing.T) {
 	}
 	defer func() { _ = peer.Close() }()
 	// Write more than the peer's receive window, so that some data is still undelivered.
-	_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 	sent := 0
-	for err == nil {
+	for err == nil || sent == 0 {
+		_ = conn.SetWriteDeadline(time.Now().Add(200 * time.Millisecond))
 		var n int
 		n, err = conn.Write(make([]byte, 64<<10))
 		sent += n

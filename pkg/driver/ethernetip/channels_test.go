@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -22,109 +23,115 @@ func names(list driver.ChannelList) []string {
 
 // Req: P-06 (Logix tags with program scope and structures)
 func TestChannelsListsTags(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	list, err := d.Channels(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	motor := func(at string) []string {
-		return []string{at + ".Speed", at + ".Running", at + ".Faulted", at + ".Hours", at + ".Label"}
-	}
-	want := []string{"Level", "Counts", "Grid"}
-	want = append(want, motor("Mixer")...)
-	for _, line := range []string{"Lines[0]", "Lines[1]"} {
-		want = append(want, motor(line+".Motors[0]")...)
-		want = append(want, motor(line+".Motors[1]")...)
-		want = append(want, line+".Id")
-	}
-	want = append(want, "Label", "Flags", "Fixed", "Program:Main.Step")
-	if got := names(list); !slices.Equal(got, want) {
-		t.Errorf("channels\n%q, want\n%q", got, want)
-	}
-	if list.Truncated {
-		t.Error("have a truncated list, want all channels")
-	}
-	for _, c := range []driver.ChannelInfo{
-		{Name: "Level", Address: "Level", DataType: driver.Float32, DeviceType: "REAL", Count: 1, Access: driver.AccessReadWrite},
-		{Name: "Counts", Address: "Counts[0]", DataType: driver.Int32, DeviceType: "DINT", Count: 10, Access: driver.AccessReadWrite},
-		{Name: "Grid", Address: "Grid[0,0]", DataType: driver.Int16, DeviceType: "INT", Count: 6, Access: driver.AccessReadWrite},
-		{Name: "Mixer.Running", Address: "Mixer.Running", DataType: driver.Bool, DeviceType: "BOOL", Count: 1, Access: driver.AccessReadWrite},
-		{Name: "Label", Address: "Label", DataType: driver.String, DeviceType: "STRING", Count: 1, Access: driver.AccessReadWrite},
-		{Name: "Fixed", Address: "Fixed", DataType: driver.Int32, DeviceType: "DINT", Count: 1, Access: driver.AccessRead},
-	} {
-		if !slices.Contains(list.Items, c) {
-			t.Errorf("have no channel %+v, want it in the list", c)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		list, err := d.Channels(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	// Every listed channel must be readable.
-	for _, c := range list.Items {
-		if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Name: c.Name, Address: c.Address, DataType: c.DataType}); err != nil {
-			t.Errorf("%s: %v", c.Name, err)
+		motor := func(at string) []string {
+			return []string{at + ".Speed", at + ".Running", at + ".Faulted", at + ".Hours", at + ".Label"}
 		}
-	}
+		want := []string{"Level", "Counts", "Grid"}
+		want = append(want, motor("Mixer")...)
+		for _, line := range []string{"Lines[0]", "Lines[1]"} {
+			want = append(want, motor(line+".Motors[0]")...)
+			want = append(want, motor(line+".Motors[1]")...)
+			want = append(want, line+".Id")
+		}
+		want = append(want, "Label", "Flags", "Fixed", "Program:Main.Step")
+		if got := names(list); !slices.Equal(got, want) {
+			t.Errorf("channels\n%q, want\n%q", got, want)
+		}
+		if list.Truncated {
+			t.Error("have a truncated list, want all channels")
+		}
+		for _, c := range []driver.ChannelInfo{
+			{Name: "Level", Address: "Level", DataType: driver.Float32, DeviceType: "REAL", Count: 1, Access: driver.AccessReadWrite},
+			{Name: "Counts", Address: "Counts[0]", DataType: driver.Int32, DeviceType: "DINT", Count: 10, Access: driver.AccessReadWrite},
+			{Name: "Grid", Address: "Grid[0,0]", DataType: driver.Int16, DeviceType: "INT", Count: 6, Access: driver.AccessReadWrite},
+			{Name: "Mixer.Running", Address: "Mixer.Running", DataType: driver.Bool, DeviceType: "BOOL", Count: 1, Access: driver.AccessReadWrite},
+			{Name: "Label", Address: "Label", DataType: driver.String, DeviceType: "STRING", Count: 1, Access: driver.AccessReadWrite},
+			{Name: "Fixed", Address: "Fixed", DataType: driver.Int32, DeviceType: "DINT", Count: 1, Access: driver.AccessRead},
+		} {
+			if !slices.Contains(list.Items, c) {
+				t.Errorf("have no channel %+v, want it in the list", c)
+			}
+		}
+		// Every listed channel must be readable.
+		for _, c := range list.Items {
+			if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Name: c.Name, Address: c.Address, DataType: c.DataType}); err != nil {
+				t.Errorf("%s: %v", c.Name, err)
+			}
+		}
+	})
 }
 
 // Req: P-06
 func TestDeclaredChannelsComeFirst(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{
-		{Name: "step", Address: "Program:Main.Step"},
-		{Name: "count 0", Address: "counts[0]", DataType: driver.Int64},
-		{Name: "count 3", Address: "Counts[3]"},
-		{Name: "bit", Address: "Flags[1].3"},
-		{Name: "gone", Address: "Gone"},
-		{Name: "whole", Address: "Mixer"},
-		{Name: "other", Address: "Level", DataType: driver.String},
-	}})
-	list, err := d.Channels(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, want := range []driver.ChannelInfo{
-		{Name: "step", Address: "Program:Main.Step", DataType: driver.Int16, DeviceType: "INT", Count: 1, Access: driver.AccessReadWrite, Declared: true},
-		{Name: "count 0", Address: "counts[0]", DataType: driver.Int64, DeviceType: "DINT", Count: 10, Access: driver.AccessReadWrite, Declared: true},
-		{Name: "count 3", Address: "Counts[3]", DeviceType: "DINT", Count: 1, Declared: true},
-		{Name: "bit", Address: "Flags[1].3", DeviceType: "DWORD", Count: 1, Declared: true},
-		{Name: "gone", Address: "Gone", Declared: true, Problem: driver.ReasonConfigurationError, Message: "there is no such tag or member (CIP status 0x04)"},
-		{Name: "whole", Address: "Mixer", DeviceType: "structure", Count: 1, Declared: true, Problem: driver.ReasonConfigurationError, Message: "the tag is a structure; name one of its members"},
-		{Name: "other", Address: "Level", DataType: driver.String, DeviceType: "REAL", Count: 1, Access: driver.AccessReadWrite, Declared: true, Problem: driver.ReasonConfigurationError, Message: "the tag is a REAL and cannot be read as string"},
-	} {
-		if got := list.Items[i]; got != want {
-			t.Errorf("channel %d\n%+v, want\n%+v", i, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{
+			{Name: "step", Address: "Program:Main.Step"},
+			{Name: "count 0", Address: "counts[0]", DataType: driver.Int64},
+			{Name: "count 3", Address: "Counts[3]"},
+			{Name: "bit", Address: "Flags[1].3"},
+			{Name: "gone", Address: "Gone"},
+			{Name: "whole", Address: "Mixer"},
+			{Name: "other", Address: "Level", DataType: driver.String},
+		}})
+		list, err := d.Channels(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if got := names(list); slices.Contains(got[7:], "Level") || slices.Contains(got[7:], "Counts") || slices.Contains(got[7:], "Program:Main.Step") {
-		t.Errorf("have a declared channel twice in %q", got)
-	}
+		for i, want := range []driver.ChannelInfo{
+			{Name: "step", Address: "Program:Main.Step", DataType: driver.Int16, DeviceType: "INT", Count: 1, Access: driver.AccessReadWrite, Declared: true},
+			{Name: "count 0", Address: "counts[0]", DataType: driver.Int64, DeviceType: "DINT", Count: 10, Access: driver.AccessReadWrite, Declared: true},
+			{Name: "count 3", Address: "Counts[3]", DeviceType: "DINT", Count: 1, Declared: true},
+			{Name: "bit", Address: "Flags[1].3", DeviceType: "DWORD", Count: 1, Declared: true},
+			{Name: "gone", Address: "Gone", Declared: true, Problem: driver.ReasonConfigurationError, Message: "there is no such tag or member (CIP status 0x04)"},
+			{Name: "whole", Address: "Mixer", DeviceType: "structure", Count: 1, Declared: true, Problem: driver.ReasonConfigurationError, Message: "the tag is a structure; name one of its members"},
+			{Name: "other", Address: "Level", DataType: driver.String, DeviceType: "REAL", Count: 1, Access: driver.AccessReadWrite, Declared: true, Problem: driver.ReasonConfigurationError, Message: "the tag is a REAL and cannot be read as string"},
+		} {
+			if got := list.Items[i]; got != want {
+				t.Errorf("channel %d\n%+v, want\n%+v", i, got, want)
+			}
+		}
+		if got := names(list); slices.Contains(got[7:], "Level") || slices.Contains(got[7:], "Counts") || slices.Contains(got[7:], "Program:Main.Step") {
+			t.Errorf("have a declared channel twice in %q", got)
+		}
+	})
 }
 
 // Req: P-06 (limited, reports truncation; 10,000 channels in at most 1 s)
 func TestChannelsLimit(t *testing.T) {
-	dev := plc(t)
-	for i := range 11_000 {
-		dev.Add(fmt.Sprintf("Tag%05d", i), ethernetiptest.DINT)
-	}
-	for _, small := range []bool{false, true} {
-		dev.RefuseLarge(small)
-		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
-		for _, limit := range []int{1, 7, 0, 20_000} {
-			began := time.Now()
-			list, err := d.Channels(t.Context(), limit)
-			if err != nil {
-				t.Fatal(err)
-			}
-			want := limit
-			if limit == 0 || limit > driver.MaxChannels {
-				want = driver.MaxChannels
-			}
-			if len(list.Items) != want || !list.Truncated {
-				t.Errorf("have %d channels, truncated %v, want a truncated list with the limit of %d", len(list.Items), list.Truncated, limit)
-			}
-			t.Logf("%d channels in %s", len(list.Items), time.Since(began))
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		for i := range 11_000 {
+			dev.Add(fmt.Sprintf("Tag%05d", i), ethernetiptest.DINT)
 		}
-		_ = d.Close()
-	}
+		for _, small := range []bool{false, true} {
+			dev.RefuseLarge(small)
+			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
+			for _, limit := range []int{1, 7, 0, 20_000} {
+				began := time.Now()
+				list, err := d.Channels(t.Context(), limit)
+				if err != nil {
+					t.Fatal(err)
+				}
+				want := limit
+				if limit == 0 || limit > driver.MaxChannels {
+					want = driver.MaxChannels
+				}
+				if len(list.Items) != want || !list.Truncated {
+					t.Errorf("have %d channels, truncated %v, want a truncated list with the limit of %d", len(list.Items), list.Truncated, limit)
+				}
+				t.Logf("%d channels in %s", len(list.Items), time.Since(began))
+			}
+			_ = d.Close()
+		}
+	})
 }
 
 // Req: P-06
@@ -143,91 +150,99 @@ func TestChannelsOfDifferentDevices(t *testing.T) {
 		{"structure that contains itself", func(d *ethernetiptest.Device) { d.Add("Odd", d.DefineRecursive("Odd")) }, 36, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			c.prepare(dev)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Name: "gone", Address: "Gone"}}})
-			list, err := d.Channels(t.Context(), 0)
-			if c.fails != "" {
-				if driver.ReasonOf(err) != c.fails {
-					t.Errorf("channels: have %v, want the reason %s", err, c.fails)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				c.prepare(dev)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Name: "gone", Address: "Gone"}}})
+				list, err := d.Channels(t.Context(), 0)
+				if c.fails != "" {
+					if driver.ReasonOf(err) != c.fails {
+						t.Errorf("channels: have %v, want the reason %s", err, c.fails)
+					}
+					mustCheck(t, d)
+					return
 				}
-				mustCheck(t, d)
-				return
-			}
-			if err != nil || len(list.Items) != c.want {
-				t.Errorf("have %d channels, %v, want %d: %q", len(list.Items), err, c.want, names(list))
-			}
+				if err != nil || len(list.Items) != c.want {
+					t.Errorf("have %d channels, %v, want %d: %q", len(list.Items), err, c.want, names(list))
+				}
+			})
 		})
 	}
 }
 
 // Req: P-06
 func TestRecursiveStructure(t *testing.T) {
-	dev := ethernetiptest.New("127.0.0.1:0")
-	// There are 16 levels with 100 members each, and no channels at the bottom.
-	typ := dev.Define("Bottom", ethernetiptest.Member{Name: "__none", Type: ethernetiptest.DINT})
-	for i := range 3 {
-		var members []ethernetiptest.Member
-		for j := range 100 {
-			members = append(members, ethernetiptest.Member{Name: fmt.Sprintf("M%d", j), Type: typ, Count: 0})
+	synctest.Test(t, func(t *testing.T) {
+		dev := ethernetiptest.New("127.0.0.1:0")
+		// There are 16 levels with 100 members each, and no channels at the bottom.
+		typ := dev.Define("Bottom", ethernetiptest.Member{Name: "__none", Type: ethernetiptest.DINT})
+		for i := range 3 {
+			var members []ethernetiptest.Member
+			for j := range 100 {
+				members = append(members, ethernetiptest.Member{Name: fmt.Sprintf("M%d", j), Type: typ, Count: 0})
+			}
+			typ = dev.Define(fmt.Sprintf("Level%d", i), members...)
 		}
-		typ = dev.Define(fmt.Sprintf("Level%d", i), members...)
-	}
-	dev.Add("Hostile", typ)
-	if err := dev.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = dev.Close() })
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Path: "none", Timeout: time.Second})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	list, err := d.Channels(ctx, 0)
-	if err != nil || len(list.Items) != 0 || !list.Truncated {
-		t.Errorf("have %d channels, truncated %v, %v, want a truncated list", len(list.Items), list.Truncated, err)
-	}
+		dev.Add("Hostile", typ)
+		if err := dev.StartIn(&network); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = dev.Close() })
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Path: "none", Timeout: time.Second})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		list, err := d.Channels(ctx, 0)
+		if err != nil || len(list.Items) != 0 || !list.Truncated {
+			t.Errorf("have %d channels, truncated %v, %v, want a truncated list", len(list.Items), list.Truncated, err)
+		}
+	})
 }
 
 // Req: P-13 (a hostile device)
 func TestDefinitionsMemory(t *testing.T) {
-	d := ethernetiptest.New("127.0.0.1:0").Route(1, 0)
-	var members []ethernetiptest.Member
-	for i := range 5000 {
-		// These members are hidden, so they do not become channels.
-		members = append(members, ethernetiptest.Member{Name: fmt.Sprintf("__m%040d", i), Type: ethernetiptest.DINT})
-	}
-	const structures = 60
-	for i := range structures {
-		d.Add(fmt.Sprintf("tag%d", i), d.Define(fmt.Sprintf("Large%d", i), members...))
-	}
-	d.Add("Level", ethernetiptest.REAL)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = d.Close() })
-	dev := open(t, newDriver(), Config{Endpoint: d.Endpoint(), Timeout: time.Second})
-	before := d.Requests()
-	list, err := dev.Channels(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !list.Truncated || !slices.Contains(names(list), "Level") {
-		t.Errorf("truncated %v: %v", list.Truncated, names(list))
-	}
-	// A reply has 4000 bytes.
-	if n := d.Requests() - before; n > 2*maxDefinitions/4000 {
-		t.Errorf("%d requests", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d := ethernetiptest.New("127.0.0.1:0").Route(1, 0)
+		var members []ethernetiptest.Member
+		for i := range 5000 {
+			// These members are hidden, so they do not become channels.
+			members = append(members, ethernetiptest.Member{Name: fmt.Sprintf("__m%040d", i), Type: ethernetiptest.DINT})
+		}
+		const structures = 60
+		for i := range structures {
+			d.Add(fmt.Sprintf("tag%d", i), d.Define(fmt.Sprintf("Large%d", i), members...))
+		}
+		d.Add("Level", ethernetiptest.REAL)
+		if err := d.StartIn(&network); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = d.Close() })
+		dev := open(t, newDriver(), Config{Endpoint: d.Endpoint(), Timeout: time.Second})
+		before := d.Requests()
+		list, err := dev.Channels(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !list.Truncated || !slices.Contains(names(list), "Level") {
+			t.Errorf("truncated %v: %v", list.Truncated, names(list))
+		}
+		// A reply has 4000 bytes.
+		if n := d.Requests() - before; n > 2*maxDefinitions/4000 {
+			t.Errorf("%d requests", n)
+		}
+	})
 }
 
 // Req: P-13 (a dimension of 0 caused a division by zero)
 func TestEmptyArrayIsNotListed(t *testing.T) {
-	dev := plc(t)
-	dev.Add("Empty", ethernetiptest.DINT, 0).Add("Flat", ethernetiptest.DINT, 3, 0)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	list, err := d.Channels(t.Context(), 0)
-	if got := names(list); err != nil || slices.Contains(got, "Empty") || slices.Contains(got, "Flat") || !slices.Contains(got, "Program:Main.Step") {
-		t.Errorf("%v in %q", err, got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Add("Empty", ethernetiptest.DINT, 0).Add("Flat", ethernetiptest.DINT, 3, 0)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		list, err := d.Channels(t.Context(), 0)
+		if got := names(list); err != nil || slices.Contains(got, "Empty") || slices.Contains(got, "Flat") || !slices.Contains(got, "Program:Main.Step") {
+			t.Errorf("%v in %q", err, got)
+		}
+	})
 }
 
 // FuzzDiscovery changes bytes in the replies with a controller's tags. The data has pairs of a distance and a byte.
@@ -251,7 +266,7 @@ func FuzzDiscovery(f *testing.F) {
 		defer dev.Mutate(nil)
 		d := open(t, drv, Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
 		defer func() { _ = d.Close() }()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		list, err := d.Channels(ctx, 500)
 		if ctx.Err() != nil {
@@ -267,29 +282,31 @@ func FuzzDiscovery(f *testing.F) {
 
 // Req: P-13
 func TestChecksRunDuringDiscovery(t *testing.T) {
-	dev := plc(t)
-	for i := range 2000 {
-		dev.Add(fmt.Sprintf("Tag%05d", i), ethernetiptest.DINT)
-	}
-	dev.RefuseLarge(true).Delay(5 * time.Millisecond)
-	drv := newDriver()
-	d, neighbour := open(t, drv, Config{Endpoint: dev.Endpoint()}), open(t, drv, Config{Endpoint: dev.Endpoint()})
-	done := make(chan error)
-	go func() {
-		_, err := d.Channels(context.Background(), 0)
-		done <- err
-	}()
-	checks := 0
-	for {
-		select {
-		case err := <-done:
-			if err != nil || checks < 3 {
-				t.Errorf("have %d checks during a discovery that ended with %v, want at least 3", checks, err)
-			}
-			return
-		default:
-			mustCheck(t, neighbour)
-			checks++
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		for i := range 2000 {
+			dev.Add(fmt.Sprintf("Tag%05d", i), ethernetiptest.DINT)
 		}
-	}
+		dev.RefuseLarge(true).Delay(5 * time.Millisecond)
+		drv := newDriver()
+		d, neighbour := open(t, drv, Config{Endpoint: dev.Endpoint()}), open(t, drv, Config{Endpoint: dev.Endpoint()})
+		done := make(chan error)
+		go func() {
+			_, err := d.Channels(context.Background(), 0)
+			done <- err
+		}()
+		checks := 0
+		for {
+			select {
+			case err := <-done:
+				if err != nil || checks < 3 {
+					t.Errorf("have %d checks during a discovery that ended with %v, want at least 3", checks, err)
+				}
+				return
+			default:
+				mustCheck(t, neighbour)
+				checks++
+			}
+		}
+	})
 }

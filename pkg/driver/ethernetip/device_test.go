@@ -5,19 +5,23 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"net"
 	"os"
 	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
-// timeout is the request timeout in these tests. It is long enough for a busy machine and short enough for many timeouts.
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
+
+// timeout is the request timeout in these tests.
 const timeout = 200 * time.Millisecond
 
 // plc starts a controller in slot 0 of the backplane with tags of all types.
@@ -43,7 +47,7 @@ func plc(t testing.TB) *ethernetiptest.Device {
 	d.Add("__hidden", ethernetiptest.DINT).Add("Local:1:I", ethernetiptest.DINT).Add("Bad\x1b[2J", ethernetiptest.DINT)
 	d.AddSystem("Internal", ethernetiptest.DINT)
 	d.Add("Program:Main.Step", ethernetiptest.INT).Set("Program:Main.Step", int16(4))
-	if err := d.Start(); err != nil {
+	if err := d.StartIn(&network); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
@@ -51,7 +55,7 @@ func plc(t testing.TB) *ethernetiptest.Device {
 }
 
 func newDriver() *Driver {
-	return New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20), 0x00F1E1D0)
+	return New(network.Dial, driver.NewConnectLimit(20), 0x00F1E1D0)
 }
 
 // open opens a device. The default path is the CPU in slot 0.
@@ -84,39 +88,9 @@ func check(t testing.TB, d *device) (driver.Answer, error) {
 
 func mustCheck(t testing.TB, d *device) {
 	t.Helper()
-	for {
-		var err error
-		starved := starvedDuring(func() { _, err = check(t, d) })
-		if err != nil && starved && driver.ReasonOf(err) == driver.ReasonTimeout {
-			// The response may have been in time.
-			continue
-		}
-		if err != nil {
-			t.Fatalf("check failed: %v", err)
-		}
-		return
+	if _, err := check(t, d); err != nil {
+		t.Fatalf("check failed: %v", err)
 	}
-}
-
-// starvedDuring reports whether this process did not run for a large part of a timeout during f.
-func starvedDuring(f func()) bool {
-	ended, told := make(chan struct{}), make(chan bool)
-	go func() {
-		starved, last := false, time.Now()
-		for {
-			select {
-			case <-ended:
-				told <- starved || time.Since(last) > timeout/4
-				return
-			case <-time.After(timeout / 40):
-				starved = starved || time.Since(last) > timeout/4
-				last = time.Now()
-			}
-		}
-	}()
-	f()
-	close(ended)
-	return <-told
 }
 
 func mustFail(t testing.TB, d *device, want driver.Reason) {
@@ -138,18 +112,20 @@ func eventually(t testing.TB, what string, cond func() bool) {
 
 // Req: P-13
 func TestCheckReads(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	for range 3 {
-		mustCheck(t, d)
-	}
-	if a, s, o := dev.Accepted(), dev.Sessions(), dev.Opened(); a != 1 || s != 1 || o != 1 {
-		t.Errorf("have %d TCP connections, %d sessions, %d CIP connections for three checks, want one of each", a, s, o)
-	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "no open connections or sessions", func() bool { return dev.Open() == 0 && dev.Sessions() == 0 && dev.Connections() == 0 })
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		for range 3 {
+			mustCheck(t, d)
+		}
+		if a, s, o := dev.Accepted(), dev.Sessions(), dev.Opened(); a != 1 || s != 1 || o != 1 {
+			t.Errorf("have %d TCP connections, %d sessions, %d CIP connections for three checks, want one of each", a, s, o)
+		}
+		if err := d.Close(); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "no open connections or sessions", func() bool { return dev.Open() == 0 && dev.Sessions() == 0 && dev.Connections() == 0 })
+	})
 }
 
 // Req: P-13 (a refusal is an answer: connected, and the channel is Bad)
@@ -173,20 +149,22 @@ func TestCheckReportsRefusedChannel(t *testing.T) {
 		{"no identity status", driver.Channel{Address: "Level"}, func(d *ethernetiptest.Device) { d.FailService(0x0E, 0x14) }, "", driver.HealthNormal},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			if c.prepare != nil {
-				c.prepare(dev)
-			}
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{c.channel}})
-			for range 2 {
-				answer, err := check(t, d)
-				if err != nil || answer.Reason != c.want || answer.Health != c.health {
-					t.Fatalf("have %+v, %v, want %q and %s", answer, err, c.want, c.health)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				if c.prepare != nil {
+					c.prepare(dev)
 				}
-			}
-			if n := dev.Accepted(); n != 1 {
-				t.Errorf("have %d connections, want 1", n)
-			}
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{c.channel}})
+				for range 2 {
+					answer, err := check(t, d)
+					if err != nil || answer.Reason != c.want || answer.Health != c.health {
+						t.Fatalf("have %+v, %v, want %q and %s", answer, err, c.want, c.health)
+					}
+				}
+				if n := dev.Accepted(); n != 1 {
+					t.Errorf("have %d connections, want 1", n)
+				}
+			})
 		})
 	}
 }
@@ -194,7 +172,7 @@ func TestCheckReportsRefusedChannel(t *testing.T) {
 // Req: P-13
 func TestReadAndWriteEveryType(t *testing.T) {
 	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Minute})
 	for _, c := range []struct {
 		address       string
 		as            driver.DataType
@@ -240,7 +218,7 @@ func TestReadAndWriteEveryType(t *testing.T) {
 // Req: P-13
 func TestImpossibleWrites(t *testing.T) {
 	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Minute})
 	for _, c := range []struct {
 		name    string
 		channel driver.Channel
@@ -270,31 +248,33 @@ func TestImpossibleWrites(t *testing.T) {
 
 // Req: P-13
 func TestWriteIsNotRepeated(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	channel := driver.Channel{Address: "Counts[0]"}
-	mustCheck(t, d)
-	dev.Mutate(func(frame []byte) []byte {
-		if len(frame) > 46 && frame[0] == 0x70 && frame[46] == 0xCD {
-			return nil // the reply to the write is lost, and then the connection
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		channel := driver.Channel{Address: "Counts[0]"}
+		mustCheck(t, d)
+		dev.Mutate(func(frame []byte) []byte {
+			if len(frame) > 46 && frame[0] == 0x70 && frame[46] == 0xCD {
+				return nil // the reply to the write is lost, and then the connection
+			}
+			return frame
+		})
+		before := dev.Requests()
+		go func() {
+			for dev.Requests() < before+2 {
+				time.Sleep(time.Millisecond)
+			}
+			dev.Reset()
+		}()
+		if err := d.Write(t.Context(), channel, int32(1)); driver.ReasonOf(err) != driver.ReasonConnectionLost {
+			t.Errorf("write: have %v, want ConnectionLost", err)
 		}
-		return frame
+		if n := dev.Requests() - before; n != 2 {
+			t.Errorf("have %d requests for a read and a write, want 2", n)
+		}
+		dev.Mutate(nil)
+		mustCheck(t, d)
 	})
-	before := dev.Requests()
-	go func() {
-		for dev.Requests() < before+2 {
-			time.Sleep(time.Millisecond)
-		}
-		dev.Reset()
-	}()
-	if err := d.Write(t.Context(), channel, int32(1)); driver.ReasonOf(err) != driver.ReasonConnectionLost {
-		t.Errorf("write: have %v, want ConnectionLost", err)
-	}
-	if n := dev.Requests() - before; n != 2 {
-		t.Errorf("have %d requests for a read and a write, want 2", n)
-	}
-	dev.Mutate(nil)
-	mustCheck(t, d)
 }
 
 func malform(m ethernetiptest.Malformation) func(*ethernetiptest.Device) {
@@ -314,7 +294,7 @@ func TestFailuresAndRecovery(t *testing.T) {
 		{"black hole", func(d *ethernetiptest.Device) { d.Blackhole(true) }, driver.ReasonTimeout, func(d *ethernetiptest.Device) { d.Blackhole(false) }},
 		{"silent on connected messages", func(d *ethernetiptest.Device) { d.Deaf(true) }, driver.ReasonTimeout, func(d *ethernetiptest.Device) { d.Deaf(false) }},
 		{"full of TCP connections", func(d *ethernetiptest.Device) { d.MaxClients(1); d.Reset(); hog(d) }, driver.ReasonConnectionLost, func(d *ethernetiptest.Device) { d.MaxClients(0) }},
-		{"full of sessions", func(d *ethernetiptest.Device) { d.MaxSessions(1); d.Reset(); session(t, d) }, driver.ReasonTooManySessions, func(d *ethernetiptest.Device) { d.MaxSessions(0) }},
+		{"full of sessions", func(d *ethernetiptest.Device) { d.MaxSessions(1); d.Reset(); session(d) }, driver.ReasonTooManySessions, func(d *ethernetiptest.Device) { d.MaxSessions(0) }},
 		{"full of connections", func(d *ethernetiptest.Device) { d.RefuseForwardOpen(0x01, 0x0113); d.Reset() }, driver.ReasonTooManySessions, func(d *ethernetiptest.Device) { d.RefuseForwardOpen(0) }},
 		{"no such slot", func(d *ethernetiptest.Device) { d.Route(1, 3); d.Reset() }, driver.ReasonPathRejected, func(d *ethernetiptest.Device) { d.Route(1, 0) }},
 		{"no such port", func(d *ethernetiptest.Device) { d.Route(2, 0); d.Reset() }, driver.ReasonPathRejected, func(d *ethernetiptest.Device) { d.Route(1, 0) }},
@@ -332,33 +312,34 @@ func TestFailuresAndRecovery(t *testing.T) {
 		{"not EtherNet/IP", malform(ethernetiptest.Noise), driver.ReasonProtocolError, healthy},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-			mustCheck(t, d)
-			c.fault(dev)
-			message := ""
-			// A busy machine may delay some of them.
-			fastest := time.Hour
-			for i := range 3 {
-				began := time.Now()
-				_, err := check(t, d)
-				if err == nil || driver.ReasonOf(err) != c.want {
-					t.Fatalf("check ended with %v, want the reason %s", err, c.want)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+				mustCheck(t, d)
+				c.fault(dev)
+				message := ""
+				var slowest time.Duration
+				for i := range 3 {
+					began := time.Now()
+					_, err := check(t, d)
+					if err == nil || driver.ReasonOf(err) != c.want {
+						t.Fatalf("check ended with %v, want the reason %s", err, c.want)
+					}
+					slowest = max(slowest, time.Since(began))
+					if i > 1 && err.Error() != message {
+						t.Errorf("have another message for the same failure: first %q, then %q", message, err)
+					}
+					message = err.Error()
 				}
-				fastest = min(fastest, time.Since(began))
-				if i > 1 && err.Error() != message {
-					t.Errorf("have another message for the same failure: first %q, then %q", message, err)
+				if slowest > timeout*3/2 {
+					t.Errorf("have %s for the slowest failure, want at most one timeout", slowest)
 				}
-				message = err.Error()
-			}
-			if fastest > timeout*3/2 {
-				t.Errorf("have %s for the fastest failure, want at most one timeout", fastest)
-			}
-			c.mend(dev)
-			mustCheck(t, d)
-			if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"}); err != nil || v != int32(-7) {
-				t.Errorf("have %v, %v after recovery, want -7", v, err)
-			}
+				c.mend(dev)
+				mustCheck(t, d)
+				if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"}); err != nil || v != int32(-7) {
+					t.Errorf("have %v, %v after recovery, want -7", v, err)
+				}
+			})
 		})
 	}
 }
@@ -366,7 +347,7 @@ func TestFailuresAndRecovery(t *testing.T) {
 // hog uses the device's only TCP connection until the test ends.
 func hog(d *ethernetiptest.Device) {
 	for {
-		if conn, err := net.Dial("tcp", d.Addr()); err == nil {
+		if conn, err := network.Dial(context.Background(), "tcp", d.Addr()); err == nil {
 			_ = conn.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 			if _, err := conn.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
 				return
@@ -376,49 +357,50 @@ func hog(d *ethernetiptest.Device) {
 	}
 }
 
-// session registers a session and keeps it open.
-func session(t *testing.T, d *ethernetiptest.Device) {
-	eventually(t, "old session closed", func() bool { return d.Sessions() == 0 })
-	conn, err := net.Dial("tcp", d.Addr())
-	if err != nil {
-		t.Fatal(err)
+// session registers a session and keeps it open until the device stops.
+func session(d *ethernetiptest.Device) {
+	synctest.Wait()
+	if conn, err := network.Dial(context.Background(), "tcp", d.Addr()); err == nil {
+		_, _ = conn.Write(frame{command: commandRegisterSession, data: []byte{1, 0, 0, 0}}.encode())
 	}
-	t.Cleanup(func() { _ = conn.Close() })
-	_, _ = conn.Write(frame{command: commandRegisterSession, data: []byte{1, 0, 0, 0}}.encode())
-	eventually(t, "new session registered", func() bool { return d.Sessions() == 1 })
+	synctest.Wait()
 }
 
 // Req: P-13
 func TestSmallForwardOpen(t *testing.T) {
-	dev := plc(t)
-	dev.RefuseLarge(true)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, d)
-	dev.Reset()
-	before := dev.Requests()
-	mustCheck(t, d)
-	if n := dev.Requests() - before; n > 4 {
-		t.Errorf("have %d requests to reconnect, want at most 4", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.RefuseLarge(true)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, d)
+		dev.Reset()
+		before := dev.Requests()
+		mustCheck(t, d)
+		if n := dev.Requests() - before; n > 4 {
+			t.Errorf("have %d requests to reconnect, want at most 4", n)
+		}
+	})
 }
 
 // Req: P-13 (one delay of 1.5 × timeout: the next poll succeeds, on the same connection)
 func TestLateReplyIsDiscarded(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, d)
-	dev.DelayNext(timeout * 3 / 2)
-	if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"}); driver.ReasonOf(err) != driver.ReasonTimeout {
-		t.Fatalf("read: have %v, want a timeout", err)
-	}
-	for range 3 {
-		if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"}); err != nil || v != int32(-7) {
-			t.Fatalf("read %v, %v after the slow reply, want -7", v, err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, d)
+		dev.DelayNext(timeout * 3 / 2)
+		if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"}); driver.ReasonOf(err) != driver.ReasonTimeout {
+			t.Fatalf("read: have %v, want a timeout", err)
 		}
-	}
-	if n := dev.Accepted(); n != 1 {
-		t.Errorf("have %d connections, want 1", n)
-	}
+		for range 3 {
+			if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"}); err != nil || v != int32(-7) {
+				t.Fatalf("read %v, %v after the slow reply, want -7", v, err)
+			}
+		}
+		if n := dev.Accepted(); n != 1 {
+			t.Errorf("have %d connections, want 1", n)
+		}
+	})
 }
 
 // Req: P-13
@@ -432,345 +414,362 @@ func TestClosedConnectionIsRetried(t *testing.T) {
 		{"session forgotten", (*ethernetiptest.Device).ForgetSessions},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-			for range 3 {
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+				for range 3 {
+					mustCheck(t, d)
+					c.fault(dev)
+				}
 				mustCheck(t, d)
-				c.fault(dev)
-			}
-			mustCheck(t, d)
-			if n := dev.Accepted(); n != 4 {
-				t.Errorf("have %d connections for 3 faults, want 4", n)
-			}
+				if n := dev.Accepted(); n != 4 {
+					t.Errorf("have %d connections for 3 faults, want 4", n)
+				}
+			})
 		})
 	}
 }
 
 // Req: P-16 (a connection that only the device closed costs less than a fault)
 func TestForgottenConnectionIsReopened(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, d)
-	dev.Forget()
-	failures := 0
-	for ; failures < 3; failures++ {
-		if _, err := check(t, d); err == nil {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, d)
+		dev.Forget()
+		failures := 0
+		for ; failures < 3; failures++ {
+			if _, err := check(t, d); err == nil {
+				break
+			}
 		}
-	}
-	if failures > 2 {
-		t.Errorf("have %d failed checks after the device dropped the connection, want at most 2", failures)
-	}
+		if failures > 2 {
+			t.Errorf("have %d failed checks after the device dropped the connection, want at most 2", failures)
+		}
+	})
 }
 
 // Req: P-13
 func TestIdleConnectionIsReopened(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, d)
-	d.endpoint.cip.lastUsed = time.Now().Add(-maxIdle)
-	mustCheck(t, d)
-	if a, o, c := dev.Accepted(), dev.Opened(), dev.Connections(); a != 1 || o != 2 || c != 1 {
-		t.Errorf("have %d TCP connections, %d CIP connections opened, %d open; want 1, 2, 1", a, o, c)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, d)
+		d.endpoint.cip.lastUsed = time.Now().Add(-maxIdle)
+		mustCheck(t, d)
+		if a, o, c := dev.Accepted(), dev.Opened(), dev.Connections(); a != 1 || o != 2 || c != 1 {
+			t.Errorf("have %d TCP connections, %d CIP connections opened, %d open; want 1, 2, 1", a, o, c)
+		}
+	})
 }
 
 // Req: P-13 (plc4x#1589: sessions that were never closed; recovers when the device drops them)
 func TestWaitForLingeringConnection(t *testing.T) {
-	dev := plc(t)
-	dev.MaxConnections(1).Linger(3 * timeout)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, d)
-	dev.Reset()
-	mustFail(t, d, driver.ReasonTooManySessions)
-	eventually(t, "check succeeds after the device drops the old connection", func() bool { _, err := check(t, d); return err == nil })
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.MaxConnections(1).Linger(3 * timeout)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, d)
+		dev.Reset()
+		mustFail(t, d, driver.ReasonTooManySessions)
+		eventually(t, "check succeeds after the device drops the old connection", func() bool { _, err := check(t, d); return err == nil })
+	})
 }
 
 // Req: P-13 (device-modbus-go#356 and similar: one connection for all modules on a device)
 func TestModulesShareConnection(t *testing.T) {
-	dev := plc(t)
-	dev.MaxClients(1).MaxConnections(1)
-	drv := newDriver()
-	var devices []*device
-	for range 3 {
-		devices = append(devices, open(t, drv, Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Address: "Level"}}}))
-	}
-	var all sync.WaitGroup
-	for _, d := range devices {
-		all.Go(func() {
-			for range 20 {
-				if _, err := check(t, d); err != nil {
-					t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.MaxClients(1).MaxConnections(1)
+		drv := newDriver()
+		var devices []*device
+		for range 3 {
+			devices = append(devices, open(t, drv, Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Address: "Level"}}}))
+		}
+		var all sync.WaitGroup
+		for _, d := range devices {
+			all.Go(func() {
+				for range 20 {
+					if _, err := check(t, d); err != nil {
+						t.Error(err)
+					}
 				}
+			})
+		}
+		all.Wait()
+		if a, o := dev.Accepted(), dev.Opened(); a != 1 || o != 1 {
+			t.Errorf("have %d TCP connections and %d CIP connections, want one of each", a, o)
+		}
+		for i, d := range devices {
+			if n := drv.Endpoints(); n != 1 {
+				t.Errorf("have %d endpoints with %d devices open, want 1", n, 3-i)
 			}
-		})
-	}
-	all.Wait()
-	if a, o := dev.Accepted(), dev.Opened(); a != 1 || o != 1 {
-		t.Errorf("have %d TCP connections and %d CIP connections, want one of each", a, o)
-	}
-	for i, d := range devices {
-		if n := drv.Endpoints(); n != 1 {
-			t.Errorf("have %d endpoints with %d devices open, want 1", n, 3-i)
+			if err := errors.Join(d.Close(), d.Close()); err != nil {
+				t.Error(err)
+			}
 		}
-		if err := errors.Join(d.Close(), d.Close()); err != nil {
-			t.Error(err)
+		if n := drv.Endpoints(); n != 0 {
+			t.Errorf("have %d endpoints after the last device closed, want 0", n)
 		}
-	}
-	if n := drv.Endpoints(); n != 0 {
-		t.Errorf("have %d endpoints after the last device closed, want 0", n)
-	}
-	eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
+		eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
+	})
 }
 
 // Req: P-13 (two CPUs in one chassis)
 func TestRoutesHaveSeparateConnections(t *testing.T) {
-	dev := plc(t)
-	drv := newDriver()
-	right := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "1,0"})
-	wrong := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "1,7"})
-	for range 2 {
-		mustCheck(t, right)
-		mustFail(t, wrong, driver.ReasonPathRejected)
-	}
-	if n := dev.Accepted(); n != 2 {
-		t.Errorf("have %d TCP connections, want one for each of 2 routes", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		drv := newDriver()
+		right := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "1,0"})
+		wrong := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "1,7"})
+		for range 2 {
+			mustCheck(t, right)
+			mustFail(t, wrong, driver.ReasonPathRejected)
+		}
+		if n := dev.Accepted(); n != 2 {
+			t.Errorf("have %d TCP connections, want one for each of 2 routes", n)
+		}
+	})
 }
 
 // Req: P-16 (device silent → Fault ≤ 5 s: three failures of one timeout each, for every module on it)
 func TestSilentDeviceIsDetected(t *testing.T) {
-	dev := plc(t)
-	drv := newDriver()
-	var devices []*device
-	for range 8 {
-		d := open(t, drv, Config{Endpoint: dev.Endpoint()})
-		mustCheck(t, d)
-		devices = append(devices, d)
-	}
-	dev.Blackhole(true)
-	began := time.Now()
-	var all sync.WaitGroup
-	for _, d := range devices {
-		all.Go(func() {
-			for failures := 0; failures < 3; {
-				_, err := check(t, d)
-				switch driver.ReasonOf(err) {
-				case driver.ReasonTimeout:
-					failures++
-				case driver.ReasonNotMeasured:
-				default:
-					t.Errorf("check: have %v, want a timeout", err)
-					return
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		drv := newDriver()
+		var devices []*device
+		for range 8 {
+			d := open(t, drv, Config{Endpoint: dev.Endpoint()})
+			mustCheck(t, d)
+			devices = append(devices, d)
+		}
+		dev.Blackhole(true)
+		began := time.Now()
+		var all sync.WaitGroup
+		for _, d := range devices {
+			all.Go(func() {
+				for failures := 0; failures < 3; {
+					_, err := check(t, d)
+					switch driver.ReasonOf(err) {
+					case driver.ReasonTimeout:
+						failures++
+					case driver.ReasonNotMeasured:
+					default:
+						t.Errorf("check: have %v, want a timeout", err)
+						return
+					}
 				}
-			}
-		})
-	}
-	all.Wait()
-	// Checking the modules one after the other would take 24 timeouts.
-	if took := time.Since(began); took > 12*timeout {
-		t.Errorf("have %s for three failures of each module (%d timeouts), want at most 12 timeouts", took, took/timeout)
-	}
-	dev.Blackhole(false)
-	for _, d := range devices {
-		eventually(t, "check succeeds", func() bool { _, err := check(t, d); return err == nil })
-	}
+			})
+		}
+		all.Wait()
+		// Checking the modules one after the other would take 24 timeouts.
+		if took := time.Since(began); took > 12*timeout {
+			t.Errorf("have %s for three failures of each module (%d timeouts), want at most 12 timeouts", took, took/timeout)
+		}
+		dev.Blackhole(false)
+		for _, d := range devices {
+			eventually(t, "check succeeds", func() bool { _, err := check(t, d); return err == nil })
+		}
+	})
 }
 
 // Req: P-13 (identity-only devices that refuse every Forward Open)
 func TestIdentityOnly(t *testing.T) {
-	dev := plc(t)
-	dev.RefuseForwardOpen(0x08).MaxSessions(1)
-	drv := newDriver()
-	d := open(t, drv, Config{Endpoint: dev.Endpoint(), IdentityOnly: true, Channels: []driver.Channel{{Name: "c", Address: "Level"}}})
-	mustCheck(t, d)
-	id, err := d.Identify(t.Context())
-	want := driver.Identity{Vendor: "Rockwell Automation/Allen-Bradley", Product: "1756-L83E/B", Serial: "00C0FFEE", Revision: "33.011"}
-	if err != nil || id != want {
-		t.Errorf("have identity %+v, %v, want %+v", id, err, want)
-	}
-	if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"}); driver.ReasonOf(err) != driver.ReasonNotSupported {
-		t.Errorf("read: have %v, want NotSupported", err)
-	}
-	list, err := d.Channels(t.Context(), 10)
-	if err != nil || len(list.Items) != 1 || list.Items[0].Problem != driver.ReasonNotSupported {
-		t.Errorf("have channels %+v, %v, want the declared channel with the problem NotSupported", list, err)
-	}
-	if n := dev.Sessions(); n != 0 {
-		t.Errorf("have %d sessions, want 0", n)
-	}
-	for name, m := range map[string]ethernetiptest.Malformation{"noise": ethernetiptest.Noise, "wrong context": ethernetiptest.WrongContext, "no items": ethernetiptest.NoItems} {
-		dev.Malform(m)
-		if _, err := check(t, d); driver.ReasonOf(err) != driver.ReasonProtocolError {
-			t.Errorf("%s: have %v, want a ProtocolError", name, err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.RefuseForwardOpen(0x08).MaxSessions(1)
+		drv := newDriver()
+		d := open(t, drv, Config{Endpoint: dev.Endpoint(), IdentityOnly: true, Channels: []driver.Channel{{Name: "c", Address: "Level"}}})
+		mustCheck(t, d)
+		id, err := d.Identify(t.Context())
+		want := driver.Identity{Vendor: "Rockwell Automation/Allen-Bradley", Product: "1756-L83E/B", Serial: "00C0FFEE", Revision: "33.011"}
+		if err != nil || id != want {
+			t.Errorf("have identity %+v, %v, want %+v", id, err, want)
 		}
-	}
-	dev.Malform(ethernetiptest.WellFormed)
-	dev.SetIdentity(ethernetiptest.Identity{Vendor: 65000, Status: 0x0800})
-	if answer, err := check(t, d); err != nil || answer.Health != driver.HealthFailure {
-		t.Errorf("have %+v, %v, want a device in failure", answer, err)
-	}
-	dev.Blackhole(true)
-	mustFail(t, d, driver.ReasonTimeout)
-	dev.Blackhole(false)
-	mustCheck(t, d)
-	if id, err := d.Identify(t.Context()); err != nil || id.Vendor != "vendor 65000" {
-		t.Errorf("have identity %+v, %v, want vendor 65000", id, err)
-	}
+		if _, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"}); driver.ReasonOf(err) != driver.ReasonNotSupported {
+			t.Errorf("read: have %v, want NotSupported", err)
+		}
+		list, err := d.Channels(t.Context(), 10)
+		if err != nil || len(list.Items) != 1 || list.Items[0].Problem != driver.ReasonNotSupported {
+			t.Errorf("have channels %+v, %v, want the declared channel with the problem NotSupported", list, err)
+		}
+		if n := dev.Sessions(); n != 0 {
+			t.Errorf("have %d sessions, want 0", n)
+		}
+		for name, m := range map[string]ethernetiptest.Malformation{"noise": ethernetiptest.Noise, "wrong context": ethernetiptest.WrongContext, "no items": ethernetiptest.NoItems} {
+			dev.Malform(m)
+			if _, err := check(t, d); driver.ReasonOf(err) != driver.ReasonProtocolError {
+				t.Errorf("%s: have %v, want a ProtocolError", name, err)
+			}
+		}
+		dev.Malform(ethernetiptest.WellFormed)
+		dev.SetIdentity(ethernetiptest.Identity{Vendor: 65000, Status: 0x0800})
+		if answer, err := check(t, d); err != nil || answer.Health != driver.HealthFailure {
+			t.Errorf("have %+v, %v, want a device in failure", answer, err)
+		}
+		dev.Blackhole(true)
+		mustFail(t, d, driver.ReasonTimeout)
+		dev.Blackhole(false)
+		mustCheck(t, d)
+		if id, err := d.Identify(t.Context()); err != nil || id.Vendor != "vendor 65000" {
+			t.Errorf("have identity %+v, %v, want vendor 65000", id, err)
+		}
+	})
 }
 
 // Req: P-13
 func TestIdentifyUsesRoute(t *testing.T) {
-	dev := plc(t)
-	drv := newDriver()
-	want := driver.Identity{Vendor: "Rockwell Automation/Allen-Bradley", Product: "1756-L83E/B", Serial: "00C0FFEE", Revision: "33.011"}
-	cpu := open(t, drv, Config{Endpoint: dev.Endpoint()})
-	if id, err := cpu.Identify(t.Context()); err != nil || id != want {
-		t.Errorf("have identity %+v, %v, want %+v", id, err, want)
-	}
-	dev.FailService(0x01, 0x08)
-	if _, err := cpu.Identify(t.Context()); driver.ReasonOf(err) != driver.ReasonNotSupported {
-		t.Errorf("identify: have %v, want NotSupported and not the identity of the module before the CPU", err)
-	}
-	dev.Route()
-	if id, err := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "none"}).Identify(t.Context()); err != nil || id != want {
-		t.Errorf("have identity %+v, %v by ListIdentity, want %+v", id, err, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		drv := newDriver()
+		want := driver.Identity{Vendor: "Rockwell Automation/Allen-Bradley", Product: "1756-L83E/B", Serial: "00C0FFEE", Revision: "33.011"}
+		cpu := open(t, drv, Config{Endpoint: dev.Endpoint()})
+		if id, err := cpu.Identify(t.Context()); err != nil || id != want {
+			t.Errorf("have identity %+v, %v, want %+v", id, err, want)
+		}
+		dev.FailService(0x01, 0x08)
+		if _, err := cpu.Identify(t.Context()); driver.ReasonOf(err) != driver.ReasonNotSupported {
+			t.Errorf("identify: have %v, want NotSupported and not the identity of the module before the CPU", err)
+		}
+		dev.Route()
+		if id, err := open(t, drv, Config{Endpoint: dev.Endpoint(), Path: "none"}).Identify(t.Context()); err != nil || id != want {
+			t.Errorf("have identity %+v, %v by ListIdentity, want %+v", id, err, want)
+		}
+	})
 }
 
 // Req: P-13 (a killed probe leaves its connection open, and the next probe uses the same numbers)
 func TestConnectionOfPreviousRun(t *testing.T) {
-	dev := plc(t)
-	dev.Linger(time.Minute)
-	mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
-	dev.Reset()
-	mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Linger(time.Minute)
+		mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
+		dev.Reset()
+		mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
+	})
 }
 
 // Req: P-13
 func TestCancelledCallEndsAtOnce(t *testing.T) {
-	dev := plc(t)
-	dev.Blackhole(true)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Minute})
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(20*time.Millisecond, cancel)
-	began := time.Now()
-	if _, err := d.Check(ctx); err == nil {
-		t.Error("have a check of a silent device without an error, want an error")
-	}
-	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("have %s for a cancelled check, want at most 30 s", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Blackhole(true)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Minute})
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(20*time.Millisecond, cancel)
+		began := time.Now()
+		if _, err := d.Check(ctx); err == nil {
+			t.Error("have a check of a silent device without an error, want an error")
+		}
+		if took := time.Since(began); took > 30*time.Second {
+			t.Errorf("have %s for a cancelled check, want at most 30 s", took)
+		}
+	})
 }
 
 // Req: P-13
 func TestModuleWithoutTurnIsNotMeasured(t *testing.T) {
-	dev := plc(t)
-	drv := newDriver()
-	a, b := open(t, drv, Config{Endpoint: dev.Endpoint()}), open(t, drv, Config{Endpoint: dev.Endpoint()})
-	mustCheck(t, a)
-	a.endpoint.turns <- struct{}{}
-	mustFail(t, b, driver.ReasonNotMeasured)
-	<-a.endpoint.turns
-	mustCheck(t, b)
-}
-
-// descriptors returns the number of open files of this process.
-func descriptors(t *testing.T) int {
-	t.Helper()
-	entries, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		t.Skip(err)
-	}
-	return len(entries)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		drv := newDriver()
+		a, b := open(t, drv, Config{Endpoint: dev.Endpoint()}), open(t, drv, Config{Endpoint: dev.Endpoint()})
+		mustCheck(t, a)
+		a.endpoint.turns <- struct{}{}
+		mustFail(t, b, driver.ReasonNotMeasured)
+		<-a.endpoint.turns
+		mustCheck(t, b)
+	})
 }
 
 // Req: P-13 (no leaked socket or goroutine after 500 failures)
 func TestFailuresDoNotLeak(t *testing.T) {
-	dev := plc(t)
-	drv := newDriver()
-	const short = 5 * time.Millisecond
-	d := open(t, drv, Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
-	mustCheck(t, d)
-	goroutines, files := runtime.NumGoroutine(), descriptors(t)
-	d.timeout = short
-	faults := []func(){
-		func() { dev.Reset() },
-		func() { dev.Blackhole(true) },
-		func() { dev.RefuseForwardOpen(0x01, 0x0113); dev.Reset() },
-		func() { dev.Malform(ethernetiptest.Noise) },
-		func() { dev.Malform(ethernetiptest.HalfFrame) },
-		func() { dev.Malform(ethernetiptest.HugeItem) },
-		func() { dev.Deaf(true) },
-		func() { dev.Disconnect(); dev.MaxSessions(1); dev.ForgetSessions() },
-		func() { dev.Stop() },
-		func() { dev.Delay(2 * short) },
-	}
-	failed := 0
-	for i := 0; failed < 500; i++ {
-		faults[i%len(faults)]()
-		for range 5 {
-			if _, err := d.Check(t.Context()); err != nil {
-				failed++
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		drv := newDriver()
+		const short = 5 * time.Millisecond
+		d := open(t, drv, Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
+		mustCheck(t, d)
+		goroutines, files := runtime.NumGoroutine(), network.Open()
+		d.timeout = short
+		faults := []func(){
+			func() { dev.Reset() },
+			func() { dev.Blackhole(true) },
+			func() { dev.RefuseForwardOpen(0x01, 0x0113); dev.Reset() },
+			func() { dev.Malform(ethernetiptest.Noise) },
+			func() { dev.Malform(ethernetiptest.HalfFrame) },
+			func() { dev.Malform(ethernetiptest.HugeItem) },
+			func() { dev.Deaf(true) },
+			func() { dev.Disconnect(); dev.MaxSessions(1); dev.ForgetSessions() },
+			func() { dev.Stop() },
+			func() { dev.Delay(2 * short) },
+		}
+		failed := 0
+		for i := 0; failed < 500; i++ {
+			faults[i%len(faults)]()
+			for range 5 {
+				if _, err := d.Check(t.Context()); err != nil {
+					failed++
+				}
+			}
+			dev.Blackhole(false).RefuseForwardOpen(0).Malform(ethernetiptest.WellFormed).Deaf(false).MaxSessions(0).Delay(0)
+			if err := dev.Start(); err != nil {
+				t.Fatal(err)
 			}
 		}
-		dev.Blackhole(false).RefuseForwardOpen(0).Malform(ethernetiptest.WellFormed).Deaf(false).MaxSessions(0).Delay(0)
-		if err := dev.Start(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	d.timeout = time.Second
-	eventually(t, "check succeeds", func() bool { _, err := d.Check(t.Context()); return err == nil })
-	eventually(t, "one open TCP connection, session and CIP connection", func() bool {
-		return dev.Open() == 1 && dev.Sessions() == 1 && dev.Connections() == 1
+		d.timeout = time.Second
+		eventually(t, "check succeeds", func() bool { _, err := d.Check(t.Context()); return err == nil })
+		eventually(t, "one open TCP connection, session and CIP connection", func() bool {
+			return dev.Open() == 1 && dev.Sessions() == 1 && dev.Connections() == 1
+		})
+		eventually(t, "no leaked goroutine", func() bool { return runtime.NumGoroutine() <= goroutines })
+		eventually(t, "no leaked descriptor", func() bool { return network.Open() <= files })
 	})
-	eventually(t, "no leaked goroutine", func() bool { return runtime.NumGoroutine() <= goroutines })
-	eventually(t, "no leaked descriptor", func() bool { return descriptors(t) <= files })
 }
 
 // Req: P-13 (the probe survives malformed replies from a hostile device)
 func TestMutatedRepliesDoNotPanic(t *testing.T) {
-	dev := plc(t)
-	random := rand.New(rand.NewPCG(1, 2))
-	dev.Mutate(func(frame []byte) []byte {
-		// Some rounds start with unchanged frames, so that the changes reach every layer.
-		if random.IntN(3) > 0 {
-			return frame
-		}
-		frame = bytes.Clone(frame)
-		switch random.IntN(5) {
-		case 0:
-			return frame[:random.IntN(len(frame)+1)]
-		case 1:
-			return append(frame, byte(random.Uint32()), byte(random.Uint32()))
-		case 2:
-			at := random.IntN(len(frame))
-			frame[at] = 0xFF
-		default:
-			for range 1 + random.IntN(4) {
-				frame[random.IntN(len(frame))] = byte(random.Uint32())
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		random := rand.New(rand.NewPCG(1, 2))
+		dev.Mutate(func(frame []byte) []byte {
+			// Some rounds start with unchanged frames, so that the changes reach every layer.
+			if random.IntN(3) > 0 {
+				return frame
 			}
+			frame = bytes.Clone(frame)
+			switch random.IntN(5) {
+			case 0:
+				return frame[:random.IntN(len(frame)+1)]
+			case 1:
+				return append(frame, byte(random.Uint32()), byte(random.Uint32()))
+			case 2:
+				at := random.IntN(len(frame))
+				frame[at] = 0xFF
+			default:
+				for range 1 + random.IntN(4) {
+					frame[random.IntN(len(frame))] = byte(random.Uint32())
+				}
+			}
+			return frame
+		})
+		for i := range 1000 {
+			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: 10 * time.Millisecond, IdentityOnly: i%8 == 7})
+			began := time.Now()
+			_, _ = d.Check(t.Context())
+			_, _ = d.Identify(t.Context())
+			_, _ = driver.ReadOne(t.Context(), d, driver.Channel{Address: "Label"})
+			_ = d.Write(t.Context(), driver.Channel{Address: "Counts[1]"}, int32(1))
+			if took := time.Since(began); took > 15*time.Second {
+				t.Errorf("round %d: have %s, want at most 15 s", i, took)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			if list, err := d.Channels(ctx, 1000); err == nil && len(list.Items) > 1000 {
+				t.Errorf("%d channels", len(list.Items))
+			}
+			cancel()
+			_ = d.Close()
 		}
-		return frame
+		dev.Mutate(nil)
+		mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
 	})
-	end := time.Now().Add(3 * time.Second)
-	for i := 0; time.Now().Before(end); i++ {
-		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: 10 * time.Millisecond, IdentityOnly: i%8 == 7})
-		began := time.Now()
-		_, _ = d.Check(t.Context())
-		_, _ = d.Identify(t.Context())
-		_, _ = driver.ReadOne(t.Context(), d, driver.Channel{Address: "Label"})
-		_ = d.Write(t.Context(), driver.Channel{Address: "Counts[1]"}, int32(1))
-		if took := time.Since(began); took > 15*time.Second {
-			t.Errorf("round %d: have %s, want at most 15 s", i, took)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		if list, err := d.Channels(ctx, 1000); err == nil && len(list.Items) > 1000 {
-			t.Errorf("%d channels", len(list.Items))
-		}
-		cancel()
-		_ = d.Close()
-	}
-	dev.Mutate(nil)
-	mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -63,149 +64,161 @@ func TestReadUsesFewPackets(t *testing.T) {
 			append([]byte{multiple, multiple}, bytes.Repeat([]byte{single}, 4)...), bytes.Repeat([]byte{single}, 4)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			if c.setup != nil {
-				c.setup(dev)
-			}
-			channels := counters(dev, c.n)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
-			for _, want := range [][]byte{c.first, c.later} {
-				mustCount(t, mustRead(t, d, channels))
-				if got := dev.Services(); !bytes.Equal(got, want) {
-					t.Errorf("have services %x, want %x", got, want)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				if c.setup != nil {
+					c.setup(dev)
 				}
-			}
-			if n := dev.Accepted(); n != 1 {
-				t.Errorf("have %d connections, want 1", n)
-			}
+				channels := counters(dev, c.n)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
+				for _, want := range [][]byte{c.first, c.later} {
+					mustCount(t, mustRead(t, d, channels))
+					if got := dev.Services(); !bytes.Equal(got, want) {
+						t.Errorf("have services %x, want %x", got, want)
+					}
+				}
+				if n := dev.Accepted(); n != 1 {
+					t.Errorf("have %d connections, want 1", n)
+				}
+			})
 		})
 	}
 }
 
 // Req: P-15
 func TestTagsInPacketHaveOwnQuality(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	cases := []struct {
-		channel  driver.Channel
-		value    any
-		status   driver.StatusCode
-		reason   driver.Reason
-		answered bool
-	}{
-		{driver.Channel{Address: "Level"}, float32(12.5), 0, "", false},
-		{driver.Channel{Address: "Level", DataType: driver.Float64}, 12.5, 0, "", false},
-		{driver.Channel{Address: "Nothing"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
-		{driver.Channel{Address: "Counts[3]"}, int32(-7), 0, "", false},
-		{driver.Channel{Address: "Counts[99]"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
-		{driver.Channel{Address: "Label", DataType: driver.String}, "hello", 0, "", false},
-		{driver.Channel{Address: "Level", DataType: driver.Bool}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
-		{driver.Channel{Address: "Flags[1].3"}, true, 0, "", false},
-		{driver.Channel{Address: "Flags[1].2"}, false, 0, "", false},
-		{driver.Channel{Address: "no tag at all"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, false},
-		{driver.Channel{Address: "Counts", Count: 10}, nil, driver.StatusBadConfigurationError, driver.ReasonNotSupported, false},
-		{driver.Channel{Address: "Mixer"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
-		{driver.Channel{Address: "Program:Main.Step"}, int16(4), 0, "", false},
-	}
-	var channels []driver.Channel
-	for _, c := range cases {
-		channels = append(channels, c.channel)
-	}
-	for i, s := range mustRead(t, d, channels) {
-		c := cases[i]
-		reason, answered := driver.Reason(""), false
-		if s.Err != nil {
-			reason, answered = s.Err.Reason, s.Err.Answered
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		cases := []struct {
+			channel  driver.Channel
+			value    any
+			status   driver.StatusCode
+			reason   driver.Reason
+			answered bool
+		}{
+			{driver.Channel{Address: "Level"}, float32(12.5), 0, "", false},
+			{driver.Channel{Address: "Level", DataType: driver.Float64}, 12.5, 0, "", false},
+			{driver.Channel{Address: "Nothing"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
+			{driver.Channel{Address: "Counts[3]"}, int32(-7), 0, "", false},
+			{driver.Channel{Address: "Counts[99]"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
+			{driver.Channel{Address: "Label", DataType: driver.String}, "hello", 0, "", false},
+			{driver.Channel{Address: "Level", DataType: driver.Bool}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
+			{driver.Channel{Address: "Flags[1].3"}, true, 0, "", false},
+			{driver.Channel{Address: "Flags[1].2"}, false, 0, "", false},
+			{driver.Channel{Address: "no tag at all"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, false},
+			{driver.Channel{Address: "Counts", Count: 10}, nil, driver.StatusBadConfigurationError, driver.ReasonNotSupported, false},
+			{driver.Channel{Address: "Mixer"}, nil, driver.StatusBadConfigurationError, driver.ReasonConfigurationError, true},
+			{driver.Channel{Address: "Program:Main.Step"}, int16(4), 0, "", false},
 		}
-		if s.Value != c.value || s.Status != c.status || reason != c.reason || answered != c.answered {
-			t.Errorf("%s as %q: %+v", c.channel.Address, c.channel.DataType, s)
+		var channels []driver.Channel
+		for _, c := range cases {
+			channels = append(channels, c.channel)
 		}
-	}
-	// Counts[99] could be one BOOL of an array, so it is also read at that location.
-	if got := dev.Services(); !bytes.Equal(got, []byte{multiple, single}) {
-		t.Errorf("have services %x, want one packet and one single read", got)
-	}
+		for i, s := range mustRead(t, d, channels) {
+			c := cases[i]
+			reason, answered := driver.Reason(""), false
+			if s.Err != nil {
+				reason, answered = s.Err.Reason, s.Err.Answered
+			}
+			if s.Value != c.value || s.Status != c.status || reason != c.reason || answered != c.answered {
+				t.Errorf("%s as %q: %+v", c.channel.Address, c.channel.DataType, s)
+			}
+		}
+		// Counts[99] could be one BOOL of an array, so it is also read at that location.
+		if got := dev.Services(); !bytes.Equal(got, []byte{multiple, single}) {
+			t.Errorf("have services %x, want one packet and one single read", got)
+		}
+	})
 }
 
 // Req: P-15
 func TestLongValuesAreReadSeparately(t *testing.T) {
-	dev := plc(t)
-	dev.RefuseLarge(true)
-	var channels []driver.Channel
-	for i := range 12 {
-		name := fmt.Sprintf("Text%d", i)
-		dev.Add(name, ethernetiptest.STRING).Set(name, name)
-		// Without a type, the driver does not expect long values.
-		channels = append(channels, driver.Channel{Address: name})
-	}
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
-	for round := range 3 {
-		for i, s := range mustRead(t, d, channels) {
-			if s.Value != channels[i].Address {
-				t.Errorf("round %d: %+v", round, s)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.RefuseLarge(true)
+		var channels []driver.Channel
+		for i := range 12 {
+			name := fmt.Sprintf("Text%d", i)
+			dev.Add(name, ethernetiptest.STRING).Set(name, name)
+			// Without a type, the driver does not expect long values.
+			channels = append(channels, driver.Channel{Address: name})
+		}
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
+		for round := range 3 {
+			for i, s := range mustRead(t, d, channels) {
+				if s.Value != channels[i].Address {
+					t.Errorf("round %d: %+v", round, s)
+				}
+			}
+			services := dev.Services()
+			if round > 1 && len(services) > 5 {
+				t.Errorf("round %d: have services %x, want at most 5 after the lengths are known", round, services)
 			}
 		}
-		services := dev.Services()
-		if round > 1 && len(services) > 5 {
-			t.Errorf("round %d: have services %x, want at most 5 after the lengths are known", round, services)
-		}
-	}
+	})
 }
 
 // Req: P-15
 func TestReadFallsBackToSingleTags(t *testing.T) {
-	dev := plc(t)
-	channels := counters(dev, 3)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	dev.Mutate(func(frame []byte) []byte {
-		if at := 46; frame[0] == commandSendUnitData && len(frame) > at && frame[at] == serviceMultiple|replyBit {
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		channels := counters(dev, 3)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		dev.Mutate(func(frame []byte) []byte {
+			if at := 46; frame[0] == commandSendUnitData && len(frame) > at && frame[at] == serviceMultiple|replyBit {
+				return nil
+			}
+			return frame
+		})
+		if _, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonTimeout {
+			t.Fatalf("first read: have %v, want Timeout", err)
 		}
-		return frame
+		mustCount(t, mustRead(t, d, channels))
+		dev.Mutate(nil)
+		d.endpoint.singleUntil = time.Time{}
+		mustCount(t, mustRead(t, d, channels))
+		// A device that accepts packets is silent: that is a failure of the link.
+		dev.Blackhole(true)
+		if samples, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonTimeout || samples != nil {
+			t.Errorf("have %v, %v, want no samples and Timeout", samples, err)
+		}
+		dev.Blackhole(false)
+		mustCount(t, mustRead(t, d, channels))
+		if services := dev.Services(); services[len(services)-1] != multiple {
+			t.Errorf("have services %x after the silence, want a packet as the last one", services)
+		}
 	})
-	if _, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonTimeout {
-		t.Fatalf("first read: have %v, want Timeout", err)
-	}
-	mustCount(t, mustRead(t, d, channels))
-	dev.Mutate(nil)
-	d.endpoint.singleUntil = time.Time{}
-	mustCount(t, mustRead(t, d, channels))
-	// A device that accepts packets is silent: that is a failure of the link.
-	dev.Blackhole(true)
-	if samples, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonTimeout || samples != nil {
-		t.Errorf("have %v, %v, want no samples and Timeout", samples, err)
-	}
-	dev.Blackhole(false)
-	mustCount(t, mustRead(t, d, channels))
-	if services := dev.Services(); services[len(services)-1] != multiple {
-		t.Errorf("have services %x after the silence, want a packet as the last one", services)
-	}
 }
 
 // Req: P-13
 func TestPacketIsRetried(t *testing.T) {
-	dev := plc(t)
-	channels := counters(dev, 20)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
-	mustCount(t, mustRead(t, d, channels))
-	dev.Disconnect()
-	mustCount(t, mustRead(t, d, channels))
-	dev.Stop()
-	if samples, err := d.Read(t.Context(), channels); err == nil {
-		t.Errorf("have %+v from a stopped device, want an error", samples)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		channels := counters(dev, 20)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+		mustCount(t, mustRead(t, d, channels))
+		dev.Disconnect()
+		mustCount(t, mustRead(t, d, channels))
+		dev.Stop()
+		if samples, err := d.Read(t.Context(), channels); err == nil {
+			t.Errorf("have %+v from a stopped device, want an error", samples)
+		}
+	})
 }
 
 // Req: P-06
 func TestCheckReadsFirstElement(t *testing.T) {
-	dev := plc(t)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Name: "c", Address: "Counts", Count: 10}}})
-	if answer, err := check(t, d); err != nil || answer.Reason != "" {
-		t.Errorf("%+v, %v", answer, err)
-	}
-	if err := d.Write(t.Context(), driver.Channel{Address: "Counts", Count: 10}, int32(1)); driver.ReasonOf(err) != driver.ReasonNotSupported {
-		t.Errorf("write of an array: have %v, want NotSupported", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Channels: []driver.Channel{{Name: "c", Address: "Counts", Count: 10}}})
+		if answer, err := check(t, d); err != nil || answer.Reason != "" {
+			t.Errorf("%+v, %v", answer, err)
+		}
+		if err := d.Write(t.Context(), driver.Channel{Address: "Counts", Count: 10}, int32(1)); driver.ReasonOf(err) != driver.ReasonNotSupported {
+			t.Errorf("write of an array: have %v, want NotSupported", err)
+		}
+	})
 }
 
 func TestUnpackServices(t *testing.T) {

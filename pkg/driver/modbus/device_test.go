@@ -8,13 +8,18 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
-// timeout is the request timeout in these tests. It is long enough for a busy machine and short enough for many timeouts.
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
+
+// timeout is the request timeout in these tests.
 const timeout = 200 * time.Millisecond
 
 // plc starts a device. Each of the units has a holding register 0.
@@ -24,7 +29,7 @@ func plc(t *testing.T, units ...byte) *modbustest.Device {
 	for _, id := range units {
 		d.Unit(id).SetHolding(0, 0x41cc, 0x0000, 7, 8)
 	}
-	if err := d.Start(); err != nil {
+	if err := d.StartIn(&network); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
@@ -32,7 +37,7 @@ func plc(t *testing.T, units ...byte) *modbustest.Device {
 }
 
 func newDriver() *Driver {
-	return New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20))
+	return New(network.Dial, driver.NewConnectLimit(20))
 }
 
 func open(t *testing.T, d *Driver, c Config) driver.Device {
@@ -66,10 +71,6 @@ func mustCheck(t *testing.T, d driver.Device) {
 func mustFail(t *testing.T, d driver.Device, want driver.Reason) {
 	t.Helper()
 	_, err := check(t, d)
-	// On a busy machine, the time can end before the driver has asked the device.
-	for tries := 1; tries < 10 && want != driver.ReasonNotMeasured && driver.ReasonOf(err) == driver.ReasonNotMeasured; tries++ {
-		_, err = check(t, d)
-	}
 	if err == nil || driver.ReasonOf(err) != want {
 		t.Fatalf("check ended with %v, want the reason %s", err, want)
 	}
@@ -77,14 +78,16 @@ func mustFail(t *testing.T, d driver.Device, want driver.Reason) {
 
 // Req: P-13
 func TestCheckReads(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	for range 3 {
-		mustCheck(t, d)
-	}
-	if n := dev.Accepted(); n != 1 {
-		t.Errorf("have %d connections for three checks, want 1", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for range 3 {
+			mustCheck(t, d)
+		}
+		if n := dev.Accepted(); n != 1 {
+			t.Errorf("have %d connections for three checks, want 1", n)
+		}
+	})
 }
 
 // Req: P-13 (rule 4: an exception is a response)
@@ -104,39 +107,43 @@ func TestExceptionsAndConnectivity(t *testing.T) {
 		{"gateway target failed to respond", 0x0B, driver.ReasonUnitNotResponding},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1, 2)
-			dev.Unit(1).Fail(c.exception)
-			drv := newDriver()
-			d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1})
-			neighbour := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 2})
-			for range 3 {
-				if c.fails == "" {
-					mustCheck(t, d)
-				} else {
-					mustFail(t, d, c.fails)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1, 2)
+				dev.Unit(1).Fail(c.exception)
+				drv := newDriver()
+				d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1})
+				neighbour := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 2})
+				for range 3 {
+					if c.fails == "" {
+						mustCheck(t, d)
+					} else {
+						mustFail(t, d, c.fails)
+					}
+					mustCheck(t, neighbour)
 				}
-				mustCheck(t, neighbour)
-			}
-			if n := dev.Accepted(); n != 1 {
-				t.Errorf("have %d connections, want 1", n)
-			}
+				if n := dev.Accepted(); n != 1 {
+					t.Errorf("have %d connections, want 1", n)
+				}
+			})
 		})
 	}
 }
 
 func TestCheckReportsRefusedChannel(t *testing.T) {
-	dev := plc(t, 1)
-	drv := newDriver()
-	declared := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1, Channels: []driver.Channel{{Name: "a", Address: "holding:999"}}})
-	answer, err := check(t, declared)
-	if err != nil || answer.Reason != driver.ReasonConfigurationError || !strings.Contains(answer.Message, "holding:999") {
-		t.Errorf("declared channel: have %+v, %v, want a ConfigurationError that names it", answer, err)
-	}
-	dev.Unit(1).FailFunction(3, 2)
-	answer, err = check(t, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}))
-	if err != nil || answer.Reason != "" {
-		t.Errorf("holding register 0: have %+v, %v, want no reason", answer, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		drv := newDriver()
+		declared := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1, Channels: []driver.Channel{{Name: "a", Address: "holding:999"}}})
+		answer, err := check(t, declared)
+		if err != nil || answer.Reason != driver.ReasonConfigurationError || !strings.Contains(answer.Message, "holding:999") {
+			t.Errorf("declared channel: have %+v, %v, want a ConfigurationError that names it", answer, err)
+		}
+		dev.Unit(1).FailFunction(3, 2)
+		answer, err = check(t, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}))
+		if err != nil || answer.Reason != "" {
+			t.Errorf("holding register 0: have %+v, %v, want no reason", answer, err)
+		}
+	})
 }
 
 // Req: P-13 (device-modbus-go#606, goburrow#64 and similar)
@@ -159,22 +166,23 @@ func TestFailuresAndRecovery(t *testing.T) {
 		{"not Modbus", malform(modbustest.Noise), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-			mustCheck(t, d)
-			c.fault(dev)
-			// A busy machine may delay some of them.
-			fastest := time.Hour
-			for range 3 {
-				began := time.Now()
-				mustFail(t, d, c.want)
-				fastest = min(fastest, time.Since(began))
-			}
-			if fastest > 2*timeout {
-				t.Errorf("have %s for the fastest failure, want at most one timeout", fastest)
-			}
-			c.mend(dev)
-			mustCheck(t, d)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+				mustCheck(t, d)
+				c.fault(dev)
+				var slowest time.Duration
+				for range 3 {
+					began := time.Now()
+					mustFail(t, d, c.want)
+					slowest = max(slowest, time.Since(began))
+				}
+				if slowest > 2*timeout {
+					t.Errorf("have %s for the slowest failure, want at most one timeout", slowest)
+				}
+				c.mend(dev)
+				mustCheck(t, d)
+			})
 		})
 	}
 }
@@ -186,7 +194,7 @@ func malform(m modbustest.Malformation) func(*modbustest.Device) {
 // hog uses the device's only connection until Reset or Stop.
 func hog(d *modbustest.Device) {
 	for {
-		if conn, err := net.Dial("tcp", d.Addr()); err == nil {
+		if conn, err := network.Dial(context.Background(), "tcp", d.Addr()); err == nil {
 			// The device closes the connection if the previous one still exists.
 			_ = conn.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
 			if _, err := conn.Read(make([]byte, 1)); err != nil && driver.LinkReason(err) == driver.ReasonTimeout {
@@ -199,71 +207,77 @@ func hog(d *modbustest.Device) {
 
 // Req: P-13 (goburrow#64: after one slow reply, every transaction ID was wrong by one)
 func TestLateReplyIsDiscarded(t *testing.T) {
-	dev := plc(t, 1)
-	dev.Unit(1).SetHolding(1, 11).SetHolding(2, 22)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	mustCheck(t, d)
-	dev.DelayNext(timeout * 3 / 2)
-	mustFail(t, d, driver.ReasonTimeout)
-	for range 3 {
-		if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"}); err != nil || v != uint16(22) {
-			t.Fatalf("read %v, %v after the slow reply, want 22", v, err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Unit(1).SetHolding(1, 11).SetHolding(2, 22)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		mustCheck(t, d)
+		dev.DelayNext(timeout * 3 / 2)
+		mustFail(t, d, driver.ReasonTimeout)
+		for range 3 {
+			if v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"}); err != nil || v != uint16(22) {
+				t.Fatalf("read %v, %v after the slow reply, want 22", v, err)
+			}
 		}
-	}
-	if n := dev.Accepted(); n != 1 {
-		t.Errorf("have %d connections, want 1", n)
-	}
+		if n := dev.Accepted(); n != 1 {
+			t.Errorf("have %d connections, want 1", n)
+		}
+	})
 }
 
 // Req: P-13 (device-modbus-go#606: broken pipe until the process restarted)
 func TestResetIsRetried(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	for range 3 {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for range 3 {
+			mustCheck(t, d)
+			dev.Reset()
+		}
 		mustCheck(t, d)
-		dev.Reset()
-	}
-	mustCheck(t, d)
-	if n := dev.Accepted(); n != 4 {
-		t.Errorf("have %d connections for 3 resets, want 4", n)
-	}
+		if n := dev.Accepted(); n != 4 {
+			t.Errorf("have %d connections for 3 resets, want 4", n)
+		}
+	})
 }
 
 // Req: P-13 (device-modbus-go#356: one connection per host:port)
 func TestUnitsShareConnection(t *testing.T) {
-	dev := plc(t, 1, 2, 3)
-	dev.MaxClients(1)
-	drv := newDriver()
-	var devices []driver.Device
-	for id := range byte(3) {
-		devices = append(devices, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id + 1}))
-	}
-	var all sync.WaitGroup
-	for _, d := range devices {
-		all.Go(func() {
-			for range 20 {
-				if _, err := check(t, d); err != nil {
-					t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1, 2, 3)
+		dev.MaxClients(1)
+		drv := newDriver()
+		var devices []driver.Device
+		for id := range byte(3) {
+			devices = append(devices, open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id + 1}))
+		}
+		var all sync.WaitGroup
+		for _, d := range devices {
+			all.Go(func() {
+				for range 20 {
+					if _, err := check(t, d); err != nil {
+						t.Error(err)
+					}
 				}
+			})
+		}
+		all.Wait()
+		if n := dev.Accepted(); n != 1 {
+			t.Errorf("have %d connections accepted, want 1", n)
+		}
+		for i, d := range devices {
+			if n := drv.Endpoints(); n != 1 {
+				t.Errorf("have %d endpoints with %d devices open, want 1", n, 3-i)
 			}
-		})
-	}
-	all.Wait()
-	if n := dev.Accepted(); n != 1 {
-		t.Errorf("have %d connections accepted, want 1", n)
-	}
-	for i, d := range devices {
-		if n := drv.Endpoints(); n != 1 {
-			t.Errorf("have %d endpoints with %d devices open, want 1", n, 3-i)
+			if err := d.Close(); err != nil {
+				t.Error(err)
+			}
 		}
-		if err := d.Close(); err != nil {
-			t.Error(err)
+		if n := drv.Endpoints(); n != 0 {
+			t.Errorf("have %d endpoints after the last device closed, want 0", n)
 		}
-	}
-	if n := drv.Endpoints(); n != 0 {
-		t.Errorf("have %d endpoints after the last device closed, want 0", n)
-	}
-	eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
+		eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
+	})
 }
 
 // eventually waits for a change that another goroutine makes soon.
@@ -310,50 +324,54 @@ func poll(t *testing.T, devices []driver.Device, period, during time.Duration) [
 
 // Req: P-13, P-16 (ten silent units do not fault an eleventh on the same gateway)
 func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
-	ids := []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
-	dev := plc(t, ids...)
-	drv := newDriver()
-	var devices []driver.Device
-	for _, id := range ids {
-		d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id, Timeout: 500 * time.Millisecond})
-		mustCheck(t, d)
-		devices = append(devices, d)
-	}
-	for _, id := range ids[:10] {
-		dev.Unit(id).Silent(true)
-	}
-	longest := poll(t, devices, 500*time.Millisecond, 5*time.Second)
-	if longest[10] >= 3 {
-		t.Errorf("healthy unit: have %d failures in a row, want fewer than 3", longest[10])
-	}
-	for i, n := range longest[:10] {
-		if n < 3 {
-			t.Errorf("silent unit %d: have %d failures in a row, want at least 3", i+1, n)
+	synctest.Test(t, func(t *testing.T) {
+		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
+		dev := plc(t, ids...)
+		drv := newDriver()
+		var devices []driver.Device
+		for _, id := range ids {
+			d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id, Timeout: 500 * time.Millisecond})
+			mustCheck(t, d)
+			devices = append(devices, d)
 		}
-	}
+		for _, id := range ids[:10] {
+			dev.Unit(id).Silent(true)
+		}
+		longest := poll(t, devices, 500*time.Millisecond, 5*time.Second)
+		if longest[10] >= 3 {
+			t.Errorf("healthy unit: have %d failures in a row, want fewer than 3", longest[10])
+		}
+		for i, n := range longest[:10] {
+			if n < 3 {
+				t.Errorf("silent unit %d: have %d failures in a row, want at least 3", i+1, n)
+			}
+		}
+	})
 }
 
 // Req: P-16 (device silent → Fault ≤ 5 s at a period and timeout of 1 s; the test uses half of that)
 func TestSilentGatewayIsDetected(t *testing.T) {
-	ids := []byte{1, 2, 3, 4, 5, 6, 7, 8}
-	dev := plc(t, ids...)
-	drv := newDriver()
-	var devices []driver.Device
-	for _, id := range ids {
-		d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id, Timeout: 500 * time.Millisecond})
-		mustCheck(t, d)
-		devices = append(devices, d)
-	}
-	dev.Blackhole(true)
-	for i, n := range poll(t, devices, 500*time.Millisecond, 5*time.Second) {
-		if n < 3 {
-			t.Errorf("unit %d failed %d times within 5 s, want 3", i+1, n)
+	synctest.Test(t, func(t *testing.T) {
+		ids := []byte{1, 2, 3, 4, 5, 6, 7, 8}
+		dev := plc(t, ids...)
+		drv := newDriver()
+		var devices []driver.Device
+		for _, id := range ids {
+			d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: id, Timeout: 500 * time.Millisecond})
+			mustCheck(t, d)
+			devices = append(devices, d)
 		}
-	}
-	dev.Blackhole(false)
-	for _, d := range devices {
-		mustCheck(t, d)
-	}
+		dev.Blackhole(true)
+		for i, n := range poll(t, devices, 500*time.Millisecond, 5*time.Second) {
+			if n < 3 {
+				t.Errorf("unit %d failed %d times within 5 s, want 3", i+1, n)
+			}
+		}
+		dev.Blackhole(false)
+		for _, d := range devices {
+			mustCheck(t, d)
+		}
+	})
 }
 
 // Req: P-16 (as above, for modules that share a unit id)
@@ -361,92 +379,98 @@ func TestSilentUnitIsDetected(t *testing.T) {
 	for _, modules := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(modules, " modules"), func(t *testing.T) {
 			t.Parallel()
-			dev := plc(t, 1)
-			drv := newDriver()
-			var devices []driver.Device
-			for range modules {
-				d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: 500 * time.Millisecond})
-				mustCheck(t, d)
-				devices = append(devices, d)
-			}
-			dev.Blackhole(true)
-			cut := time.Now()
-			var all sync.WaitGroup
-			for i, d := range devices {
-				all.Go(func() {
-					time.Sleep(500 * time.Millisecond * time.Duration(i) / time.Duration(modules))
-					for failures := 0; failures < 3; {
-						next := time.Now().Add(500 * time.Millisecond)
-						if _, err := check(t, d); err != nil && driver.ReasonOf(err) != driver.ReasonNotMeasured {
-							failures++
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				drv := newDriver()
+				var devices []driver.Device
+				for range modules {
+					d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: 500 * time.Millisecond})
+					mustCheck(t, d)
+					devices = append(devices, d)
+				}
+				dev.Blackhole(true)
+				cut := time.Now()
+				var all sync.WaitGroup
+				for i, d := range devices {
+					all.Go(func() {
+						time.Sleep(500 * time.Millisecond * time.Duration(i) / time.Duration(modules))
+						for failures := 0; failures < 3; {
+							next := time.Now().Add(500 * time.Millisecond)
+							if _, err := check(t, d); err != nil && driver.ReasonOf(err) != driver.ReasonNotMeasured {
+								failures++
+							}
+							if failures < 3 {
+								time.Sleep(time.Until(next))
+							}
 						}
-						if failures < 3 {
-							time.Sleep(time.Until(next))
+						if took := time.Since(cut); took > 5*time.Second {
+							t.Errorf("module %d: have three failures after %s, want at most 5 s", i+1, took)
 						}
-					}
-					if took := time.Since(cut); took > 5*time.Second {
-						t.Errorf("module %d: have three failures after %s, want at most 5 s", i+1, took)
-					}
-				})
-			}
-			all.Wait()
-			dev.Blackhole(false)
-			for _, d := range devices {
-				mustCheck(t, d)
-			}
+					})
+				}
+				all.Wait()
+				dev.Blackhole(false)
+				for _, d := range devices {
+					mustCheck(t, d)
+				}
+			})
 		})
 	}
 }
 
 func TestLateReplyRestoresTimeout(t *testing.T) {
-	dev := plc(t, 1, 2)
-	drv := newDriver()
-	d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
-	neighbour := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 2})
-	mustCheck(t, d)
-	dev.DelayNext(timeout * 3 / 2)
-	mustFail(t, d, driver.ReasonTimeout)
-	if got := d.endpoint.slot(d); got != timeout/2 {
-		t.Errorf("after a timeout: have a slot of %s, want half the timeout for each of two units", got)
-	}
-	// On a slow machine, the late reply may arrive after half of the neighbour's timeout.
-	_, _ = check(t, neighbour)
-	mustCheck(t, neighbour)
-	if got := d.endpoint.slot(d); got != timeout {
-		t.Errorf("after the late reply: have a slot of %s, want the whole timeout", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1, 2)
+		drv := newDriver()
+		d := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
+		neighbour := open(t, drv, Config{Endpoint: dev.Endpoint(), UnitID: 2})
+		mustCheck(t, d)
+		dev.DelayNext(timeout * 3 / 2)
+		mustFail(t, d, driver.ReasonTimeout)
+		if got := d.endpoint.slot(d); got != timeout/2 {
+			t.Errorf("after a timeout: have a slot of %s, want half the timeout for each of two units", got)
+		}
+		// The late reply arrives after half of the neighbour's timeout.
+		_, _ = check(t, neighbour)
+		mustCheck(t, neighbour)
+		if got := d.endpoint.slot(d); got != timeout {
+			t.Errorf("after the late reply: have a slot of %s, want the whole timeout", got)
+		}
+	})
 }
 
 // Req: P-13 (OpenEMS#86, telegraf#7518)
 func TestReadEveryTable(t *testing.T) {
-	dev := plc(t)
-	dev.Unit(9).
-		SetHolding(0, 0x41cc, 0x0000, 0x0000, 0x41cc).
-		SetHolding(100, 1234).
-		SetInput(5, 0xff9c).
-		SetCoil(3, true).
-		SetDiscrete(4, false)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 9, Addressing: Reference})
-	for _, c := range []struct {
-		channel driver.Channel
-		want    any
-	}{
-		{driver.Channel{Address: "holding:0", DataType: driver.Float32}, float32(25.5)},
-		{driver.Channel{Address: "40001", DataType: driver.Float32}, float32(25.5)},
-		{driver.Channel{Address: "holding:2", DataType: driver.Float32, WordOrder: "CDAB"}, float32(25.5)},
-		{driver.Channel{Address: "40101", DataType: driver.Uint16}, uint16(1234)},
-		{driver.Channel{Address: "30006", DataType: driver.Int16}, int16(-100)},
-		{driver.Channel{Address: "00004", DataType: driver.Bool}, true},
-		{driver.Channel{Address: "discrete:4"}, false},
-	} {
-		if got, err := driver.ReadOne(t.Context(), d, c.channel); err != nil || got != c.want {
-			t.Errorf("read of %+v: %v, %v, want %v", c.channel, got, err, c.want)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Unit(9).
+			SetHolding(0, 0x41cc, 0x0000, 0x0000, 0x41cc).
+			SetHolding(100, 1234).
+			SetInput(5, 0xff9c).
+			SetCoil(3, true).
+			SetDiscrete(4, false)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 9, Addressing: Reference})
+		for _, c := range []struct {
+			channel driver.Channel
+			want    any
+		}{
+			{driver.Channel{Address: "holding:0", DataType: driver.Float32}, float32(25.5)},
+			{driver.Channel{Address: "40001", DataType: driver.Float32}, float32(25.5)},
+			{driver.Channel{Address: "holding:2", DataType: driver.Float32, WordOrder: "CDAB"}, float32(25.5)},
+			{driver.Channel{Address: "40101", DataType: driver.Uint16}, uint16(1234)},
+			{driver.Channel{Address: "30006", DataType: driver.Int16}, int16(-100)},
+			{driver.Channel{Address: "00004", DataType: driver.Bool}, true},
+			{driver.Channel{Address: "discrete:4"}, false},
+		} {
+			if got, err := driver.ReadOne(t.Context(), d, c.channel); err != nil || got != c.want {
+				t.Errorf("read of %+v: %v, %v, want %v", c.channel, got, err, c.want)
+			}
 		}
-	}
-	_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:101"})
-	if e, ok := errors.AsType[*driver.Error](err); !ok || !e.Answered || e.Reason != driver.ReasonConfigurationError {
-		t.Errorf("read of an absent register: have %v, want an answered ConfigurationError", err)
-	}
+		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:101"})
+		if e, ok := errors.AsType[*driver.Error](err); !ok || !e.Answered || e.Reason != driver.ReasonConfigurationError {
+			t.Errorf("read of an absent register: have %v, want an answered ConfigurationError", err)
+		}
+	})
 }
 
 // Req: P-13 (FC 43/14)
@@ -473,95 +497,107 @@ func TestIdentify(t *testing.T) {
 		{"not supported", func(u *modbustest.Unit) {}, driver.Identity{}, driver.ReasonNotSupported},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1)
-			c.prepare(dev.Unit(1))
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-			got, err := d.Identify(t.Context())
-			if got != c.want || (err == nil) != (c.reason == "") || err != nil && driver.ReasonOf(err) != c.reason {
-				t.Errorf("have identity %+v, %v, want %+v, %q", got, err, c.want, c.reason)
-			}
-			mustCheck(t, d)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				c.prepare(dev.Unit(1))
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+				got, err := d.Identify(t.Context())
+				if got != c.want || (err == nil) != (c.reason == "") || err != nil && driver.ReasonOf(err) != c.reason {
+					t.Errorf("have identity %+v, %v, want %+v, %q", got, err, c.want, c.reason)
+				}
+				mustCheck(t, d)
+			})
 		})
 	}
 }
 
 func TestCloseAfterPoll(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, CloseAfterPoll: true})
-	for range 3 {
-		mustCheck(t, d)
-		eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
-	}
-	if n := dev.Accepted(); n != 3 {
-		t.Errorf("have %d connections for three polls, want 3", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, CloseAfterPoll: true})
+		for range 3 {
+			mustCheck(t, d)
+			eventually(t, "the connection is closed", func() bool { return dev.Open() == 0 })
+		}
+		if n := dev.Accepted(); n != 3 {
+			t.Errorf("have %d connections for three polls, want 3", n)
+		}
+	})
 }
 
 // Req: P-07 (a cancelled check has no result)
 func TestCancelledCheckIsNotMeasured(t *testing.T) {
-	dev := plc(t, 1)
-	dev.Unit(1).Silent(true)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: time.Minute}).(*device)
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		for dev.Requests() == 0 {
-			time.Sleep(time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Unit(1).Silent(true)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: time.Minute}).(*device)
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			for dev.Requests() == 0 {
+				time.Sleep(time.Millisecond)
+			}
+			cancel()
+		}()
+		if _, err := d.Check(ctx); err == nil {
+			t.Error("have a cancelled check without an error, want an error")
 		}
-		cancel()
-	}()
-	if _, err := d.Check(ctx); err == nil {
-		t.Error("have a cancelled check without an error, want an error")
-	}
-	if d.unit.suspect || d.endpoint.inDoubt {
-		t.Error("have a suspect unit after a cancelled check, want no change")
-	}
-	dev.Unit(1).Silent(false)
-	mustCheck(t, d)
+		if d.unit.suspect || d.endpoint.inDoubt {
+			t.Error("have a suspect unit after a cancelled check, want no change")
+		}
+		dev.Unit(1).Silent(false)
+		mustCheck(t, d)
+	})
 }
 
 func TestWaitToConnectIsNotMeasured(t *testing.T) {
-	dev := plc(t, 1)
-	limit := driver.NewConnectLimit(1)
-	place, err := limit.Acquire(t.Context(), "peer", false, &driver.Turn{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := open(t, New((&net.Dialer{}).DialContext, limit), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	mustFail(t, d, driver.ReasonNotMeasured)
-	place.Release()
-	mustCheck(t, d)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		limit := driver.NewConnectLimit(1)
+		place, err := limit.Acquire(t.Context(), "peer", false, &driver.Turn{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := open(t, New(network.Dial, limit), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		mustFail(t, d, driver.ReasonNotMeasured)
+		place.Release()
+		mustCheck(t, d)
+	})
 }
 
 func TestUnknownHost(t *testing.T) {
-	dial := func(context.Context, string, string) (net.Conn, error) {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "plc-1", IsNotFound: true}}
-	}
-	d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: "tcp://plc-1"})
-	mustFail(t, d, driver.ReasonNameResolutionFailed)
+	synctest.Test(t, func(t *testing.T) {
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: &net.DNSError{Err: "no such host", Name: "plc-1", IsNotFound: true}}
+		}
+		d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: "tcp://plc-1"})
+		mustFail(t, d, driver.ReasonNameResolutionFailed)
+	})
 }
 
 // Req: P-13, P-16
 func TestUnitsShareFailedConnect(t *testing.T) {
-	dials := make(chan struct{}, 100)
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		dials <- struct{}{}
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	drv := New(dial, driver.NewConnectLimit(20))
-	var all sync.WaitGroup
-	for id := range byte(8) {
-		d := open(t, drv, Config{Endpoint: "tcp://plc-1", UnitID: id})
-		all.Go(func() {
-			if _, err := check(t, d); err == nil || driver.ReasonOf(err) != driver.ReasonTimeout {
-				t.Errorf("check ended with %v, want a Timeout", err)
-			}
-		})
-	}
-	all.Wait()
-	if n := len(dials); n != 1 {
-		t.Errorf("%d connects for eight units that failed together, want 1", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dials := make(chan struct{}, 100)
+		dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			dials <- struct{}{}
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		drv := New(dial, driver.NewConnectLimit(20))
+		var all sync.WaitGroup
+		for id := range byte(8) {
+			d := open(t, drv, Config{Endpoint: "tcp://plc-1", UnitID: id})
+			all.Go(func() {
+				if _, err := check(t, d); err == nil || driver.ReasonOf(err) != driver.ReasonTimeout {
+					t.Errorf("check ended with %v, want a Timeout", err)
+				}
+			})
+		}
+		all.Wait()
+		if n := len(dials); n != 1 {
+			t.Errorf("%d connects for eight units that failed together, want 1", n)
+		}
+	})
 }
 
 // Req: P-13 (errors name the field and say what to do)
@@ -588,7 +624,6 @@ func TestOpenRejectsInvalidConfig(t *testing.T) {
 //
 // Req: F-02
 func TestInvalidChannelsAreListed(t *testing.T) {
-	dev := plc(t, 1)
 	for _, c := range []struct {
 		channel driver.Channel
 		says    string
@@ -601,12 +636,14 @@ func TestInvalidChannelsAreListed(t *testing.T) {
 		{driver.Channel{Address: "holding:0", WordOrder: "x"}, "word order"},
 	} {
 		t.Run(c.says, func(t *testing.T) {
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Verify: true, Channels: []driver.Channel{c.channel}})
-			mustCheck(t, d)
-			list, err := channels(t, d, 0)
-			if err != nil || list.Items[0].Problem != driver.ReasonConfigurationError || !strings.Contains(list.Items[0].Message, c.says) {
-				t.Errorf("have %+v, %v, want a problem with %q", list, err, c.says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				d := open(t, newDriver(), Config{Endpoint: plc(t, 1).Endpoint(), UnitID: 1, Verify: true, Channels: []driver.Channel{c.channel}})
+				mustCheck(t, d)
+				list, err := channels(t, d, 0)
+				if err != nil || list.Items[0].Problem != driver.ReasonConfigurationError || !strings.Contains(list.Items[0].Message, c.says) {
+					t.Errorf("have %+v, %v, want a problem with %q", list, err, c.says)
+				}
+			})
 		})
 	}
 }

@@ -44,7 +44,7 @@ func BenchmarkReadPlant(b *testing.B) {
 		}},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			drv := newDriver()
+			drv := New(driver.Dial, driver.NewConnectLimit(20))
 			var open []driver.Device
 			for _, dev := range plant {
 				d, err := drv.Open(Config{Endpoint: dev.Endpoint(), UnitID: 1})

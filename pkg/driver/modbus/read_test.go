@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -57,53 +58,57 @@ func TestNeighboursShareRequest(t *testing.T) {
 		{"coils", []driver.Channel{{Address: "coil:0"}, {Address: "coil:9"}, {Address: "coil:24"}, {Address: "discrete:1"}}, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			u := fill(dev.Unit(1), 300).SetInput(0, 77).SetDiscrete(1, true)
-			for i := range 30 {
-				u.SetCoil(uint16(i), i == 9 || i == 24)
-			}
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
-			samples, err := d.Read(t.Context(), c.channels)
-			if err != nil || len(samples) != len(c.channels) {
-				t.Fatalf("%d samples, %v", len(samples), err)
-			}
-			if got := dev.Requests(); got != c.requests {
-				t.Errorf("have %d requests, want %d", got, c.requests)
-			}
-			for i, channel := range c.channels {
-				// The values must be the same as in separate requests.
-				want, err := driver.ReadOne(t.Context(), d, channel)
-				if err != nil || samples[i].Err != nil || samples[i].Value != want || samples[i].Status != driver.StatusGood {
-					t.Errorf("%s: have %+v, want %v as in a separate request; %v", channel.Address, samples[i], want, err)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				u := fill(dev.Unit(1), 300).SetInput(0, 77).SetDiscrete(1, true)
+				for i := range 30 {
+					u.SetCoil(uint16(i), i == 9 || i == 24)
 				}
-			}
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
+				samples, err := d.Read(t.Context(), c.channels)
+				if err != nil || len(samples) != len(c.channels) {
+					t.Fatalf("%d samples, %v", len(samples), err)
+				}
+				if got := dev.Requests(); got != c.requests {
+					t.Errorf("have %d requests, want %d", got, c.requests)
+				}
+				for i, channel := range c.channels {
+					// The values must be the same as in separate requests.
+					want, err := driver.ReadOne(t.Context(), d, channel)
+					if err != nil || samples[i].Err != nil || samples[i].Value != want || samples[i].Status != driver.StatusGood {
+						t.Errorf("%s: have %+v, want %v as in a separate request; %v", channel.Address, samples[i], want, err)
+					}
+				}
+			})
 		})
 	}
 }
 
 // Req: P-15
 func TestDecodeAnywhereInBlock(t *testing.T) {
-	dev := plc(t)
-	dev.Unit(1).SetHolding(10, 1, 0x41cc, 0x0000, 0x0000, 0x41cc, 0xffff).SetCoil(7, true, false, true, false, false, false, false, false, false, true)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	samples, err := d.Read(t.Context(), []driver.Channel{
-		{Address: "coil:16"}, {Address: "holding:15", DataType: driver.Int16}, {Address: "holding:11", DataType: driver.Float32},
-		{Address: "coil:7"}, {Address: "holding:13", DataType: driver.Float32, WordOrder: "CDAB"}, {Address: "coil:8"}, {Address: "holding:10", DataType: driver.Bool},
-		{Address: "coil:7[9]"}, {Address: "holding:11[1]", DataType: driver.Float32, WordOrder: "CDAB"},
-		{Address: "holding:11.14"}, {Address: "holding:11.15"}, {Address: "holding:11.6", WordOrder: "BADC"}, {Address: "holding:10[1].3"},
-	})
-	want := []any{true, int16(-1), float32(25.5), true, float32(25.5), false, true, true, float32(25.5), true, false, true, true}
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, w := range want {
-		if samples[i].Value != w {
-			t.Errorf("channel %d: have %+v, want %v", i, samples[i], w)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Unit(1).SetHolding(10, 1, 0x41cc, 0x0000, 0x0000, 0x41cc, 0xffff).SetCoil(7, true, false, true, false, false, false, false, false, false, true)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		samples, err := d.Read(t.Context(), []driver.Channel{
+			{Address: "coil:16"}, {Address: "holding:15", DataType: driver.Int16}, {Address: "holding:11", DataType: driver.Float32},
+			{Address: "coil:7"}, {Address: "holding:13", DataType: driver.Float32, WordOrder: "CDAB"}, {Address: "coil:8"}, {Address: "holding:10", DataType: driver.Bool},
+			{Address: "coil:7[9]"}, {Address: "holding:11[1]", DataType: driver.Float32, WordOrder: "CDAB"},
+			{Address: "holding:11.14"}, {Address: "holding:11.15"}, {Address: "holding:11.6", WordOrder: "BADC"}, {Address: "holding:10[1].3"},
+		})
+		want := []any{true, int16(-1), float32(25.5), true, float32(25.5), false, true, true, float32(25.5), true, false, true, true}
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if n := dev.Requests(); n != 2 {
-		t.Errorf("have %d requests, want 2", n)
-	}
+		for i, w := range want {
+			if samples[i].Value != w {
+				t.Errorf("channel %d: have %+v, want %v", i, samples[i], w)
+			}
+		}
+		if n := dev.Requests(); n != 2 {
+			t.Errorf("have %d requests, want 2", n)
+		}
+	})
 }
 
 // Req: P-13, P-15
@@ -134,150 +139,162 @@ func TestRefusedRegistersAreRemembered(t *testing.T) {
 		{"unreadable table", func(u *modbustest.Unit) { fill(u, 10).FailFunction(3, 1) }, holdings(0, 10, 1), []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}, 1, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t)
-			c.setup(dev.Unit(1))
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-			for round, most := range []int{c.first, c.later, c.later} {
-				before := dev.Requests()
-				samples, err := d.Read(t.Context(), c.channels)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if n := dev.Requests() - before; n > most {
-					t.Errorf("round %d: have %d requests, want at most %d", round, n, most)
-				}
-				for i, s := range samples {
-					if slices.Contains(c.refused, i) {
-						if s.Err == nil || !s.Err.Answered || s.Status != driver.StatusBadConfigurationError {
-							t.Errorf("channel %d: have %+v, want a refusal", i, s)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t)
+				c.setup(dev.Unit(1))
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+				for round, most := range []int{c.first, c.later, c.later} {
+					before := dev.Requests()
+					samples, err := d.Read(t.Context(), c.channels)
+					if err != nil {
+						t.Fatal(err)
+					}
+					if n := dev.Requests() - before; n > most {
+						t.Errorf("round %d: have %d requests, want at most %d", round, n, most)
+					}
+					for i, s := range samples {
+						if slices.Contains(c.refused, i) {
+							if s.Err == nil || !s.Err.Answered || s.Status != driver.StatusBadConfigurationError {
+								t.Errorf("channel %d: have %+v, want a refusal", i, s)
+							}
+							continue
 						}
-						continue
-					}
-					if want := fmt.Sprintf("holding:%d", s.Value); s.Err != nil || want != c.channels[i].Address {
-						t.Errorf("channel %d: %+v", i, s)
+						if want := fmt.Sprintf("holding:%d", s.Value); s.Err != nil || want != c.channels[i].Address {
+							t.Errorf("channel %d: %+v", i, s)
+						}
 					}
 				}
-			}
+			})
 		})
 	}
 }
 
 // Req: P-15
 func TestRefusalExpires(t *testing.T) {
-	dev := plc(t)
-	fill(dev.Unit(1), 20)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
-	samples := make([]driver.Sample, 20)
-	all, err := d.spans(t.Context(), holdings(0, 20, 1), samples)
-	if err != nil {
-		t.Fatal(err)
-	}
-	now := time.Now()
-	d.joins.split(all[10], now)
-	if n := len(d.blocks(all, now.Add(splitFor-1))); n != 2 {
-		t.Errorf("have %d blocks before the refusal expires, want 2", n)
-	}
-	if n := len(d.blocks(all, now.Add(splitFor))); n != 1 {
-		t.Errorf("have %d blocks after the refusal expires, want 1", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		fill(dev.Unit(1), 20)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}).(*device)
+		samples := make([]driver.Sample, 20)
+		all, err := d.spans(t.Context(), holdings(0, 20, 1), samples)
+		if err != nil {
+			t.Fatal(err)
+		}
+		now := time.Now()
+		d.joins.split(all[10], now)
+		if n := len(d.blocks(all, now.Add(splitFor-1))); n != 2 {
+			t.Errorf("have %d blocks before the refusal expires, want 2", n)
+		}
+		if n := len(d.blocks(all, now.Add(splitFor))); n != 1 {
+			t.Errorf("have %d blocks after the refusal expires, want 1", n)
+		}
+	})
 }
 
 // Req: P-15 (Modbus 4, 6, 0x0A, 0x0B)
 func TestExceptionsSetQuality(t *testing.T) {
-	dev := plc(t)
-	u := fill(dev.Unit(1), 20)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	channels := holdings(0, 20, 1)
-	read := func(what string, status driver.StatusCode) {
-		t.Helper()
-		samples, err := d.Read(t.Context(), channels)
-		if err != nil {
-			t.Fatalf("%s: %v", what, err)
-		}
-		for i, s := range samples {
-			if s.Status != status || (s.Err == nil) != status.Good() || (s.Value != nil) != status.Good() {
-				t.Errorf("%s: channel %d: %+v, want %v", what, i, s, status)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		u := fill(dev.Unit(1), 20)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		channels := holdings(0, 20, 1)
+		read := func(what string, status driver.StatusCode) {
+			t.Helper()
+			samples, err := d.Read(t.Context(), channels)
+			if err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+			for i, s := range samples {
+				if s.Status != status || (s.Err == nil) != status.Good() || (s.Value != nil) != status.Good() {
+					t.Errorf("%s: channel %d: %+v, want %v", what, i, s, status)
+				}
 			}
 		}
-	}
-	read("at first", driver.StatusGood)
-	u.Busy(1)
-	read("busy once", driver.StatusGood)
-	u.Busy(2)
-	read("busy twice", driver.StatusUncertainLastUsableValue)
-	u.Fail(4)
-	read("failed", driver.StatusBadDeviceFailure)
-	for _, code := range []byte{0x0A, 0x0B} {
-		u.Fail(code)
-		if samples, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonUnitNotResponding || samples != nil {
-			t.Errorf("exception %#x: have %v, %v, want no samples and UnitNotResponding", code, samples, err)
+		read("at first", driver.StatusGood)
+		u.Busy(1)
+		read("busy once", driver.StatusGood)
+		u.Busy(2)
+		read("busy twice", driver.StatusUncertainLastUsableValue)
+		u.Fail(4)
+		read("failed", driver.StatusBadDeviceFailure)
+		for _, code := range []byte{0x0A, 0x0B} {
+			u.Fail(code)
+			if samples, err := d.Read(t.Context(), channels); driver.ReasonOf(err) != driver.ReasonUnitNotResponding || samples != nil {
+				t.Errorf("exception %#x: have %v, %v, want no samples and UnitNotResponding", code, samples, err)
+			}
 		}
-	}
-	u.Fail(0)
-	read("at last", driver.StatusGood)
+		u.Fail(0)
+		read("at last", driver.StatusGood)
+	})
 }
 
 // Req: P-15
 func TestUnreadableChannelsDoNotAffectOthers(t *testing.T) {
-	dev := plc(t)
-	fill(dev.Unit(1), 20)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	samples, err := d.Read(t.Context(), []driver.Channel{
-		{Name: "a", Address: "holding:7"}, {Name: "b", Address: "nowhere"}, {Name: "c", Address: "holding:1", DataType: driver.String},
-		{Name: "d", Address: "holding:1", Count: 3}, {Name: "e", Address: "coil:0", DataType: driver.Float32}, {Name: "f", Address: "holding:65535", DataType: driver.Float32},
-		{Name: "g", Address: "holding:1", DataType: driver.Uint16, Count: 3}, {Name: "h", Address: "holding:1.16"},
-	})
-	if err != nil || samples[0].Value != uint16(7) {
-		t.Fatalf("%+v, %v", samples, err)
-	}
-	for i, s := range samples[1:] {
-		if s.Err == nil || s.Err.Answered || s.Status != driver.StatusBadConfigurationError || s.Value != nil {
-			t.Errorf("channel %d: %+v", i+1, s)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		fill(dev.Unit(1), 20)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		samples, err := d.Read(t.Context(), []driver.Channel{
+			{Name: "a", Address: "holding:7"}, {Name: "b", Address: "nowhere"}, {Name: "c", Address: "holding:1", DataType: driver.String},
+			{Name: "d", Address: "holding:1", Count: 3}, {Name: "e", Address: "coil:0", DataType: driver.Float32}, {Name: "f", Address: "holding:65535", DataType: driver.Float32},
+			{Name: "g", Address: "holding:1", DataType: driver.Uint16, Count: 3}, {Name: "h", Address: "holding:1.16"},
+		})
+		if err != nil || samples[0].Value != uint16(7) {
+			t.Fatalf("%+v, %v", samples, err)
 		}
-	}
+		for i, s := range samples[1:] {
+			if s.Err == nil || s.Err.Answered || s.Status != driver.StatusBadConfigurationError || s.Value != nil {
+				t.Errorf("channel %d: %+v", i+1, s)
+			}
+		}
+	})
 }
 
 // Req: P-13
 func TestLinkFailureReturnsNoSamples(t *testing.T) {
-	dev := plc(t)
-	fill(dev.Unit(1), 300)
-	// There are three requests. With one timeout for each, they would take 6 s.
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: 2 * time.Second})
-	channels := holdings(0, 300, 1)
-	if _, err := d.Read(t.Context(), channels); err != nil {
-		t.Fatal(err)
-	}
-	dev.Blackhole(true)
-	began := time.Now()
-	samples, err := d.Read(t.Context(), channels)
-	if took := time.Since(began); samples != nil || driver.ReasonOf(err) != driver.ReasonTimeout || took > 5*time.Second {
-		t.Errorf("have %v, %v after %s; want Timeout after one timeout", samples, err, took)
-	}
-	dev.Blackhole(false)
-	dev.Reset()
-	if _, err := d.Read(t.Context(), channels); err != nil {
-		t.Errorf("after recovery: have %v, want no error", err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := d.Read(ctx, channels); err == nil {
-		t.Error("have a read after cancellation, want an error")
-	} else if _, ok := errors.AsType[*driver.Error](err); !ok {
-		t.Errorf("have %v, want a *driver.Error", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		fill(dev.Unit(1), 300)
+		// There are three requests. With one timeout for each, they would take 6 s.
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: 2 * time.Second})
+		channels := holdings(0, 300, 1)
+		if _, err := d.Read(t.Context(), channels); err != nil {
+			t.Fatal(err)
+		}
+		dev.Blackhole(true)
+		began := time.Now()
+		samples, err := d.Read(t.Context(), channels)
+		if took := time.Since(began); samples != nil || driver.ReasonOf(err) != driver.ReasonTimeout || took > 5*time.Second {
+			t.Errorf("have %v, %v after %s; want Timeout after one timeout", samples, err, took)
+		}
+		dev.Blackhole(false)
+		dev.Reset()
+		if _, err := d.Read(t.Context(), channels); err != nil {
+			t.Errorf("after recovery: have %v, want no error", err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := d.Read(ctx, channels); err == nil {
+			t.Error("have a read after cancellation, want an error")
+		} else if _, ok := errors.AsType[*driver.Error](err); !ok {
+			t.Errorf("have %v, want a *driver.Error", err)
+		}
+	})
 }
 
 // Req: P-13
 func TestReadUsesOneConnection(t *testing.T) {
-	dev := plc(t)
-	fill(dev.Unit(1), 300)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, CloseAfterPoll: true})
-	for range 3 {
-		if _, err := d.Read(t.Context(), holdings(0, 300, 1)); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		fill(dev.Unit(1), 300)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, CloseAfterPoll: true})
+		for range 3 {
+			if _, err := d.Read(t.Context(), holdings(0, 300, 1)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if n := dev.Accepted(); n != 3 {
-		t.Errorf("have %d connections for three reads of three requests, want 3", n)
-	}
+		if n := dev.Accepted(); n != 3 {
+			t.Errorf("have %d connections for three reads of three requests, want 3", n)
+		}
+	})
 }

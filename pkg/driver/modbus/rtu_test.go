@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 
 	"github.com/goburrow/modbus"
 
@@ -154,19 +155,21 @@ func FuzzRTUReply(f *testing.F) {
 
 // Req: F-04 (L5: all modules of one endpoint have the same framing)
 func TestEndpointHasOneFraming(t *testing.T) {
-	gateway := plc(t, 1)
-	drv := newDriver()
-	first := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 1})
-	second := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
-	if _, err := check(t, second); driver.ReasonOf(err) != driver.ReasonConfigurationError || !strings.Contains(err.Error(), "spec.modbus.framing") {
-		t.Errorf("second device: have %v, want a ConfigurationError that names the field", err)
-	}
-	mustCheck(t, first)
-	// After the previous modules are closed, the other framing is allowed.
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	gateway.Reset()
-	gateway.SpeakRTU()
-	mustCheck(t, second)
+	synctest.Test(t, func(t *testing.T) {
+		gateway := plc(t, 1)
+		drv := newDriver()
+		first := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 1})
+		second := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
+		if _, err := check(t, second); driver.ReasonOf(err) != driver.ReasonConfigurationError || !strings.Contains(err.Error(), "spec.modbus.framing") {
+			t.Errorf("second device: have %v, want a ConfigurationError that names the field", err)
+		}
+		mustCheck(t, first)
+		// After the previous modules are closed, the other framing is allowed.
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
+		}
+		gateway.Reset()
+		gateway.SpeakRTU()
+		mustCheck(t, second)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -15,7 +16,7 @@ func gateway(t *testing.T, request time.Duration, ids ...byte) (*modbustest.Devi
 	t.Helper()
 	bus := plc(t, ids...)
 	bus.Absent(modbustest.AnswerTargetFailed)
-	drv := New(driver.Dial, driver.NewConnectLimit(20))
+	drv := newDriver()
 	var devices []driver.Device
 	for _, id := range ids {
 		d := open(t, drv, Config{Endpoint: bus.Endpoint(), UnitID: id, Timeout: request})
@@ -39,44 +40,48 @@ func TestMissingUnitDoesNotAffectOthers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			bus, devices := gateway(t, request, 1, 2, 3, 4)
-			bus.Bus(5*time.Millisecond, c.missing)
-			bus.Unit(1).Silent(true)
-			if c.known {
-				poll(t, devices, request, 6*time.Second)
-			}
-			for i, n := range poll(t, devices, request, 12*time.Second) {
-				if i == 0 && n == 0 {
-					t.Error("have no failure of the missing unit, want some")
+			synctest.Test(t, func(t *testing.T) {
+				bus, devices := gateway(t, request, 1, 2, 3, 4)
+				bus.Bus(5*time.Millisecond, c.missing)
+				bus.Unit(1).Silent(true)
+				if c.known {
+					poll(t, devices, request, 6*time.Second)
 				}
-				if i > 0 && n >= 3 {
-					t.Errorf("unit %d: have %d failures in a row, want fewer than 3", i+1, n)
+				for i, n := range poll(t, devices, request, 12*time.Second) {
+					if i == 0 && n == 0 {
+						t.Error("have no failure of the missing unit, want some")
+					}
+					if i > 0 && n >= 3 {
+						t.Errorf("unit %d: have %d failures in a row, want fewer than 3", i+1, n)
+					}
 				}
-			}
+			})
 		})
 	}
 }
 
 // Req: F-04 (L1: the line has time for the others)
 func TestMissingUnitIsCheckedLessOften(t *testing.T) {
-	bus, devices := gateway(t, timeout, 1, 2)
-	bus.Bus(0, timeout*2)
-	bus.Unit(1).Silent(true)
-	_, _ = check(t, devices[0])
-	if pace := driver.PaceOf(devices[0], timeout, true); pace.Period < silentShare*timeout {
-		t.Errorf("have a check of the missing unit every %s, want a longer period", pace.Period)
-	}
-	if pace := driver.PaceOf(devices[0], timeout, false); pace.Period != timeout {
-		t.Errorf("before the Fault of the missing unit: have a check every %s, want every %s", pace.Period, timeout)
-	}
-	if pace := driver.PaceOf(devices[1], timeout, false); pace.Period != timeout || pace.Wait < timeout {
-		t.Errorf("have pace %+v of the other unit, want an unchanged period and a wait for the missing unit", pace)
-	}
-	bus.Unit(2).Silent(true)
-	_, _ = check(t, devices[1])
-	if pace := driver.PaceOf(devices[0], timeout, true); pace.Period != timeout {
-		t.Errorf("no other unit responds: have a check every %s, want the timeout", pace.Period)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		bus, devices := gateway(t, timeout, 1, 2)
+		bus.Bus(0, timeout*2)
+		bus.Unit(1).Silent(true)
+		_, _ = check(t, devices[0])
+		if pace := driver.PaceOf(devices[0], timeout, true); pace.Period < silentShare*timeout {
+			t.Errorf("have a check of the missing unit every %s, want a longer period", pace.Period)
+		}
+		if pace := driver.PaceOf(devices[0], timeout, false); pace.Period != timeout {
+			t.Errorf("before the Fault of the missing unit: have a check every %s, want every %s", pace.Period, timeout)
+		}
+		if pace := driver.PaceOf(devices[1], timeout, false); pace.Period != timeout || pace.Wait < timeout {
+			t.Errorf("have pace %+v of the other unit, want an unchanged period and a wait for the missing unit", pace)
+		}
+		bus.Unit(2).Silent(true)
+		_, _ = check(t, devices[1])
+		if pace := driver.PaceOf(devices[0], timeout, true); pace.Period != timeout {
+			t.Errorf("no other unit responds: have a check every %s, want the timeout", pace.Period)
+		}
+	})
 }
 
 // Req: F-04 (L2)
@@ -109,47 +114,51 @@ func TestSlowdownLimitsLoad(t *testing.T) {
 
 // Req: F-04 (L2)
 func TestOverloadedLineIsReported(t *testing.T) {
-	bus, devices := gateway(t, time.Second, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
-	bus.Bus(30*time.Millisecond, 0)
-	const period = 250 * time.Millisecond
-	if _, err := devices[0].Read(t.Context(), []driver.Channel{{Name: "level", Address: "holding:0"}}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the line is slowed down", func() bool {
-		for _, d := range devices {
-			mustCheck(t, d)
-			driver.PaceOf(d, period, false)
+	synctest.Test(t, func(t *testing.T) {
+		bus, devices := gateway(t, time.Second, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
+		bus.Bus(30*time.Millisecond, 0)
+		const period = 250 * time.Millisecond
+		if _, err := devices[0].Read(t.Context(), []driver.Channel{{Name: "level", Address: "holding:0"}}); err != nil {
+			t.Fatal(err)
 		}
-		return driver.PaceOf(devices[1], period, false).Period > period
+		eventually(t, "the line is slowed down", func() bool {
+			for _, d := range devices {
+				mustCheck(t, d)
+				driver.PaceOf(d, period, false)
+			}
+			return driver.PaceOf(devices[1], period, false).Period > period
+		})
+		if used := driver.PaceOf(devices[0], period, false).Period; used > driver.PaceOf(devices[1], period, false).Period {
+			t.Errorf("have a check every %s for the device with tags, want no longer period than for the others", used)
+		}
+		answer, err := check(t, devices[1])
+		if err != nil || answer.Reason != driver.ReasonLineOverloaded || !strings.Contains(answer.Message, bus.Addr()) || !strings.Contains(answer.Message, "spec.probe.period") {
+			t.Errorf("have %+v, %v, want a message with the line and spec.probe.period", answer, err)
+		}
 	})
-	if used := driver.PaceOf(devices[0], period, false).Period; used > driver.PaceOf(devices[1], period, false).Period {
-		t.Errorf("have a check every %s for the device with tags, want no longer period than for the others", used)
-	}
-	answer, err := check(t, devices[1])
-	if err != nil || answer.Reason != driver.ReasonLineOverloaded || !strings.Contains(answer.Message, bus.Addr()) || !strings.Contains(answer.Message, "spec.probe.period") {
-		t.Errorf("have %+v, %v, want a message with the line and spec.probe.period", answer, err)
-	}
 }
 
 // Req: F-04 (L3)
 func TestConnectDelay(t *testing.T) {
-	bus := plc(t, 1)
-	bus.WarmUp(timeout * 3 / 2)
-	d := open(t, newDriver(), Config{Endpoint: bus.Endpoint(), UnitID: 1, ConnectDelay: 2 * timeout})
-	mustCheck(t, d)
-	bus.Reset()
-	mustCheck(t, d)
+	synctest.Test(t, func(t *testing.T) {
+		bus := plc(t, 1)
+		bus.WarmUp(timeout * 3 / 2)
+		d := open(t, newDriver(), Config{Endpoint: bus.Endpoint(), UnitID: 1, ConnectDelay: 2 * timeout})
+		mustCheck(t, d)
+		bus.Reset()
+		mustCheck(t, d)
 
-	// A check with less time than the delay has no result. The next one continues the wait.
-	bus.Reset()
-	accepted := bus.Accepted()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if _, err := d.Check(ctx); driver.ReasonOf(err) != driver.ReasonNotMeasured {
-		t.Errorf("a check within the delay ended with %v, want NotMeasured", err)
-	}
-	mustCheck(t, d)
-	if n := bus.Accepted() - accepted; n != 1 {
-		t.Errorf("have %d connections for both checks, want 1", n)
-	}
+		// A check with less time than the delay has no result. The next one continues the wait.
+		bus.Reset()
+		accepted := bus.Accepted()
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		if _, err := d.Check(ctx); driver.ReasonOf(err) != driver.ReasonNotMeasured {
+			t.Errorf("a check within the delay ended with %v, want NotMeasured", err)
+		}
+		mustCheck(t, d)
+		if n := bus.Accepted() - accepted; n != 1 {
+			t.Errorf("have %d connections for both checks, want 1", n)
+		}
+	})
 }

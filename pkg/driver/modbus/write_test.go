@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -41,46 +42,50 @@ func TestWriteUsesWordOrder(t *testing.T) {
 		{"ff9c", CDAB, driver.Int16, int16(-100)},
 	} {
 		t.Run(string(c.as)+" in "+string(c.order), func(t *testing.T) {
-			dev := plc(t, 1)
-			dev.Unit(1).SetHolding(10, 0, 0, 0, 0)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, WordOrder: c.order})
-			channel := driver.Channel{Name: "a", Address: "holding:10", DataType: c.as}
-			if err := write(t, d, channel, c.value); err != nil {
-				t.Fatal(err)
-			}
-			var wire []byte
-			for i := range len(c.wire) / 4 {
-				wire = append(wire, bigEndian(dev.Unit(1).Holding(10+uint16(i)))...)
-			}
-			if got := hex.EncodeToString(wire); got != c.wire {
-				t.Errorf("%v was written as %s, want %s", c.value, got, c.wire)
-			}
-			if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
-				t.Errorf("read back as %v, %v", got, err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				dev.Unit(1).SetHolding(10, 0, 0, 0, 0)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, WordOrder: c.order})
+				channel := driver.Channel{Name: "a", Address: "holding:10", DataType: c.as}
+				if err := write(t, d, channel, c.value); err != nil {
+					t.Fatal(err)
+				}
+				var wire []byte
+				for i := range len(c.wire) / 4 {
+					wire = append(wire, bigEndian(dev.Unit(1).Holding(10+uint16(i)))...)
+				}
+				if got := hex.EncodeToString(wire); got != c.wire {
+					t.Errorf("%v was written as %s, want %s", c.value, got, c.wire)
+				}
+				if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
+					t.Errorf("read back as %v, %v", got, err)
+				}
+			})
 		})
 	}
 }
 
 // Req: P-13
 func TestWriteBool(t *testing.T) {
-	dev := plc(t, 1)
-	dev.Unit(1).SetCoil(3, false)
-	dev.Unit(1).SetHolding(0, 0)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Addressing: Reference})
-	for _, on := range []bool{true, false} {
-		if err := write(t, d, driver.Channel{Address: "00004"}, on); err != nil || dev.Unit(1).Coil(3) != on {
-			t.Errorf("coil: wrote %v: %v", on, err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Unit(1).SetCoil(3, false)
+		dev.Unit(1).SetHolding(0, 0)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Addressing: Reference})
+		for _, on := range []bool{true, false} {
+			if err := write(t, d, driver.Channel{Address: "00004"}, on); err != nil || dev.Unit(1).Coil(3) != on {
+				t.Errorf("coil: wrote %v: %v", on, err)
+			}
+			want := map[bool]uint16{true: 1}[on]
+			if err := write(t, d, driver.Channel{Address: "40001", DataType: driver.Bool}, on); err != nil || dev.Unit(1).Holding(0) != want {
+				t.Errorf("register: wrote %v: %v", on, err)
+			}
 		}
-		want := map[bool]uint16{true: 1}[on]
-		if err := write(t, d, driver.Channel{Address: "40001", DataType: driver.Bool}, on); err != nil || dev.Unit(1).Holding(0) != want {
-			t.Errorf("register: wrote %v: %v", on, err)
+		dev.Unit(1).SetHolding(0, 0x0203)
+		if err := write(t, d, driver.Channel{Address: "40001", DataType: driver.Bool, Access: driver.AccessWrite}, true); err != nil || dev.Unit(1).Holding(0) != 1 {
+			t.Errorf("write-only register with another value: %v", err)
 		}
-	}
-	dev.Unit(1).SetHolding(0, 0x0203)
-	if err := write(t, d, driver.Channel{Address: "40001", DataType: driver.Bool, Access: driver.AccessWrite}, true); err != nil || dev.Unit(1).Holding(0) != 1 {
-		t.Errorf("write-only register with another value: %v", err)
-	}
+	})
 }
 
 // Req: S-06
@@ -108,28 +113,30 @@ func TestWriteKeepsNeighbours(t *testing.T) {
 		{"an element", "holding:30[1]", driver.Float32, float32(1), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1)
-			dev.Unit(1).SetCoil(8, true, false)
-			for i := range uint16(40) {
-				dev.Unit(1).SetHolding(20+i, 0x0102)
-			}
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Channels: []driver.Channel{
-				{Name: "flows", Address: "holding:30", DataType: driver.Float32, Count: 2},
-				{Name: "both", Address: "holding:40", DataType: driver.Uint32}, {Name: "half", Address: "holding:40"},
-				{Name: "block", Address: "holding:50", Count: 6}, {Name: "name", Address: "holding:56", DataType: driver.String, Count: 4},
-			}})
-			err := write(t, d, driver.Channel{Name: "c", Address: c.address, DataType: c.dataType}, c.value)
-			if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
-				t.Errorf("have %v, want %q", err, c.says)
-			}
-			for i := range uint16(40) {
-				if got := dev.Unit(1).Holding(20 + i); err != nil && got != 0x0102 {
-					t.Errorf("register %d: have %#x after a refused write, want 0x0102", 20+i, got)
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				dev.Unit(1).SetCoil(8, true, false)
+				for i := range uint16(40) {
+					dev.Unit(1).SetHolding(20+i, 0x0102)
 				}
-			}
-			if !dev.Unit(1).Coil(8) {
-				t.Error("have another value of coil 8, want it unchanged")
-			}
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1, Channels: []driver.Channel{
+					{Name: "flows", Address: "holding:30", DataType: driver.Float32, Count: 2},
+					{Name: "both", Address: "holding:40", DataType: driver.Uint32}, {Name: "half", Address: "holding:40"},
+					{Name: "block", Address: "holding:50", Count: 6}, {Name: "name", Address: "holding:56", DataType: driver.String, Count: 4},
+				}})
+				err := write(t, d, driver.Channel{Name: "c", Address: c.address, DataType: c.dataType}, c.value)
+				if (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
+					t.Errorf("have %v, want %q", err, c.says)
+				}
+				for i := range uint16(40) {
+					if got := dev.Unit(1).Holding(20 + i); err != nil && got != 0x0102 {
+						t.Errorf("register %d: have %#x after a refused write, want 0x0102", 20+i, got)
+					}
+				}
+				if !dev.Unit(1).Coil(8) {
+					t.Error("have another value of coil 8, want it unchanged")
+				}
+			})
 		})
 	}
 }
@@ -159,38 +166,44 @@ func TestImpossibleWritesSendNothing(t *testing.T) {
 		{"no address", driver.Channel{Address: "40001"}, 1, driver.ReasonConfigurationError, "addressing"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1)
-			err := write(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}), c.channel, c.value)
-			if err == nil || driver.ReasonOf(err) != c.want || !strings.Contains(err.Error(), c.says) {
-				t.Errorf("have %v, want %s with %q", err, c.want, c.says)
-			}
-			if n := dev.Requests(); n != 0 {
-				t.Errorf("have %d requests, want 0", n)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				err := write(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}), c.channel, c.value)
+				if err == nil || driver.ReasonOf(err) != c.want || !strings.Contains(err.Error(), c.says) {
+					t.Errorf("have %v, want %s with %q", err, c.want, c.says)
+				}
+				if n := dev.Requests(); n != 0 {
+					t.Errorf("have %d requests, want 0", n)
+				}
+			})
 		})
 	}
 }
 
 func TestRefusedWrite(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	err := write(t, d, driver.Channel{Address: "holding:999"}, 1)
-	if e, ok := err.(*driver.Error); !ok || !e.Answered || e.Reason != driver.ReasonConfigurationError {
-		t.Errorf("have %v, want an answered ConfigurationError", err)
-	}
-	mustCheck(t, d)
-	if n := dev.Accepted(); n != 1 {
-		t.Errorf("have %d connections, want 1", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		err := write(t, d, driver.Channel{Address: "holding:999"}, 1)
+		if e, ok := err.(*driver.Error); !ok || !e.Answered || e.Reason != driver.ReasonConfigurationError {
+			t.Errorf("have %v, want an answered ConfigurationError", err)
+		}
+		mustCheck(t, d)
+		if n := dev.Accepted(); n != 1 {
+			t.Errorf("have %d connections, want 1", n)
+		}
+	})
 }
 
 func TestWriteFallsBackToFC16(t *testing.T) {
-	dev := plc(t, 1)
-	dev.Unit(1).FailFunction(6, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	if err := write(t, d, driver.Channel{Address: "holding:2"}, 99); err != nil || dev.Unit(1).Holding(2) != 99 {
-		t.Errorf("have error %v and register value %d, want 99", err, dev.Unit(1).Holding(2))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Unit(1).FailFunction(6, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		if err := write(t, d, driver.Channel{Address: "holding:2"}, 99); err != nil || dev.Unit(1).Holding(2) != 99 {
+			t.Errorf("have error %v and register value %d, want 99", err, dev.Unit(1).Holding(2))
+		}
+	})
 }
 
 // Req: P-13
@@ -204,40 +217,55 @@ func TestUncertainWriteIsNotRepeated(t *testing.T) {
 		{"reply to another request", func(d *modbustest.Device) { d.Malform(modbustest.WrongFunction) }, driver.ReasonProtocolError},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dev := plc(t, 1)
-			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-			mustCheck(t, d)
-			before := dev.Requests()
-			c.fault(dev)
-			err := write(t, d, driver.Channel{Address: "holding:0"}, 5)
-			if err == nil || driver.ReasonOf(err) != c.want || !strings.Contains(err.Error(), "may or may not") {
-				t.Errorf("have %v, want %s and an uncertain result", err, c.want)
-			}
-			time.Sleep(timeout)
-			if n := dev.Requests() - before; n != 1 {
-				t.Errorf("have %d writes, want 1", n)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				dev := plc(t, 1)
+				d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+				mustCheck(t, d)
+				before := dev.Requests()
+				c.fault(dev)
+				err := write(t, d, driver.Channel{Address: "holding:0"}, 5)
+				if err == nil || driver.ReasonOf(err) != c.want || !strings.Contains(err.Error(), "may or may not") {
+					t.Errorf("have %v, want %s and an uncertain result", err, c.want)
+				}
+				time.Sleep(timeout)
+				if n := dev.Requests() - before; n != 1 {
+					t.Errorf("have %d writes, want 1", n)
+				}
+			})
 		})
 	}
 }
 
 func TestUnsentWriteIsCertain(t *testing.T) {
-	dev := plc(t, 1)
-	dev.Stop()
-	err := write(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}), driver.Channel{Address: "holding:0"}, 5)
-	if driver.ReasonOf(err) != driver.ReasonRefused || strings.Contains(err.Error(), "may or may not") {
-		t.Errorf("have %v, want Refused", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Stop()
+		err := write(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1}), driver.Channel{Address: "holding:0"}, 5)
+		if driver.ReasonOf(err) != driver.ReasonRefused || strings.Contains(err.Error(), "may or may not") {
+			t.Errorf("have %v, want Refused", err)
+		}
+	})
 }
 
 // The device has closed an idle connection before the write, so the driver uses a new one.
+// The driver asks the kernel for that, so this test needs a real socket.
 func TestWriteAfterDeviceClosedConnection(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+	dev := modbustest.New("127.0.0.1:0")
+	dev.Unit(1).SetHolding(0, 0)
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	var conn net.Conn
+	dial := func(ctx context.Context, network, address string) (_ net.Conn, err error) {
+		conn, err = driver.Dial(ctx, network, address)
+		return conn, err
+	}
+	d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: dev.Endpoint(), UnitID: 1, Timeout: time.Minute})
 	mustCheck(t, d)
 	dev.Reset()
-	time.Sleep(20 * time.Millisecond)
-	if err := write(t, d, driver.Channel{Address: "holding:0"}, 5); err != nil || dev.Unit(1).Holding(0) != 5 {
+	eventually(t, "the reset arrives", func() bool { return endedByPeer(conn) })
+	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, 5); err != nil || dev.Unit(1).Holding(0) != 5 {
 		t.Errorf("have error %v and register value %d, want 5", err, dev.Unit(1).Holding(0))
 	}
 }
@@ -271,102 +299,105 @@ func TestEndedByPeer(t *testing.T) {
 		t.Errorf("have %v, want the unread data", err)
 	}
 	_ = peer.Close()
-	time.Sleep(20 * time.Millisecond)
-	if !endedByPeer(conn) {
-		t.Error("have a closed connection reported as open")
-	}
+	eventually(t, "the closed connection is reported as ended", func() bool { return endedByPeer(conn) })
 }
 
 // Req: F-02
 func TestWriteBitKeepsOtherBits(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	for _, c := range []struct {
-		address, order string
-		value          bool
-		before, after  uint16
-	}{
-		{"holding:9.3", "", true, 0xF0F0, 0xF0F8},
-		{"holding:9.4", "", false, 0xF0F0, 0xF0E0},
-		{"holding:9.15", "CDAB", false, 0xFFFF, 0x7FFF},
-		{"holding:8[1].0", "BADC", true, 0x0000, 0x0100},
-		{"holding:9.15", "DCBA", false, 0xFFFF, 0xFF7F},
-	} {
-		dev.Unit(1).SetHolding(9, c.before)
-		channel := driver.Channel{Address: c.address, WordOrder: c.order}
-		if err := write(t, d, channel, c.value); err != nil || dev.Unit(1).Holding(9) != c.after {
-			t.Errorf("%+v: %#x, %v, want %#x", c, dev.Unit(1).Holding(9), err, c.after)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for _, c := range []struct {
+			address, order string
+			value          bool
+			before, after  uint16
+		}{
+			{"holding:9.3", "", true, 0xF0F0, 0xF0F8},
+			{"holding:9.4", "", false, 0xF0F0, 0xF0E0},
+			{"holding:9.15", "CDAB", false, 0xFFFF, 0x7FFF},
+			{"holding:8[1].0", "BADC", true, 0x0000, 0x0100},
+			{"holding:9.15", "DCBA", false, 0xFFFF, 0xFF7F},
+		} {
+			dev.Unit(1).SetHolding(9, c.before)
+			channel := driver.Channel{Address: c.address, WordOrder: c.order}
+			if err := write(t, d, channel, c.value); err != nil || dev.Unit(1).Holding(9) != c.after {
+				t.Errorf("%+v: %#x, %v, want %#x", c, dev.Unit(1).Holding(9), err, c.after)
+			}
+			if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
+				t.Errorf("%+v: read back as %v, %v", c, got, err)
+			}
 		}
-		if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
-			t.Errorf("%+v: read back as %v, %v", c, got, err)
-		}
-	}
 
-	before := dev.Requests()
-	dev.Unit(1).SetHolding(9, 5).FailFunction(22, 1)
-	err := write(t, d, driver.Channel{Name: "start", Address: "holding:9.3"}, true)
-	if e, ok := err.(*driver.Error); !ok || !e.Answered || e.Reason != driver.ReasonNotSupported || !strings.Contains(err.Error(), "Write the whole register holding:9") {
-		t.Errorf("have %v, want an answered NotSupported that names the register", err)
-	}
-	if dev.Unit(1).Holding(9) != 5 || dev.Requests() != before+1 {
-		t.Errorf("have register value %d after %d requests, want 5 after 1", dev.Unit(1).Holding(9), dev.Requests()-before)
-	}
+		before := dev.Requests()
+		dev.Unit(1).SetHolding(9, 5).FailFunction(22, 1)
+		err := write(t, d, driver.Channel{Name: "start", Address: "holding:9.3"}, true)
+		if e, ok := err.(*driver.Error); !ok || !e.Answered || e.Reason != driver.ReasonNotSupported || !strings.Contains(err.Error(), "Write the whole register holding:9") {
+			t.Errorf("have %v, want an answered NotSupported that names the register", err)
+		}
+		if dev.Unit(1).Holding(9) != 5 || dev.Requests() != before+1 {
+			t.Errorf("have register value %d after %d requests, want 5 after 1", dev.Unit(1).Holding(9), dev.Requests()-before)
+		}
+	})
 }
 
 // Req: F-02
 func TestWriteByteKeepsOtherByte(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	for _, c := range []struct {
-		address, order string
-		dataType       driver.DataType
-		value          any
-		after          uint16
-	}{
-		{"holding:9.low", "", "", uint8(0xFE), 0x12FE},
-		{"holding:9.high", "CDAB", driver.Uint8, uint8(0xFE), 0xFE34},
-		{"holding:9.high", "", driver.Int8, int8(-2), 0xFE34},
-		{"holding:8[1].low", "BADC", driver.Int8, int8(-2), 0xFE34},
-		{"holding:9.high", "DCBA", "", uint8(0), 0x1200},
-	} {
-		dev.Unit(1).SetHolding(9, 0x1234)
-		channel := driver.Channel{Address: c.address, WordOrder: c.order, DataType: c.dataType}
-		if err := write(t, d, channel, c.value); err != nil || dev.Unit(1).Holding(9) != c.after {
-			t.Errorf("%+v: %#x, %v, want %#x", c, dev.Unit(1).Holding(9), err, c.after)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for _, c := range []struct {
+			address, order string
+			dataType       driver.DataType
+			value          any
+			after          uint16
+		}{
+			{"holding:9.low", "", "", uint8(0xFE), 0x12FE},
+			{"holding:9.high", "CDAB", driver.Uint8, uint8(0xFE), 0xFE34},
+			{"holding:9.high", "", driver.Int8, int8(-2), 0xFE34},
+			{"holding:8[1].low", "BADC", driver.Int8, int8(-2), 0xFE34},
+			{"holding:9.high", "DCBA", "", uint8(0), 0x1200},
+		} {
+			dev.Unit(1).SetHolding(9, 0x1234)
+			channel := driver.Channel{Address: c.address, WordOrder: c.order, DataType: c.dataType}
+			if err := write(t, d, channel, c.value); err != nil || dev.Unit(1).Holding(9) != c.after {
+				t.Errorf("%+v: %#x, %v, want %#x", c, dev.Unit(1).Holding(9), err, c.after)
+			}
+			if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
+				t.Errorf("%+v: read back as %v, %v", c, got, err)
+			}
 		}
-		if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.value {
-			t.Errorf("%+v: read back as %v, %v", c, got, err)
+		if err := write(t, d, driver.Channel{Address: "holding:9.low"}, 256); driver.ReasonOf(err) != driver.ReasonConfigurationError {
+			t.Errorf("256 as a byte: have %v, want a ConfigurationError", err)
 		}
-	}
-	if err := write(t, d, driver.Channel{Address: "holding:9.low"}, 256); driver.ReasonOf(err) != driver.ReasonConfigurationError {
-		t.Errorf("256 as a byte: have %v, want a ConfigurationError", err)
-	}
+	})
 }
 
 // Req: F-02
 func TestWriteTextWithPadding(t *testing.T) {
-	dev := plc(t, 1)
-	d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
-	for _, c := range []struct {
-		text, order string
-		want        [3]uint16
-	}{
-		{"Mixer", "", [3]uint16{0x4d69, 0x7865, 0x7200}},
-		{"Mixer", "CDAB", [3]uint16{0x4d69, 0x7865, 0x7200}},
-		{"Mixer", "DCBA", [3]uint16{0x694d, 0x6578, 0x0072}},
-		{"Mixers", "BADC", [3]uint16{0x694d, 0x6578, 0x7372}},
-		{"ä", "", [3]uint16{0xc3a4, 0, 0}},
-		{"", "", [3]uint16{}},
-	} {
-		dev.Unit(1).SetHolding(9, 1, 2, 3, 4)
-		channel := driver.Channel{Address: "holding:9", DataType: driver.String, Count: 3, WordOrder: c.order}
-		err := write(t, d, channel, c.text)
-		got := [3]uint16{dev.Unit(1).Holding(9), dev.Unit(1).Holding(10), dev.Unit(1).Holding(11)}
-		if err != nil || got != c.want || dev.Unit(1).Holding(12) != 4 {
-			t.Errorf("%+v: %#x, %v", c, got, err)
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for _, c := range []struct {
+			text, order string
+			want        [3]uint16
+		}{
+			{"Mixer", "", [3]uint16{0x4d69, 0x7865, 0x7200}},
+			{"Mixer", "CDAB", [3]uint16{0x4d69, 0x7865, 0x7200}},
+			{"Mixer", "DCBA", [3]uint16{0x694d, 0x6578, 0x0072}},
+			{"Mixers", "BADC", [3]uint16{0x694d, 0x6578, 0x7372}},
+			{"ä", "", [3]uint16{0xc3a4, 0, 0}},
+			{"", "", [3]uint16{}},
+		} {
+			dev.Unit(1).SetHolding(9, 1, 2, 3, 4)
+			channel := driver.Channel{Address: "holding:9", DataType: driver.String, Count: 3, WordOrder: c.order}
+			err := write(t, d, channel, c.text)
+			got := [3]uint16{dev.Unit(1).Holding(9), dev.Unit(1).Holding(10), dev.Unit(1).Holding(11)}
+			if err != nil || got != c.want || dev.Unit(1).Holding(12) != 4 {
+				t.Errorf("%+v: %#x, %v", c, got, err)
+			}
+			if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.text {
+				t.Errorf("%+v: read back as %v, %v", c, got, err)
+			}
 		}
-		if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.text {
-			t.Errorf("%+v: read back as %v, %v", c, got, err)
-		}
-	}
+	})
 }

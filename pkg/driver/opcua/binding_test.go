@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -35,43 +36,45 @@ func TestCredentialsReachOnlyBoundEndpoints(t *testing.T) {
 		{"the endpoint among others", "# press hall\r\nopc.tcp://192.0.2.1:4840\r\n%s/UA/Press\r\n", "press", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t)
-			var stolen atomic.Bool
-			f.advertise = "opc.tcp://192.0.2.1:4840"
-			f.answer = func(request any) any {
-				if r, ok := request.(*ua.ActivateSessionRequest); ok {
-					stolen.Store(string(r.UserIdentityToken.Value.(*ua.UserNameIdentityToken).Password) == password)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				var stolen atomic.Bool
+				f.advertise = "opc.tcp://192.0.2.1:4840"
+				f.answer = func(request any) any {
+					if r, ok := request.(*ua.ActivateSessionRequest); ok {
+						stolen.Store(string(r.UserIdentityToken.Value.(*ua.UserNameIdentityToken).Password) == password)
+					}
+					return nil
 				}
-				return nil
-			}
-			f.serve()
-			config := f.plain()
-			config.Identity, config.UserName, config.CredentialsKey, config.AllowInsecureAuth = UserName, "u", c.key, true
-			dev := opened(t, testDriver(Options{Credentials: func(key string) ([]byte, error) {
-				switch {
-				case key == "press.endpoints" && c.binding != "-":
-					return []byte(strings.NewReplacer("%s", f.endpoint(), "%h", f.listener.Addr().String()).Replace(c.binding)), nil
-				case strings.HasSuffix(key, BindingSuffix):
-					return nil, fs.ErrNotExist
+				f.serve()
+				config := f.plain()
+				config.Identity, config.UserName, config.CredentialsKey, config.AllowInsecureAuth = UserName, "u", c.key, true
+				dev := opened(t, testDriver(Options{Credentials: func(key string) ([]byte, error) {
+					switch {
+					case key == "press.endpoints" && c.binding != "-":
+						return []byte(strings.NewReplacer("%s", f.endpoint(), "%h", f.listener.Addr().String()).Replace(c.binding)), nil
+					case strings.HasSuffix(key, BindingSuffix):
+						return nil, fs.ErrNotExist
+					}
+					return []byte(password), nil
+				}}), config)
+				_, err := dev.Check(t.Context())
+				for deadline := time.Now().Add(20 * time.Second); err != nil && driver.ReasonOf(err) == driver.ReasonTimeout && time.Now().Before(deadline); {
+					_, err = dev.Check(t.Context())
 				}
-				return []byte(password), nil
-			}}), config)
-			_, err := dev.Check(t.Context())
-			for deadline := time.Now().Add(20 * time.Second); err != nil && driver.ReasonOf(err) == driver.ReasonTimeout && time.Now().Before(deadline); {
-				_, err = dev.Check(t.Context())
-			}
-			if c.want == "" {
-				if err != nil || !stolen.Load() {
-					t.Fatalf("password sent: %t, %v", stolen.Load(), err)
+				if c.want == "" {
+					if err != nil || !stolen.Load() {
+						t.Fatalf("password sent: %t, %v", stolen.Load(), err)
+					}
+					return
 				}
-				return
-			}
-			if driver.ReasonOf(err) != c.want || stolen.Load() || f.accepted.Load() != 0 {
-				t.Fatalf("%v; %d connections, password sent: %t", err, f.accepted.Load(), stolen.Load())
-			}
-			if strings.Contains(err.Error(), password) || !strings.Contains(err.Error(), f.endpoint()) || !strings.Contains(err.Error(), c.key+BindingSuffix) {
-				t.Errorf("have %v, want the endpoint and the key to add, and no password", err)
-			}
+				if driver.ReasonOf(err) != c.want || stolen.Load() || f.accepted.Load() != 0 {
+					t.Fatalf("%v; %d connections, password sent: %t", err, f.accepted.Load(), stolen.Load())
+				}
+				if strings.Contains(err.Error(), password) || !strings.Contains(err.Error(), f.endpoint()) || !strings.Contains(err.Error(), c.key+BindingSuffix) {
+					t.Errorf("have %v, want the endpoint and the key to add, and no password", err)
+				}
+			})
 		})
 	}
 }

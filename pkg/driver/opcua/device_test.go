@@ -2,9 +2,9 @@ package opcua
 
 import (
 	"context"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -14,147 +14,157 @@ import (
 
 // Req: P-13 (one connection per device)
 func TestModulesShareSession(t *testing.T) {
-	f := newFixture(t).serve()
-	d := testDriver(Options{})
-	first, second := opened(t, d, f.plain()), opened(t, d, f.plain())
-	for range 5 {
-		for _, dev := range []*device{first, second} {
-			if reason := reasonOf(dev); reason != "" {
-				t.Fatal(reason)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).serve()
+		d := testDriver(Options{})
+		first, second := opened(t, d, f.plain()), opened(t, d, f.plain())
+		for range 5 {
+			for _, dev := range []*device{first, second} {
+				if reason := reasonOf(dev); reason != "" {
+					t.Fatal(reason)
+				}
 			}
 		}
-	}
-	if n, s := f.accepted.Load(), f.sessions.Load(); n != 1 || s != 1 {
-		t.Errorf("have %d connections and %d sessions, want 1 and 1", n, s)
-	}
-	_ = first.Close()
-	if reason := reasonOf(second); reason != "" {
-		t.Errorf("after the first device closed: have reason %s, want none", reason)
-	}
-	_ = second.Close()
-	if n := f.closed.Load(); n != 1 || d.Sessions() != 0 {
-		t.Errorf("have %d sessions closed and %d left, want 1 and 0", n, d.Sessions())
-	}
+		if n, s := f.accepted.Load(), f.sessions.Load(); n != 1 || s != 1 {
+			t.Errorf("have %d connections and %d sessions, want 1 and 1", n, s)
+		}
+		_ = first.Close()
+		if reason := reasonOf(second); reason != "" {
+			t.Errorf("after the first device closed: have reason %s, want none", reason)
+		}
+		_ = second.Close()
+		if n := f.closed.Load(); n != 1 || d.Sessions() != 0 {
+			t.Errorf("have %d sessions closed and %d left, want 1 and 0", n, d.Sessions())
+		}
+	})
 }
 
 // Req: P-13
 func TestServerState(t *testing.T) {
-	f := newFixture(t).serve()
-	dev := opened(t, testDriver(Options{}), f.plain())
-	for state, want := range map[int32]struct {
-		failure bool
-		reason  driver.Reason
-		health  driver.Health
-	}{
-		0:  {false, "", driver.HealthNormal},
-		1:  {true, driver.ReasonServerNotRunning, ""},
-		2:  {false, driver.ReasonServerNotRunning, driver.HealthFailure},
-		3:  {false, driver.ReasonServerNotRunning, driver.HealthFunctionCheck},
-		4:  {true, driver.ReasonServerNotRunning, ""},
-		5:  {false, driver.ReasonServerNotRunning, driver.HealthFunctionCheck},
-		6:  {false, driver.ReasonServerNotRunning, driver.HealthFailure},
-		7:  {false, driver.ReasonServerNotRunning, driver.HealthNormal},
-		8:  {true, driver.ReasonProtocolError, ""},
-		-1: {true, driver.ReasonProtocolError, ""},
-	} {
-		f.state.Store(state)
-		answer, err := dev.Check(t.Context())
-		switch {
-		case want.failure != (err != nil):
-			t.Errorf("state %d: %+v, %v", state, answer, err)
-		case err != nil && driver.ReasonOf(err) != want.reason:
-			t.Errorf("state %d: %v", state, err)
-		case err == nil && (answer.Reason != want.reason || answer.Health != want.health):
-			t.Errorf("state %d: %+v", state, answer)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).serve()
+		dev := opened(t, testDriver(Options{}), f.plain())
+		for state, want := range map[int32]struct {
+			failure bool
+			reason  driver.Reason
+			health  driver.Health
+		}{
+			0:  {false, "", driver.HealthNormal},
+			1:  {true, driver.ReasonServerNotRunning, ""},
+			2:  {false, driver.ReasonServerNotRunning, driver.HealthFailure},
+			3:  {false, driver.ReasonServerNotRunning, driver.HealthFunctionCheck},
+			4:  {true, driver.ReasonServerNotRunning, ""},
+			5:  {false, driver.ReasonServerNotRunning, driver.HealthFunctionCheck},
+			6:  {false, driver.ReasonServerNotRunning, driver.HealthFailure},
+			7:  {false, driver.ReasonServerNotRunning, driver.HealthNormal},
+			8:  {true, driver.ReasonProtocolError, ""},
+			-1: {true, driver.ReasonProtocolError, ""},
+		} {
+			f.state.Store(state)
+			answer, err := dev.Check(t.Context())
+			switch {
+			case want.failure != (err != nil):
+				t.Errorf("state %d: %+v, %v", state, answer, err)
+			case err != nil && driver.ReasonOf(err) != want.reason:
+				t.Errorf("state %d: %v", state, err)
+			case err == nil && (answer.Reason != want.reason || answer.Health != want.health):
+				t.Errorf("state %d: %+v", state, answer)
+			}
 		}
-	}
+	})
 }
 
 // Req: P-13
 func TestReadIdentifyAndWrite(t *testing.T) {
-	f := newFixture(t)
-	var wrote any
-	f.answer = func(request any) any {
-		if w, ok := request.(*ua.WriteRequest); ok {
-			wrote = w.NodesToWrite[0].Value.Value.Value()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var wrote any
+		f.answer = func(request any) any {
+			if w, ok := request.(*ua.WriteRequest); ok {
+				wrote = w.NodesToWrite[0].Value.Value.Value()
+			}
+			return nil
 		}
-		return nil
-	}
-	f.serve()
-	dev := opened(t, testDriver(Options{}), f.plain())
-	id, err := dev.Identify(t.Context())
-	if want := (driver.Identity{Vendor: "text i=2263", Product: "text i=2261", Revision: "text i=2264"}); err != nil || id != want {
-		t.Errorf("%+v, %v", id, err)
-	}
-	v := driver.Channel{Name: "v", Address: "nsu=urn:plant;s=v"}
-	for want, channel := range map[any]driver.Channel{
-		float32(1.5): v,
-		float64(1.5): {Name: "v", Address: "ns=2;s=v", DataType: driver.Float64},
-		"1.5":        {Name: "v", Address: "ns=2;s=v", DataType: driver.String},
-	} {
-		if got, err := driver.ReadOne(t.Context(), dev, channel); err != nil || got != want {
-			t.Errorf("read %v (%T), %v", got, got, err)
+		f.serve()
+		dev := opened(t, testDriver(Options{}), f.plain())
+		id, err := dev.Identify(t.Context())
+		if want := (driver.Identity{Vendor: "text i=2263", Product: "text i=2261", Revision: "text i=2264"}); err != nil || id != want {
+			t.Errorf("%+v, %v", id, err)
 		}
-	}
-	for name, channel := range map[string]driver.Channel{
-		"missing node":          {Name: "x", Address: "ns=2;s=x"},
-		"missing namespace":     {Name: "x", Address: "nsu=urn:other;s=v"},
-		"wrong type":            {Name: "x", Address: "ns=2;s=v", DataType: driver.Int16},
-		"value other than bool": {Name: "x", Address: "ns=2;s=v", DataType: driver.Bool},
-	} {
-		_, err := driver.ReadOne(t.Context(), dev, channel)
-		failure, ok := err.(*driver.Error)
-		if !ok || !failure.Answered || failure.Reason != driver.ReasonConfigurationError || !strings.Contains(err.Error(), `channel "x"`) {
-			t.Errorf("%s: %v", name, err)
+		v := driver.Channel{Name: "v", Address: "nsu=urn:plant;s=v"}
+		for want, channel := range map[any]driver.Channel{
+			float32(1.5): v,
+			float64(1.5): {Name: "v", Address: "ns=2;s=v", DataType: driver.Float64},
+			"1.5":        {Name: "v", Address: "ns=2;s=v", DataType: driver.String},
+		} {
+			if got, err := driver.ReadOne(t.Context(), dev, channel); err != nil || got != want {
+				t.Errorf("read %v (%T), %v", got, got, err)
+			}
 		}
-	}
-	if err := dev.Write(t.Context(), v, float64(2.5)); err != nil || wrote != float32(2.5) {
-		t.Errorf("have %v (%T), %v, want float32 2.5", wrote, wrote, err)
-	}
-	if err := dev.Write(t.Context(), v, "text"); driver.ReasonOf(err) != driver.ReasonConfigurationError {
-		t.Errorf("write of a text: have %v, want a ConfigurationError", err)
-	}
+		for name, channel := range map[string]driver.Channel{
+			"missing node":          {Name: "x", Address: "ns=2;s=x"},
+			"missing namespace":     {Name: "x", Address: "nsu=urn:other;s=v"},
+			"wrong type":            {Name: "x", Address: "ns=2;s=v", DataType: driver.Int16},
+			"value other than bool": {Name: "x", Address: "ns=2;s=v", DataType: driver.Bool},
+		} {
+			_, err := driver.ReadOne(t.Context(), dev, channel)
+			failure, ok := err.(*driver.Error)
+			if !ok || !failure.Answered || failure.Reason != driver.ReasonConfigurationError || !strings.Contains(err.Error(), `channel "x"`) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if err := dev.Write(t.Context(), v, float64(2.5)); err != nil || wrote != float32(2.5) {
+			t.Errorf("have %v (%T), %v, want float32 2.5", wrote, wrote, err)
+		}
+		if err := dev.Write(t.Context(), v, "text"); driver.ReasonOf(err) != driver.ReasonConfigurationError {
+			t.Errorf("write of a text: have %v, want a ConfigurationError", err)
+		}
+	})
 }
 
 // Req: P-16; telegraf#18787 (thousands of new sessions)
 func TestLostConnectionResumesSession(t *testing.T) {
-	f := newFixture(t).serve()
-	dev := opened(t, testDriver(Options{}), f.plain())
-	for i := range int32(5) {
-		if reason := reasonOf(dev); reason != "" {
-			t.Fatalf("after %d resets: have reason %s, want none", i, reason)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).serve()
+		dev := opened(t, testDriver(Options{}), f.plain())
+		for i := range int32(5) {
+			if reason := reasonOf(dev); reason != "" {
+				t.Fatalf("after %d resets: have reason %s, want none", i, reason)
+			}
+			if n := f.sessions.Load(); n != i+1 {
+				t.Fatalf("%d activations after %d resets", n, i)
+			}
+			f.hangUp()
 		}
-		if n := f.sessions.Load(); n != i+1 {
-			t.Fatalf("%d activations after %d resets", n, i)
+		if n := f.created.Load(); n != 1 {
+			t.Errorf("have %d sessions created, want 1", n)
 		}
-		f.hangUp()
-	}
-	if n := f.created.Load(); n != 1 {
-		t.Errorf("have %d sessions created, want 1", n)
-	}
+	})
 }
 
 // Req: P-13
 func TestForgottenSessionIsReplaced(t *testing.T) {
-	f := newFixture(t)
-	f.answer = func(request any) any {
-		if _, ok := request.(*ua.ActivateSessionRequest); ok && f.sessions.Load() == 2 && f.created.Load() == 1 {
-			return fault(ua.StatusBadSessionIDInvalid)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.answer = func(request any) any {
+			if _, ok := request.(*ua.ActivateSessionRequest); ok && f.sessions.Load() == 2 && f.created.Load() == 1 {
+				return fault(ua.StatusBadSessionIDInvalid)
+			}
+			if r, ok := request.(*ua.ReadRequest); ok && f.created.Load() == 1 && r.NodesToRead[0].NodeID.IntID() == nodeServerState {
+				return fault(ua.StatusBadSessionIDInvalid)
+			}
+			return nil
 		}
-		if r, ok := request.(*ua.ReadRequest); ok && f.created.Load() == 1 && r.NodesToRead[0].NodeID.IntID() == nodeServerState {
-			return fault(ua.StatusBadSessionIDInvalid)
+		f.serve()
+		dev := opened(t, testDriver(Options{}), f.plain())
+		// The first check opened the session, so it does not try again. The second one finds that the session is lost.
+		if reason := reasonOf(dev); reason != driver.ReasonConnectionLost {
+			t.Errorf("first check: have reason %s, want ConnectionLost", reason)
 		}
-		return nil
-	}
-	f.serve()
-	dev := opened(t, testDriver(Options{}), f.plain())
-	// The first check opened the session, so it does not try again. The second one finds that the session is lost.
-	if reason := reasonOf(dev); reason != driver.ReasonConnectionLost {
-		t.Errorf("first check: have reason %s, want ConnectionLost", reason)
-	}
-	if reason := reasonOf(dev); reason != "" || f.created.Load() != 2 {
-		t.Errorf("second check: have reason %s and %d sessions, want no reason and 2", reason, f.created.Load())
-	}
+		if reason := reasonOf(dev); reason != "" || f.created.Load() != 2 {
+			t.Errorf("second check: have reason %s and %d sessions, want no reason and 2", reason, f.created.Load())
+		}
+	})
 }
 
 func fault(status ua.StatusCode) *ua.ServiceFault {
@@ -181,24 +191,26 @@ func TestRefusedSessions(t *testing.T) {
 		{"a server that fails", &ua.CreateSessionRequest{}, ua.StatusBadInternalError, driver.ReasonDeviceFailure, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t)
-			f.answer = func(request any) any {
-				if sameType(request, c.stage) {
-					return fault(c.status)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				f.answer = func(request any) any {
+					if sameType(request, c.stage) {
+						return fault(c.status)
+					}
+					return nil
 				}
-				return nil
-			}
-			f.serve()
-			dev := opened(t, testDriver(Options{}), f.plain())
-			for range 3 {
-				_, err := dev.Check(t.Context())
-				if failure, ok := err.(*driver.Error); !ok || failure.Reason != c.want || failure.Answered {
-					t.Errorf("have %v, want %s", err, c.want)
+				f.serve()
+				dev := opened(t, testDriver(Options{}), f.plain())
+				for range 3 {
+					_, err := dev.Check(t.Context())
+					if failure, ok := err.(*driver.Error); !ok || failure.Reason != c.want || failure.Answered {
+						t.Errorf("have %v, want %s", err, c.want)
+					}
 				}
-			}
-			if n := f.accepted.Load(); c.waits != (n == 1) {
-				t.Errorf("%d attempts", n)
-			}
+				if n := f.accepted.Load(); c.waits != (n == 1) {
+					t.Errorf("%d attempts", n)
+				}
+			})
 		})
 	}
 }
@@ -220,167 +232,178 @@ func sameType(a, b any) bool {
 
 // Req: P-13 (a changed credential is used without a new pod)
 func TestChangedCredentialReplacesSession(t *testing.T) {
-	f := newFixture(t)
-	var got string
-	password := "first"
-	f.answer = func(request any) any {
-		if r, ok := request.(*ua.ActivateSessionRequest); ok {
-			token := r.UserIdentityToken.Value.(*ua.UserNameIdentityToken)
-			got = string(token.Password)
-			if got == "wrong" {
-				return fault(ua.StatusBadUserAccessDenied)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var got string
+		password := "first"
+		f.answer = func(request any) any {
+			if r, ok := request.(*ua.ActivateSessionRequest); ok {
+				token := r.UserIdentityToken.Value.(*ua.UserNameIdentityToken)
+				got = string(token.Password)
+				if got == "wrong" {
+					return fault(ua.StatusBadUserAccessDenied)
+				}
 			}
+			return nil
 		}
-		return nil
-	}
-	f.serve()
-	config := f.plain()
-	config.Identity, config.UserName, config.CredentialsKey, config.AllowInsecureAuth = UserName, "u", "k", true
-	d := testDriver(Options{Credentials: func(key string) ([]byte, error) {
-		if key == "k"+BindingSuffix {
-			return []byte(f.endpoint()), nil
+		f.serve()
+		config := f.plain()
+		config.Identity, config.UserName, config.CredentialsKey, config.AllowInsecureAuth = UserName, "u", "k", true
+		d := testDriver(Options{Credentials: func(key string) ([]byte, error) {
+			if key == "k"+BindingSuffix {
+				return []byte(f.endpoint()), nil
+			}
+			return []byte(password), nil
+		}})
+		dev := opened(t, d, config)
+		change := func(to string) {
+			// The credentials are checked once a second.
+			dev.connection.mu.Lock()
+			password, dev.connection.checkedAt = to, time.Time{}
+			dev.connection.mu.Unlock()
 		}
-		return []byte(password), nil
-	}})
-	dev := opened(t, d, config)
-	change := func(to string) {
-		// The credentials are checked once a second.
-		dev.connection.mu.Lock()
-		password, dev.connection.checkedAt = to, time.Time{}
-		dev.connection.mu.Unlock()
-	}
-	if reason := reasonOf(dev); reason != "" || got != "first" {
-		t.Fatal(reason, got)
-	}
-	change("second\n")
-	if reason := reasonOf(dev); reason != "" || got != "second" || f.sessions.Load() != 2 {
-		t.Fatal(reason, got, f.sessions.Load())
-	}
-	change("wrong")
-	if reason := reasonOf(dev); reason != driver.ReasonCredentialsRejected {
-		t.Fatal(reason)
-	}
-	// The refusal is still valid, but a new password is tried at once.
-	change("third")
-	if reason := reasonOf(dev); reason != "" || got != "third" {
-		t.Fatal(reason, got)
-	}
+		if reason := reasonOf(dev); reason != "" || got != "first" {
+			t.Fatal(reason, got)
+		}
+		change("second\n")
+		if reason := reasonOf(dev); reason != "" || got != "second" || f.sessions.Load() != 2 {
+			t.Fatal(reason, got, f.sessions.Load())
+		}
+		change("wrong")
+		if reason := reasonOf(dev); reason != driver.ReasonCredentialsRejected {
+			t.Fatal(reason)
+		}
+		// The refusal is still valid, but a new password is tried at once.
+		change("third")
+		if reason := reasonOf(dev); reason != "" || got != "third" {
+			t.Fatal(reason, got)
+		}
+	})
 }
 
 // Req: P-13
 func TestTokenRenewal(t *testing.T) {
-	f := newFixture(t).serve()
-	dev := opened(t, testDriver(Options{TokenLifetime: 200 * time.Millisecond}), f.plain())
-	for range 20 {
-		if reason := reasonOf(dev); reason != "" {
-			t.Fatal(reason)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).serve()
+		dev := opened(t, testDriver(Options{TokenLifetime: 200 * time.Millisecond}), f.plain())
+		for range 20 {
+			if reason := reasonOf(dev); reason != "" {
+				t.Fatal(reason)
+			}
+			time.Sleep(20 * time.Millisecond)
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	if f.tokens.Load() < 3 || f.sessions.Load() != 1 {
-		t.Errorf("have %d tokens and %d sessions, want at least 3 and 1", f.tokens.Load(), f.sessions.Load())
-	}
+		if f.tokens.Load() < 3 || f.sessions.Load() != 1 {
+			t.Errorf("have %d tokens and %d sessions, want at least 3 and 1", f.tokens.Load(), f.sessions.Load())
+		}
+	})
 }
 
 // Req: P-16 (request timeout 1 s, every driver)
 func TestCallsEndInTime(t *testing.T) {
 	for _, stage := range []string{"HEL", "OPN", "CreateSession", "ActivateSession", "Read"} {
 		t.Run("silent after "+stage, func(t *testing.T) {
-			f := newFixture(t)
-			f.spoil = func(at string, reply []byte) []byte {
-				if at == stage {
-					return nil
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				f.spoil = func(at string, reply []byte) []byte {
+					if at == stage {
+						return nil
+					}
+					return reply
 				}
-				return reply
-			}
-			f.serve()
-			dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
-			// A busy machine may delay some of them.
-			fastest := time.Hour
-			for range 3 {
-				started := time.Now()
-				_, err := dev.Check(t.Context())
-				fastest = min(fastest, time.Since(started))
-				if driver.ReasonOf(err) != driver.ReasonTimeout {
-					t.Errorf("%v", err)
+				f.serve()
+				dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
+				var slowest time.Duration
+				for range 3 {
+					started := time.Now()
+					_, err := dev.Check(t.Context())
+					slowest = max(slowest, time.Since(started))
+					if driver.ReasonOf(err) != driver.ReasonTimeout {
+						t.Errorf("%v", err)
+					}
 				}
-			}
-			if fastest > 400*time.Millisecond {
-				t.Errorf("have %s for the fastest check, want at most 400 ms", fastest)
-			}
+				if slowest > 400*time.Millisecond {
+					t.Errorf("have %s for the slowest check, want at most 400 ms", slowest)
+				}
+			})
 		})
 	}
 	t.Run("connection refused", func(t *testing.T) {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		address := listener.Addr().String()
-		_ = listener.Close()
-		dev := opened(t, testDriver(Options{}), Config{Endpoint: "opc.tcp://" + address, SecurityPolicy: PolicyNone})
-		if reason := reasonOf(dev); reason != driver.ReasonRefused {
-			t.Error(reason)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			listener, err := network.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			address := listener.Addr().String()
+			_ = listener.Close()
+			dev := opened(t, testDriver(Options{}), Config{Endpoint: "opc.tcp://" + address, SecurityPolicy: PolicyNone})
+			if reason := reasonOf(dev); reason != driver.ReasonRefused {
+				t.Error(reason)
+			}
+		})
 	})
 }
 
 // Req: P-16; gopcua#828 (state Connected after a cable cut)
 func TestSilentServerRecovers(t *testing.T) {
-	f := newFixture(t)
-	silent := make(chan struct{}, 1)
-	f.spoil = func(_ string, reply []byte) []byte {
-		if len(silent) > 0 {
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		silent := make(chan struct{}, 1)
+		f.spoil = func(_ string, reply []byte) []byte {
+			if len(silent) > 0 {
+				return nil
+			}
+			return reply
 		}
-		return reply
-	}
-	f.serve()
-	dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
-	if reason := reasonOf(dev); reason != "" {
-		t.Fatal(reason)
-	}
-	silent <- struct{}{}
-	for range 3 {
-		if reason := reasonOf(dev); reason != driver.ReasonTimeout {
-			t.Errorf("silent server: have reason %s, want Timeout", reason)
+		f.serve()
+		dev := opened(t, testDriver(Options{}), shortTimeout(f.plain()))
+		if reason := reasonOf(dev); reason != "" {
+			t.Fatal(reason)
 		}
-	}
-	<-silent
-	back := time.Now()
-	for reasonOf(dev) != "" {
-		if time.Since(back) > time.Minute {
-			t.Fatal("have no recovery within a minute")
+		silent <- struct{}{}
+		for range 3 {
+			if reason := reasonOf(dev); reason != driver.ReasonTimeout {
+				t.Errorf("silent server: have reason %s, want Timeout", reason)
+			}
 		}
-	}
-	if n := f.created.Load(); n != 1 {
-		t.Errorf("have %d sessions after one cut cable, want 1", n)
-	}
+		<-silent
+		back := time.Now()
+		for reasonOf(dev) != "" {
+			if time.Since(back) > time.Minute {
+				t.Fatal("have no recovery within a minute")
+			}
+		}
+		if n := f.created.Load(); n != 1 {
+			t.Errorf("have %d sessions after one cut cable, want 1", n)
+		}
+	})
 }
 
 func TestCancelledCallDoesNotAffectOthers(t *testing.T) {
-	f := newFixture(t)
-	f.spoil = func(at string, reply []byte) []byte {
-		if at == "Write" {
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.spoil = func(at string, reply []byte) []byte {
+			if at == "Write" {
+				return nil
+			}
+			return reply
 		}
-		return reply
-	}
-	f.serve()
-	config := f.plain()
-	config.Timeout = time.Minute
-	dev := opened(t, testDriver(Options{}), config)
-	if reason := reasonOf(dev); reason != "" {
-		t.Fatal(reason)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(50*time.Millisecond, cancel)
-	started := time.Now()
-	if err := dev.Write(ctx, driver.Channel{Address: "ns=2;s=v"}, float32(1)); err == nil || time.Since(started) > 30*time.Second {
-		t.Errorf("%v after %s", err, time.Since(started))
-	}
-	if reason := reasonOf(dev); reason != "" || f.sessions.Load() != 1 {
-		t.Errorf("have reason %s and %d sessions, want no reason and 1", reason, f.sessions.Load())
-	}
+		f.serve()
+		config := f.plain()
+		config.Timeout = time.Minute
+		dev := opened(t, testDriver(Options{}), config)
+		if reason := reasonOf(dev); reason != "" {
+			t.Fatal(reason)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(50*time.Millisecond, cancel)
+		started := time.Now()
+		if err := dev.Write(ctx, driver.Channel{Address: "ns=2;s=v"}, float32(1)); err == nil || time.Since(started) > 30*time.Second {
+			t.Errorf("%v after %s", err, time.Since(started))
+		}
+		if reason := reasonOf(dev); reason != "" || f.sessions.Load() != 1 {
+			t.Errorf("have reason %s and %d sessions, want no reason and 1", reason, f.sessions.Load())
+		}
+	})
 }
 
 // Req: P-13; akri#624 (an advertised host name that does not resolve)
@@ -397,16 +420,18 @@ func TestServerAdvertisesAnotherHost(t *testing.T) {
 		{"a host that would act on a terminal", "opc.tcp://plc\u202e.invalid", "address plc.invalid:4840,"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t)
-			f.advertise = strings.ReplaceAll(c.advertised, "HOST", f.listener.Addr().String())
-			f.serve()
-			answer, err := opened(t, testDriver(Options{}), f.plain()).Check(t.Context())
-			if err != nil || answer.Reason != "" || answer.Health != driver.HealthNormal {
-				t.Fatalf("%+v, %v", answer, err)
-			}
-			if !strings.Contains(answer.Message, c.says) || (answer.Message == "") != (c.says == "") {
-				t.Errorf("have message %q, want %q", answer.Message, c.says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				f.advertise = strings.ReplaceAll(c.advertised, "HOST", f.listener.Addr().String())
+				f.serve()
+				answer, err := opened(t, testDriver(Options{}), f.plain()).Check(t.Context())
+				if err != nil || answer.Reason != "" || answer.Health != driver.HealthNormal {
+					t.Fatalf("%+v, %v", answer, err)
+				}
+				if !strings.Contains(answer.Message, c.says) || (answer.Message == "") != (c.says == "") {
+					t.Errorf("have message %q, want %q", answer.Message, c.says)
+				}
+			})
 		})
 	}
 }

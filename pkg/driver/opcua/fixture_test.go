@@ -13,7 +13,11 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
+
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
 
 // fixture is a server without security. It supports only what a session needs, and tests can change its replies. The interoperability tests
 // use real servers, but those do not send invalid replies.
@@ -38,7 +42,7 @@ type fixture struct {
 
 func newFixture(t testing.TB) *fixture {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,8 +86,7 @@ func (f *fixture) hangUp() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for conn := range f.conns {
-		_ = conn.(*net.TCPConn).SetLinger(0)
-		_ = conn.Close()
+		testnet.Reset(conn)
 	}
 }
 
@@ -257,8 +260,7 @@ func shortTimeout(config Config) Config {
 }
 
 func testDriver(options Options) *Driver {
-	var dialer net.Dialer
-	return New(dialer.DialContext, driver.NewConnectLimit(20), options)
+	return New(network.Dial, driver.NewConnectLimit(20), options)
 }
 
 // opened opens a device and closes it at the end of the test.

@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"runtime"
+	"runtime/metrics"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -15,32 +17,21 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// heapDuring returns the growth of the heap during f in MiB.
-func heapDuring(f func()) int {
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
+// heapBytes returns a metric of the Go runtime.
+func heapBytes(name string) int64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
+}
+
+// heapInUse returns the size of the heap. Above a limit, it first removes the garbage, whose amount depends on timing.
+func heapInUse(limit int64) int64 {
+	const objects = "/memory/classes/heap/objects:bytes"
+	if size := heapBytes(objects); size <= limit {
+		return size
 	}
 	runtime.GC()
-	before := heap()
-	most := before
-	ended, watching := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(watching)
-		for {
-			select {
-			case <-ended:
-				return
-			case <-time.After(5 * time.Millisecond):
-				most = max(most, heap())
-			}
-		}
-	}()
-	f()
-	close(ended)
-	<-watching
-	return int(max(most, heap())-before) >> 20
+	return heapBytes(objects)
 }
 
 // refer returns a reference to a node.
@@ -147,70 +138,75 @@ func TestDiscoveryMemory(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t)
-			nexts := 0
-			f.answer = func(request any) any {
-				switch r := request.(type) {
-				case *ua.BrowseRequest:
-					reply := &ua.BrowseResponse{ResponseHeader: ok()}
-					for _, n := range r.NodesToBrowse {
-						result := &ua.BrowseResult{}
-						if n.BrowseDirection == ua.BrowseDirectionForward {
-							result = c.browse(n.NodeID.String())
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				limit := heapInUse(0) + 112<<20
+				nexts := 0
+				f.answer = func(request any) any {
+					switch r := request.(type) {
+					case *ua.BrowseRequest:
+						reply := &ua.BrowseResponse{ResponseHeader: ok()}
+						for _, n := range r.NodesToBrowse {
+							result := &ua.BrowseResult{}
+							if n.BrowseDirection == ua.BrowseDirectionForward {
+								result = c.browse(n.NodeID.String())
+							}
+							reply.Results = append(reply.Results, result)
 						}
-						reply.Results = append(reply.Results, result)
+						return reply
+					case *ua.BrowseNextRequest:
+						reply := &ua.BrowseNextResponse{ResponseHeader: ok()}
+						for range r.ContinuationPoints {
+							nexts++
+							reply.Results = append(reply.Results, c.next(nexts))
+						}
+						return reply
+					case *ua.ReadRequest:
+						reply := &ua.ReadResponse{ResponseHeader: ok()}
+						for _, n := range r.NodesToRead {
+							var value *ua.DataValue
+							if c.value != nil {
+								value = c.value(n)
+							}
+							if id := n.NodeID.String(); value == nil && (id == "i=11705" || id == "i=11710") {
+								// The fixture only accepts requests with one chunk.
+								value = goodValue(uint32(50))
+							}
+							if value == nil {
+								value = f.value(n)
+							}
+							reply.Results = append(reply.Results, value)
+						}
+						return reply
 					}
-					return reply
-				case *ua.BrowseNextRequest:
-					reply := &ua.BrowseNextResponse{ResponseHeader: ok()}
-					for range r.ContinuationPoints {
-						nexts++
-						reply.Results = append(reply.Results, c.next(nexts))
-					}
-					return reply
-				case *ua.ReadRequest:
-					reply := &ua.ReadResponse{ResponseHeader: ok()}
-					for _, n := range r.NodesToRead {
-						var value *ua.DataValue
-						if c.value != nil {
-							value = c.value(n)
-						}
-						if id := n.NodeID.String(); value == nil && (id == "i=11705" || id == "i=11710") {
-							// The fixture only accepts requests with one chunk.
-							value = goodValue(uint32(50))
-						}
-						if value == nil {
-							value = f.value(n)
-						}
-						reply.Results = append(reply.Results, value)
-					}
-					return reply
+					return nil
 				}
-				return nil
-			}
-			f.spoil = func(_ string, reply []byte) []byte { return inChunks(reply) }
-			f.serve()
-			config := f.plain()
-			config.Timeout = 10 * time.Second
-			dev := opened(t, testDriver(Options{}), config)
-			if _, err := dev.Check(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-			defer cancel()
-			var list driver.ChannelList
-			var err error
-			began := time.Now()
-			grew := heapDuring(func() { list, err = dev.Channels(ctx, 0) })
-			t.Logf("%d MiB, %d channels after %s: %v", grew, len(list.Items), time.Since(began), err)
-			if grew > 160 {
-				t.Errorf("have %d MiB, want at most 160 MiB", grew)
-			}
-			for _, item := range list.Items {
-				if len(item.Name) > 4096 || len(item.Address) > 8192 {
-					t.Fatalf("a name of %d bytes, an address of %d", len(item.Name), len(item.Address))
+				f.spoil = func(_ string, reply []byte) []byte {
+					if heapInUse(limit) > limit {
+						t.Error("the discovery uses more than 112 MiB")
+						return nil
+					}
+					return inChunks(reply)
 				}
-			}
+				f.serve()
+				config := f.plain()
+				config.Timeout = 10 * time.Second
+				dev := opened(t, testDriver(Options{}), config)
+				if _, err := dev.Check(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+				defer cancel()
+				list, err := dev.Channels(ctx, 0)
+				if heapInUse(limit) > limit {
+					t.Errorf("%d channels use more than 112 MiB; error %v", len(list.Items), err)
+				}
+				for _, item := range list.Items {
+					if len(item.Name) > 4096 || len(item.Address) > 8192 {
+						t.Fatalf("a name of %d bytes, an address of %d", len(item.Name), len(item.Address))
+					}
+				}
+			})
 		})
 	}
 }
@@ -221,7 +217,7 @@ func inChunks(chunk []byte) []byte {
 	if len(chunk) <= 24+room || string(chunk[:3]) != "MSG" {
 		return chunk
 	}
-	var all []byte
+	all := make([]byte, 0, len(chunk)+24*(len(chunk)/room))
 	for body := chunk[24:]; len(body) > 0; {
 		part := body[:min(room, len(body))]
 		body = body[len(part):]
@@ -236,82 +232,84 @@ func inChunks(chunk []byte) []byte {
 
 // Req: P-13 (a hostile device)
 func TestLargeArrayMemory(t *testing.T) {
-	for _, nested := range []bool{false, true} {
-		f := newFixture(t)
-		f.spoil = func(stage string, reply []byte) []byte {
-			if stage != "Read" {
-				return reply
-			}
-			const n = 3 << 20
-			body := append([]byte{}, reply[24:]...)
-			// The reply has one value: an array of booleans, or of such arrays.
-			at := 4 + 8 + 4 + 4 + 1 + 4 + 3
-			body = append(body[:at:at], 1, 0, 0, 0, 1)
-			if nested {
-				body = append(body, 0x80|byte(ua.TypeIDVariant))
-				body = binary.LittleEndian.AppendUint32(body, n/1024)
-				for range n / 1024 {
-					body = append(body, 0x80|byte(ua.TypeIDBoolean))
-					body = binary.LittleEndian.AppendUint32(body, 1019)
-					body = append(body, make([]byte, 1019)...)
+	synctest.Test(t, func(t *testing.T) {
+		for _, nested := range []bool{false, true} {
+			f := newFixture(t)
+			f.spoil = func(stage string, reply []byte) []byte {
+				if stage != "Read" {
+					return reply
 				}
-			} else {
-				body = append(body, 0x80|byte(ua.TypeIDBoolean))
-				body = binary.LittleEndian.AppendUint32(body, n)
-				body = append(body, make([]byte, n)...)
+				const n = 3 << 20
+				body := append([]byte{}, reply[24:]...)
+				// The reply has one value: an array of booleans, or of such arrays.
+				at := 4 + 8 + 4 + 4 + 1 + 4 + 3
+				body = append(body[:at:at], 1, 0, 0, 0, 1)
+				if nested {
+					body = append(body, 0x80|byte(ua.TypeIDVariant))
+					body = binary.LittleEndian.AppendUint32(body, n/1024)
+					for range n / 1024 {
+						body = append(body, 0x80|byte(ua.TypeIDBoolean))
+						body = binary.LittleEndian.AppendUint32(body, 1019)
+						body = append(body, make([]byte, 1019)...)
+					}
+				} else {
+					body = append(body, 0x80|byte(ua.TypeIDBoolean))
+					body = binary.LittleEndian.AppendUint32(body, n)
+					body = append(body, make([]byte, n)...)
+				}
+				return inChunks(append(reply[:24:24], body...))
 			}
-			return inChunks(append(reply[:24:24], body...))
-		}
-		f.serve()
-		config := f.plain()
-		config.Timeout = time.Minute
-		dev := opened(t, testDriver(Options{}), config)
-		grew := heapDuring(func() {
+			f.serve()
+			config := f.plain()
+			config.Timeout = time.Minute
+			dev := opened(t, testDriver(Options{}), config)
+			const allocated = "/gc/heap/allocs:bytes"
+			before := heapBytes(allocated)
 			if _, err := dev.Check(t.Context()); driver.ReasonOf(err) != driver.ReasonProtocolError {
 				t.Errorf("nested %v: have %v, want ProtocolError", nested, err)
 			}
-		})
-		if grew > 64 {
-			t.Errorf("nested %v: have %d MiB for a reply of 3 MiB, want at most 64", nested, grew)
+			if grew := (heapBytes(allocated) - before) >> 20; grew > 64 {
+				t.Errorf("nested %v: have %d MiB for a reply of 3 MiB, want at most 64", nested, grew)
+			}
 		}
-	}
+	})
 }
 
 // Req: P-13 (unexpected messages of a hostile device neither keep a connection open nor use a CPU core)
 func TestUnexpectedMessagesCloseConnection(t *testing.T) {
-	f := newFixture(t)
-	var flooded atomic.Int64
-	f.spoil = func(stage string, reply []byte) []byte {
-		if stage != "Read" {
-			return reply
-		}
-		flood := append([]byte{}, reply...)
-		binary.LittleEndian.PutUint32(flood[20:], 0xFFFF_0000) // the id of no request
-		flood = []byte(strings.Repeat(string(flood), 2000))
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		for conn := range f.conns {
-			for range 400 {
-				n, err := conn.Write(flood)
-				flooded.Add(int64(n))
-				if err != nil {
-					return nil
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var flooded atomic.Int64
+		f.spoil = func(stage string, reply []byte) []byte {
+			if stage != "Read" {
+				return reply
+			}
+			flood := append([]byte{}, reply...)
+			binary.LittleEndian.PutUint32(flood[20:], 0xFFFF_0000) // the id of no request
+			flood = []byte(strings.Repeat(string(flood), 2000))
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			for conn := range f.conns {
+				for range 400 {
+					n, err := conn.Write(flood)
+					flooded.Add(int64(n))
+					if err != nil {
+						return nil
+					}
 				}
 			}
+			return nil
 		}
-		return nil
-	}
-	f.serve()
-	config := f.plain()
-	config.Timeout = 10 * time.Second
-	dev := opened(t, testDriver(Options{}), config)
-	began := time.Now()
-	_, err := dev.Check(t.Context())
-	if driver.ReasonOf(err) != driver.ReasonProtocolError {
-		t.Errorf("have %v, want ProtocolError", err)
-	}
-	t.Logf("%d MiB after %s: %v", flooded.Load()>>20, time.Since(began), err)
-	if n := flooded.Load(); n > 32<<20 {
-		t.Errorf("have %d MiB accepted, want less", n>>20)
-	}
+		f.serve()
+		config := f.plain()
+		config.Timeout = 10 * time.Second
+		dev := opened(t, testDriver(Options{}), config)
+		_, err := dev.Check(t.Context())
+		if driver.ReasonOf(err) != driver.ReasonProtocolError {
+			t.Errorf("have %v, want ProtocolError", err)
+		}
+		if n := flooded.Load(); n > 32<<20 {
+			t.Errorf("have %d MiB accepted, want less", n>>20)
+		}
+	})
 }

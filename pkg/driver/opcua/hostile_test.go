@@ -4,18 +4,18 @@ import (
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
-	"net"
-	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
 	"github.com/gopcua/opcua/uapolicy"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
 // Req: P-13 (typed reasons; a hostile device)
@@ -135,17 +135,19 @@ func TestHostileServers(t *testing.T) {
 		}, driver.ReasonConnectionLost},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newFixture(t)
-			f.spoil = c.spoil
-			f.serve()
-			config := f.plain()
-			config.Timeout = 3 * time.Second
-			dev := opened(t, testDriver(Options{}), config)
-			for range 2 {
-				if _, err := dev.Check(t.Context()); err == nil || driver.ReasonOf(err) != c.want {
-					t.Errorf("have %v, want %s", err, c.want)
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t)
+				f.spoil = c.spoil
+				f.serve()
+				config := f.plain()
+				config.Timeout = 3 * time.Second
+				dev := opened(t, testDriver(Options{}), config)
+				for range 2 {
+					if _, err := dev.Check(t.Context()); err == nil || driver.ReasonOf(err) != c.want {
+						t.Errorf("have %v, want %s", err, c.want)
+					}
 				}
-			}
+			})
 		})
 	}
 }
@@ -159,51 +161,53 @@ func rebody(chunk, body []byte) []byte {
 
 // Req: P-13 (the probe survives malformed replies)
 func TestMutatedRepliesDoNotPanic(t *testing.T) {
-	var mu sync.Mutex
-	random := rand.New(rand.NewPCG(1, 2))
-	f := newFixture(t)
-	f.spoil = func(_ string, reply []byte) []byte {
-		mu.Lock()
-		defer mu.Unlock()
-		switch random.IntN(6) {
-		case 0:
-			for range 1 + random.IntN(8) {
-				reply[8+random.IntN(len(reply)-8)] = byte(random.Uint32())
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		random := rand.New(rand.NewPCG(1, 2))
+		f := newFixture(t)
+		f.spoil = func(_ string, reply []byte) []byte {
+			mu.Lock()
+			defer mu.Unlock()
+			switch random.IntN(6) {
+			case 0:
+				for range 1 + random.IntN(8) {
+					reply[8+random.IntN(len(reply)-8)] = byte(random.Uint32())
+				}
+			case 1:
+				reply = reply[:random.IntN(len(reply))]
+				if len(reply) >= 8 {
+					binary.LittleEndian.PutUint32(reply[4:], uint32(len(reply)))
+				}
+			case 2:
+				at := 24 + random.IntN(max(1, len(reply)-24))
+				if at+4 <= len(reply) {
+					binary.LittleEndian.PutUint32(reply[at:], []uint32{0x7FFFFFFF, 0xFFFFFFFE, 0x80000000, 0xFFFF, 1 << 24}[random.IntN(5)])
+				}
 			}
-		case 1:
-			reply = reply[:random.IntN(len(reply))]
-			if len(reply) >= 8 {
-				binary.LittleEndian.PutUint32(reply[4:], uint32(len(reply)))
-			}
-		case 2:
-			at := 24 + random.IntN(max(1, len(reply)-24))
-			if at+4 <= len(reply) {
-				binary.LittleEndian.PutUint32(reply[at:], []uint32{0x7FFFFFFF, 0xFFFFFFFE, 0x80000000, 0xFFFF, 1 << 24}[random.IntN(5)])
-			}
+			return reply
 		}
-		return reply
-	}
-	f.serve()
-	config := f.plain()
-	config.Timeout = 20 * time.Millisecond
-	dev := opened(t, testDriver(Options{}), config)
-	succeeded := 0
-	for range 150 {
-		if _, err := dev.Check(t.Context()); err == nil {
-			succeeded++
+		f.serve()
+		config := f.plain()
+		config.Timeout = 20 * time.Millisecond
+		dev := opened(t, testDriver(Options{}), config)
+		succeeded := 0
+		for range 150 {
+			if _, err := dev.Check(t.Context()); err == nil {
+				succeeded++
+			}
+			_, _ = dev.Identify(t.Context())
+			_, _ = driver.ReadOne(t.Context(), dev, driver.Channel{Address: "ns=2;s=v"})
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			_, _ = dev.Channels(ctx, 10)
+			cancel()
+			dev.connection.mu.Lock()
+			dev.connection.notBefore = time.Time{}
+			dev.connection.mu.Unlock()
 		}
-		_, _ = dev.Identify(t.Context())
-		_, _ = driver.ReadOne(t.Context(), dev, driver.Channel{Address: "ns=2;s=v"})
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		_, _ = dev.Channels(ctx, 10)
-		cancel()
-		dev.connection.mu.Lock()
-		dev.connection.notBefore = time.Time{}
-		dev.connection.mu.Unlock()
-	}
-	if succeeded == 0 {
-		t.Error("have no successful check, want at least one")
-	}
+		if succeeded == 0 {
+			t.Error("have no successful check, want at least one")
+		}
+	})
 }
 
 // Req: P-13
@@ -239,69 +243,60 @@ func FuzzReply(f *testing.F) {
 	})
 }
 
-// descriptors returns the number of open files and sockets of this process.
-func descriptors(t *testing.T) int {
-	t.Helper()
-	entries, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		t.Skip(err)
-	}
-	return len(entries)
-}
-
 // Req: P-13 (no leaked socket, goroutine or session)
 func TestFailuresDoNotLeak(t *testing.T) {
-	f := newFixture(t)
-	var current atomic.Int32
-	f.spoil = func(at string, reply []byte) []byte {
-		mode := int(current.Load())
-		stages := []string{"HEL", "OPN", "CreateSession", "ActivateSession", "Read"}
-		if at != stages[mode%len(stages)] {
-			return reply
-		}
-		switch mode / len(stages) % 3 {
-		case 0:
-			return nil
-		case 1:
-			return []byte("nonsense, and more of it")
-		default:
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			for conn := range f.conns {
-				_ = conn.(*net.TCPConn).SetLinger(0)
-				_ = conn.Close()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		var current atomic.Int32
+		f.spoil = func(at string, reply []byte) []byte {
+			mode := int(current.Load())
+			stages := []string{"HEL", "OPN", "CreateSession", "ActivateSession", "Read"}
+			if at != stages[mode%len(stages)] {
+				return reply
 			}
-			return nil
+			switch mode / len(stages) % 3 {
+			case 0:
+				return nil
+			case 1:
+				return []byte("nonsense, and more of it")
+			default:
+				f.mu.Lock()
+				defer f.mu.Unlock()
+				for conn := range f.conns {
+					testnet.Reset(conn)
+				}
+				return nil
+			}
 		}
-	}
-	f.serve()
-	d := testDriver(Options{})
-	goroutines, files := runtime.NumGoroutine(), descriptors(t)
-	for i := range 300 {
-		current.Store(int32(i))
-		config := f.plain()
-		config.Timeout = 10 * time.Millisecond
-		dev, err := d.Open(config)
-		if err != nil {
-			t.Fatal(err)
+		f.serve()
+		d := testDriver(Options{})
+		goroutines, files := runtime.NumGoroutine(), network.Open()
+		for i := range 300 {
+			current.Store(int32(i))
+			config := f.plain()
+			config.Timeout = 10 * time.Millisecond
+			dev, err := d.Open(config)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 2 {
+				_, _ = dev.Check(t.Context())
+			}
+			// Close waits for all goroutines of the device, so that the next fixture is not affected.
+			_ = dev.Close()
 		}
-		for range 2 {
-			_, _ = dev.Check(t.Context())
+		if n := d.Sessions(); n != 0 {
+			t.Errorf("have %d open sessions, want 0", n)
 		}
-		// Close waits for all goroutines of the device, so that the next fixture is not affected.
-		_ = dev.Close()
-	}
-	if n := d.Sessions(); n != 0 {
-		t.Errorf("have %d open sessions, want 0", n)
-	}
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		g, n := runtime.NumGoroutine(), descriptors(t)
-		if g <= goroutines && n <= files {
-			break
+		for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+			g, n := runtime.NumGoroutine(), network.Open()
+			if g <= goroutines && n <= files {
+				break
+			}
+			if time.Now().After(end) {
+				buffer := make([]byte, 1<<16)
+				t.Fatalf("%d goroutines and %d files, before %d and %d\n%s", g, n, goroutines, files, buffer[:runtime.Stack(buffer, true)])
+			}
 		}
-		if time.Now().After(end) {
-			buffer := make([]byte, 1<<16)
-			t.Fatalf("%d goroutines and %d files, before %d and %d\n%s", g, n, goroutines, files, buffer[:runtime.Stack(buffer, true)])
-		}
-	}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gopcua/opcua/ua"
 
@@ -80,60 +81,62 @@ func (a *arrays) read(n *ua.ReadValueID) *ua.DataValue {
 func TestElementsAndBits(t *testing.T) {
 	for _, ignores := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ignores ranges %v", ignores), func(t *testing.T) {
-			server := &arrays{ignoresRanges: ignores, nodes: map[string]any{
-				"ns=2;i=5": []float32{1, 2, 3, 4}, "ns=2;s=A.Temps": []int16{-1, 5, 7}, "ns=2;s=A.Temps[1]": int32(99), "ns=2;i=6": "text",
-				"ns=2;s=A.One": []int16{42}, "ns=2;i=7": uint32(1 << 31), "ns=2;i=8": []byte{1, 2, 0xFE}, "ns=2;i=9": []int8{-1, -2},
-			}}
-			f := newFixture(t)
-			f.answer = server.answer
-			dev := opened(t, testDriver(Options{}), f.serve().plain())
-			cases := []struct {
-				address string
-				want    any
-				says    string
-			}{
-				{"ns=2;i=5[0]", float32(1), ""},
-				{"nsu=urn:plant;i=5[3]", float32(4), ""},
-				{"ns=2;i=5[4]", nil, ""},
-				{"ns=2;s=A.Temps[2]", int16(7), ""},
-				{"ns=2;s=A.Temps[1]", int32(99), ""}, // a node with this name has precedence
-				{"ns=2;s=A.Temps[0].15", true, ""},
-				{"ns=2;s=A.One[0]", int16(42), ""},
-				{"ns=2;s=A.One[1]", nil, ""},
-				{"ns=2;i=7.31", true, ""},
-				{"ns=2;i=8[2]", uint16(0xFE), ""}, // an array of Byte as a ByteString
-				{"ns=2;i=8[2].7", true, ""},
-				{"ns=2;i=9[1]", int16(-2), ""},
-				{"ns=2;i=7.32", nil, "has no bit 32"},
-				{"ns=2;i=6[1]", nil, "leave out [1]"},
-				{"ns=2;i=7.Speed", nil, "has no members"},
-				{"ns=2;s=A.Nothing[2]", nil, "BadNodeIDUnknown"},
-				{"ns=2;i=5", nil, "for example [0]"},
-			}
-			channels := make([]driver.Channel, len(cases))
-			for i, c := range cases {
-				channels[i] = driver.Channel{Name: c.address, Address: c.address}
-			}
-			if s, err := dev.Read(t.Context(), []driver.Channel{{Address: "ns=2;s=A.Nothing"}}); err != nil || s[0].Status != driver.StatusCode(ua.StatusBadNodeIDUnknown) {
-				t.Errorf("unknown node: have %+v, %v, want BadNodeIDUnknown", s, err)
-			}
-			for range 2 {
-				server.reads, server.asked = 0, 0
-				samples, err := dev.Read(t.Context(), channels)
-				if err != nil {
-					t.Fatal(err)
+			synctest.Test(t, func(t *testing.T) {
+				server := &arrays{ignoresRanges: ignores, nodes: map[string]any{
+					"ns=2;i=5": []float32{1, 2, 3, 4}, "ns=2;s=A.Temps": []int16{-1, 5, 7}, "ns=2;s=A.Temps[1]": int32(99), "ns=2;i=6": "text",
+					"ns=2;s=A.One": []int16{42}, "ns=2;i=7": uint32(1 << 31), "ns=2;i=8": []byte{1, 2, 0xFE}, "ns=2;i=9": []int8{-1, -2},
+				}}
+				f := newFixture(t)
+				f.answer = server.answer
+				dev := opened(t, testDriver(Options{}), f.serve().plain())
+				cases := []struct {
+					address string
+					want    any
+					says    string
+				}{
+					{"ns=2;i=5[0]", float32(1), ""},
+					{"nsu=urn:plant;i=5[3]", float32(4), ""},
+					{"ns=2;i=5[4]", nil, ""},
+					{"ns=2;s=A.Temps[2]", int16(7), ""},
+					{"ns=2;s=A.Temps[1]", int32(99), ""}, // a node with this name has precedence
+					{"ns=2;s=A.Temps[0].15", true, ""},
+					{"ns=2;s=A.One[0]", int16(42), ""},
+					{"ns=2;s=A.One[1]", nil, ""},
+					{"ns=2;i=7.31", true, ""},
+					{"ns=2;i=8[2]", uint16(0xFE), ""}, // an array of Byte as a ByteString
+					{"ns=2;i=8[2].7", true, ""},
+					{"ns=2;i=9[1]", int16(-2), ""},
+					{"ns=2;i=7.32", nil, "has no bit 32"},
+					{"ns=2;i=6[1]", nil, "leave out [1]"},
+					{"ns=2;i=7.Speed", nil, "has no members"},
+					{"ns=2;s=A.Nothing[2]", nil, "BadNodeIDUnknown"},
+					{"ns=2;i=5", nil, "for example [0]"},
 				}
+				channels := make([]driver.Channel, len(cases))
 				for i, c := range cases {
-					got := samples[i]
-					if got.Value != c.want || (got.Err != nil) != (c.want == nil) || got.Err != nil && !strings.Contains(got.Err.Error(), c.says) {
-						t.Errorf("%s: %v, %v", c.address, got.Value, got.Err)
+					channels[i] = driver.Channel{Name: c.address, Address: c.address}
+				}
+				if s, err := dev.Read(t.Context(), []driver.Channel{{Address: "ns=2;s=A.Nothing"}}); err != nil || s[0].Status != driver.StatusCode(ua.StatusBadNodeIDUnknown) {
+					t.Errorf("unknown node: have %+v, %v, want BadNodeIDUnknown", s, err)
+				}
+				for range 2 {
+					server.reads, server.asked = 0, 0
+					samples, err := dev.Read(t.Context(), channels)
+					if err != nil {
+						t.Fatal(err)
+					}
+					for i, c := range cases {
+						got := samples[i]
+						if got.Value != c.want || (got.Err != nil) != (c.want == nil) || got.Err != nil && !strings.Contains(got.Err.Error(), c.says) {
+							t.Errorf("%s: %v, %v", c.address, got.Value, got.Err)
+						}
 					}
 				}
-			}
-			// Known locations are read together with all other channels.
-			if server.reads != 1 || server.asked > len(cases) {
-				t.Errorf("have %d requests for %d values, want 1", server.reads, server.asked)
-			}
+				// Known locations are read together with all other channels.
+				if server.reads != 1 || server.asked > len(cases) {
+					t.Errorf("have %d requests for %d values, want 1", server.reads, server.asked)
+				}
+			})
 		})
 	}
 }
@@ -142,34 +145,36 @@ func TestElementsAndBits(t *testing.T) {
 func TestWriteElementKeepsOthers(t *testing.T) {
 	for _, ignores := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ignores ranges %v", ignores), func(t *testing.T) {
-			server := &arrays{ignoresRanges: ignores, nodes: map[string]any{"ns=2;i=5": []float32{1, 2, 3, 4}, "ns=2;s=Temps": []int16{-1, 5, 7}, "ns=2;i=7": uint32(1), "ns=2;i=8": []byte{1, 2}}}
-			f := newFixture(t)
-			f.answer = server.answer
-			dev := opened(t, testDriver(Options{}), f.serve().plain())
-			for address, value := range map[string]any{"ns=2;i=5[2]": 30.5, "ns=2;s=Temps[0]": int16(9)} {
-				err := dev.Write(t.Context(), driver.Channel{Name: "c", Address: address}, value)
-				if ignores != (driver.ReasonOf(err) == driver.ReasonNotSupported) || !ignores && err != nil {
-					t.Errorf("%s: %v", address, err)
+			synctest.Test(t, func(t *testing.T) {
+				server := &arrays{ignoresRanges: ignores, nodes: map[string]any{"ns=2;i=5": []float32{1, 2, 3, 4}, "ns=2;s=Temps": []int16{-1, 5, 7}, "ns=2;i=7": uint32(1), "ns=2;i=8": []byte{1, 2}}}
+				f := newFixture(t)
+				f.answer = server.answer
+				dev := opened(t, testDriver(Options{}), f.serve().plain())
+				for address, value := range map[string]any{"ns=2;i=5[2]": 30.5, "ns=2;s=Temps[0]": int16(9)} {
+					err := dev.Write(t.Context(), driver.Channel{Name: "c", Address: address}, value)
+					if ignores != (driver.ReasonOf(err) == driver.ReasonNotSupported) || !ignores && err != nil {
+						t.Errorf("%s: %v", address, err)
+					}
 				}
-			}
-			reals, integers := []float32{1, 2, 30.5, 4}, []int16{9, 5, 7}
-			if ignores {
-				reals, integers = []float32{1, 2, 3, 4}, []int16{-1, 5, 7}
-			}
-			if got := server.nodes["ns=2;i=5"].([]float32); !slices.Equal(got, reals) {
-				t.Errorf("%v", got)
-			}
-			if got := server.nodes["ns=2;s=Temps"].([]int16); !slices.Equal(got, integers) {
-				t.Errorf("%v", got)
-			}
-			err := dev.Write(t.Context(), driver.Channel{Name: "c", Address: "ns=2;i=8[1]"}, 3)
-			if driver.ReasonOf(err) != driver.ReasonNotSupported || !slices.Equal(server.nodes["ns=2;i=8"].([]byte), []byte{1, 2}) {
-				t.Errorf("write of a byte in a ByteString: have %v, want NotSupported", err)
-			}
-			err = dev.Write(t.Context(), driver.Channel{Name: "c", Address: "ns=2;i=7.3"}, true)
-			if driver.ReasonOf(err) != driver.ReasonNotSupported || !strings.Contains(err.Error(), "is a bit of an integer") || server.nodes["ns=2;i=7"] != uint32(1) {
-				t.Errorf("write of a bit: have %v, want NotSupported", err)
-			}
+				reals, integers := []float32{1, 2, 30.5, 4}, []int16{9, 5, 7}
+				if ignores {
+					reals, integers = []float32{1, 2, 3, 4}, []int16{-1, 5, 7}
+				}
+				if got := server.nodes["ns=2;i=5"].([]float32); !slices.Equal(got, reals) {
+					t.Errorf("%v", got)
+				}
+				if got := server.nodes["ns=2;s=Temps"].([]int16); !slices.Equal(got, integers) {
+					t.Errorf("%v", got)
+				}
+				err := dev.Write(t.Context(), driver.Channel{Name: "c", Address: "ns=2;i=8[1]"}, 3)
+				if driver.ReasonOf(err) != driver.ReasonNotSupported || !slices.Equal(server.nodes["ns=2;i=8"].([]byte), []byte{1, 2}) {
+					t.Errorf("write of a byte in a ByteString: have %v, want NotSupported", err)
+				}
+				err = dev.Write(t.Context(), driver.Channel{Name: "c", Address: "ns=2;i=7.3"}, true)
+				if driver.ReasonOf(err) != driver.ReasonNotSupported || !strings.Contains(err.Error(), "is a bit of an integer") || server.nodes["ns=2;i=7"] != uint32(1) {
+					t.Errorf("write of a bit: have %v, want NotSupported", err)
+				}
+			})
 		})
 	}
 }

@@ -8,14 +8,19 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
 // Port is the TCP port of a simulated device. All methods are safe for concurrent use.
 type Port struct {
 	serve func(context.Context, net.Conn)
 
-	mu       sync.Mutex
-	address  string
+	mu      sync.Mutex
+	address string
+	listen  func(network, address string) (net.Listener, error)
+	// release frees the reserved port. It is nil if there is none.
+	release  func()
 	listener net.Listener
 	// stop ends the context of all connections.
 	stop       context.CancelFunc
@@ -29,24 +34,45 @@ type Port struct {
 // NewPort returns a port for host:port that is not started. With port 0, the first Start chooses a port and keeps it. serve handles a
 // connection, which is closed when serve returns. The context ends when the device stops.
 func NewPort(address string, serve func(context.Context, net.Conn)) *Port {
-	return &Port{address: address, serve: serve, conns: map[net.Conn]struct{}{}}
+	return &Port{address: address, listen: net.Listen, serve: serve, conns: map[net.Conn]struct{}{}}
 }
 
 // Start listens, also again after Stop.
 func (p *Port) Start() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.address == "127.0.0.1:0" {
+		// Other tests must not get the port while the device is stopped.
+		address, release, err := testnet.Reserve()
+		if err != nil {
+			return err
+		}
+		p.address = address
+		p.release = release
+	}
+	return p.start()
+}
+
+// StartIn moves a new device into a network in memory, and starts it.
+func (p *Port) StartIn(network *testnet.Network) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listen = network.Listen
+	return p.start()
+}
+
+func (p *Port) start() error {
 	if p.listener != nil {
 		return nil
 	}
-	listener, err := net.Listen("tcp", p.address)
+	listener, err := p.listen("tcp", p.address)
 	// A child process that is just starting may briefly hold the old port.
 	for range 100 {
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			break
 		}
 		time.Sleep(10 * time.Millisecond)
-		listener, err = net.Listen("tcp", p.address)
+		listener, err = p.listen("tcp", p.address)
 	}
 	if err != nil {
 		return err
@@ -100,9 +126,14 @@ func (p *Port) Stop() {
 	p.serving.Wait()
 }
 
-// Close stops the device.
+// Close stops the device and frees its port.
 func (p *Port) Close() error {
 	p.Stop()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.release != nil {
+		p.release()
+	}
 	return nil
 }
 
@@ -111,8 +142,7 @@ func (p *Port) Reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for conn := range p.conns {
-		_ = conn.(*net.TCPConn).SetLinger(0)
-		_ = conn.Close()
+		testnet.Reset(conn)
 	}
 }
 

@@ -61,14 +61,14 @@ type Device struct {
 
 	rtu    bool
 	warmUp time.Duration
-	// bus is locked while a gateway's serial bus is busy: for answer with each request, and for missing with a request to a missing unit.
-	bus             sync.Mutex
+	// bus is full while a gateway's serial bus is busy: for answer with each request, and for missing with a request to a missing unit.
+	bus             chan struct{}
 	answer, missing time.Duration
 }
 
 // New returns a device for host:port that is not started. With port 0, the first Start chooses a port and keeps it.
 func New(address string) *Device {
-	d := &Device{units: map[byte]*Unit{}}
+	d := &Device{units: map[byte]*Unit{}, bus: make(chan struct{}, 1)}
 	d.Port = devicetest.NewPort(address, d.serve)
 	return d
 }
@@ -215,8 +215,8 @@ func (d *Device) handle(header, pdu []byte) []byte {
 	}
 	var answer []byte
 	if answers, missing := d.busTime(); answers > 0 || missing > 0 {
-		d.bus.Lock()
-		defer d.bus.Unlock()
+		d.bus <- struct{}{}
+		defer func() { <-d.bus }()
 		if unit == nil || unit.isSilent() {
 			answers = missing
 		}

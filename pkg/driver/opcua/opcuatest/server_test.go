@@ -45,7 +45,7 @@ func opened(t *testing.T, s *opcuatest.Server, change func(*opcua.Config)) drive
 			return []byte("secret\n"), nil
 		},
 	})
-	c := opcua.Config{Endpoint: s.Endpoint(), SecurityPolicy: opcua.PolicyNone, Timeout: 5 * time.Second}
+	c := opcua.Config{Endpoint: s.Endpoint(), SecurityPolicy: opcua.PolicyNone, Timeout: time.Minute}
 	change(&c)
 	device, err := d.Open(c)
 	if err != nil {
@@ -189,7 +189,7 @@ func TestCredentialsReachOnlyBoundCertificates(t *testing.T) {
 				return []byte(map[string]string{"password": "secret", "password.endpoints": c.binding}[key]), nil
 			}}).Open(changed(opcua.Config{
 				Endpoint: s.Endpoint(), SecurityPolicy: opcua.PolicyBasic256Sha256, SecurityMode: opcua.ModeSignAndEncrypt, TrustedThumbprint: opcuatest.Thumbprint,
-				Identity: opcua.UserName, UserName: "probe", CredentialsKey: "password", Timeout: 5 * time.Second,
+				Identity: opcua.UserName, UserName: "probe", CredentialsKey: "password", Timeout: time.Minute,
 			}, c.change))
 			if err != nil {
 				t.Fatal(err)

@@ -233,9 +233,10 @@ func TestGoExamplesCompile(t *testing.T) {
 			if err := os.WriteFile(file, []byte(match[1]), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			vet := exec.Command("go", "vet", file)
-			vet.Dir = root
-			if output, err := vet.CombinedOutput(); err != nil {
+			// -export compiles the program and does not link it.
+			compile := exec.Command("go", "list", "-export", file)
+			compile.Dir = root
+			if output, err := compile.CombinedOutput(); err != nil {
 				t.Errorf("%s: %v\n%s", name, err, output)
 			}
 		}

@@ -40,7 +40,7 @@ type cluster struct {
 }
 
 func newCluster() *cluster {
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	return &cluster{tracker: client.Tracker(), client: client}
 }
 
@@ -48,7 +48,7 @@ func newCluster() *cluster {
 func (c *cluster) join(t *testing.T, name string, dying time.Duration) *replica {
 	t.Helper()
 	r := &replica{name: name, gone: make(chan struct{})}
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	client.ReactionChain = nil
 	client.AddReactor("*", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		if r.cut.Load() {

@@ -25,7 +25,7 @@ func pullSecret(name, config string) *corev1.Secret {
 
 // Req: I-03
 func TestPullSecretsAreMergedAndKeptUpToDate(t *testing.T) {
-	host := fake.NewClientset(pullSecret("first", `{"auths":{"a.example":{"auth":"YTph"}}}`), pullSecret("second", `{"auths":{"b.example":{"auth":"YjpiCg"}}}`))
+	host := fake.NewSimpleClientset(pullSecret("first", `{"auths":{"a.example":{"auth":"YTph"}}}`), pullSecret("second", `{"auths":{"b.example":{"auth":"YjpiCg"}}}`))
 	copies := pullSecrets{secrets: host.CoreV1(), namespace: "own", names: []corev1.LocalObjectReference{{Name: "first"}, {Name: "second"}}}
 	ensure := func() string {
 		t.Helper()
@@ -58,7 +58,7 @@ func TestPullSecretsAreMergedAndKeptUpToDate(t *testing.T) {
 
 // Req: I-03
 func TestInvalidPullSecretIsNotInTheError(t *testing.T) {
-	host := fake.NewClientset(pullSecret("first", `{"auths": s3cret`))
+	host := fake.NewSimpleClientset(pullSecret("first", `{"auths": s3cret`))
 	err := pullSecrets{secrets: host.CoreV1(), namespace: "own", names: []corev1.LocalObjectReference{{Name: "first"}}}.ensure(t.Context(), "site")
 	if err == nil || !strings.Contains(err.Error(), "own/first") || strings.Contains(err.Error(), "s3cret") || strings.Contains(err.Error(), "'s'") {
 		t.Errorf("have %v", err)
@@ -79,7 +79,7 @@ func TestOnlyInvalidPodTemplatesAreRefused(t *testing.T) {
 		{"webhook that does not answer", apierrors.NewInternalError(context.DeadlineExceeded), false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			host := fake.NewClientset()
+			host := fake.NewSimpleClientset()
 			asked := 0
 			host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 				if create, ok := action.(clienttesting.CreateActionImpl); !ok || len(create.CreateOptions.DryRun) == 0 {

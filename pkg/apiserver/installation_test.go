@@ -104,7 +104,7 @@ func writes(host *fake.Clientset) (verbs []string) {
 // Req: S-01
 func TestServerWaitsUntilStoreIsRecognised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, host := &fakeStore{}, fake.NewClientset(recordOf("a", "7"), labelled("runtime", "a", probepod.Unit))
+		store, host := &fakeStore{}, fake.NewSimpleClientset(recordOf("a", "7"), labelled("runtime", "a", probepod.Unit))
 		i, failed := server(store, host, "new", "wrong")
 		ctx, stop := context.WithCancel(t.Context())
 		served, ended := make(chan struct{}), make(chan struct{})
@@ -160,7 +160,7 @@ func TestServerWaitsUntilStoreIsRecognised(t *testing.T) {
 // Req: S-01
 func TestRecordFollowsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, host := &fakeStore{summary: etcd.Summary{HasObjects: true, Revision: 5}}, fake.NewClientset()
+		store, host := &fakeStore{summary: etcd.Summary{HasObjects: true, Revision: 5}}, fake.NewSimpleClientset()
 		i, _ := server(store, host, "new")
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -197,7 +197,7 @@ func TestRecordFollowsStore(t *testing.T) {
 func TestSimultaneousStartsAgreeOnID(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
-			store, host := &fakeStore{}, fake.NewClientset()
+			store, host := &fakeStore{}, fake.NewSimpleClientset()
 			var started sync.WaitGroup
 			replicas := make([]*Installation, 3)
 			for n := range replicas {
@@ -221,7 +221,7 @@ func TestSimultaneousStartsAgreeOnID(t *testing.T) {
 // Req: S-01
 func TestFullStoreIsRecognised(t *testing.T) {
 	store := &fakeStore{summary: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true, Revision: 9}, full: true}
-	i, _ := server(store, fake.NewClientset(recordOf("a", "9")), "new")
+	i, _ := server(store, fake.NewSimpleClientset(recordOf("a", "9")), "new")
 	if err := i.compare(t.Context(), true); err != nil {
 		t.Errorf("full store: have %v, want it recognised so that controllers can hold Units", err)
 	}
@@ -231,7 +231,7 @@ func TestFullStoreIsRecognised(t *testing.T) {
 func TestServerWaitsForHostCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, resource := range []string{"pods", "configmaps"} {
-			store, host := &fakeStore{}, fake.NewClientset(recordOf("a", "7"))
+			store, host := &fakeStore{}, fake.NewSimpleClientset(recordOf("a", "7"))
 			down := true
 			host.PrependReactor("*", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
 				return down, nil, apierrors.NewServiceUnavailable("down")
@@ -253,7 +253,7 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 	budget := func(name, installation string) *policyv1.PodDisruptionBudget {
 		return &policyv1.PodDisruptionBudget{ObjectMeta: labelled(name, installation, probepod.Unit).ObjectMeta}
 	}
-	host := fake.NewClientset(recordOf("b", "7"), stranger, budget("own", "a"), budget("replaced", "b"),
+	host := fake.NewSimpleClientset(recordOf("b", "7"), stranger, budget("own", "a"), budget("replaced", "b"),
 		labelled("earlier-release", "", probepod.Unit), labelled("own", "a", probepod.Network), labelled("replaced", "b", probepod.Controller))
 	i, _ := server(store, host, "new", "b")
 	if err := i.compare(t.Context(), true); err != nil {
@@ -290,7 +290,7 @@ func TestClaimRestartsOnlyPodsOfReplacedInstallation(t *testing.T) {
 
 // Req: S-01
 func TestAPIReturns503UntilStoreIsRecognised(t *testing.T) {
-	i, _ := server(&fakeStore{}, fake.NewClientset(recordOf("a", "7")), "new")
+	i, _ := server(&fakeStore{}, fake.NewSimpleClientset(recordOf("a", "7")), "new")
 	handler := i.guard(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }), serializer.NewCodecFactory(NewScheme()))
 	ask := func(path, name string) (int, string) {
 		r := httptest.NewRequest(http.MethodGet, path, nil)

@@ -8,27 +8,37 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/rest"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
 // readyz starts a server whose readiness the test controls. The server refuses credentials.
 func readyz(t *testing.T) (loopback *rest.Config, ready *atomic.Bool) {
 	t.Helper()
 	ready = &atomic.Bool{}
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "" {
 			t.Error("the readiness request has credentials")
 		}
 		if r.URL.Path != "/readyz" || !ready.Load() {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
-	}))
+	})
+	var network testnet.Network
+	listener, err := network.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.StartTLS()
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	return &rest.Config{Host: server.URL, BearerToken: "secret", TLSClientConfig: rest.TLSClientConfig{CAData: ca, ServerName: "example.com"}}, ready
+	return &rest.Config{Host: server.URL, Dial: network.Dial, BearerToken: "secret", TLSClientConfig: rest.TLSClientConfig{CAData: ca, ServerName: "example.com"}}, ready
 }
 
 func eventually(t *testing.T, what string, check func() bool) {
@@ -42,42 +52,46 @@ func eventually(t *testing.T, what string, check func() bool) {
 
 // Req: A-09, I-11
 func TestServerIsPublishedOnlyWhenReady(t *testing.T) {
-	loopback, ready := readyz(t)
-	f := newRegistrationFixture(t)
-	server := &Server{Loopback: loopback}
+	synctest.Test(t, func(t *testing.T) {
+		loopback, ready := readyz(t)
+		f := newRegistrationFixture(t)
+		server := &Server{Loopback: loopback}
 
-	unready, cancel := context.WithTimeout(t.Context(), 5*readyPollPeriod)
-	defer cancel()
-	server.publish(unready, f.Registration)
-	if have := f.list(); len(have) > 0 {
-		t.Errorf("a server that is not ready was published: %v", have)
-	}
+		unready, cancel := context.WithTimeout(t.Context(), 5*readyPollPeriod)
+		defer cancel()
+		server.publish(unready, f.Registration)
+		if have := f.list(); len(have) > 0 {
+			t.Errorf("a server that is not ready was published: %v", have)
+		}
 
-	var running sync.WaitGroup
-	running.Go(func() { server.publish(t.Context(), f.Registration) })
-	t.Cleanup(running.Wait)
-	ready.Store(true)
-	eventually(t, "published", func() bool { return len(f.list()) == len(APIServiceNames()) })
+		var running sync.WaitGroup
+		running.Go(func() { server.publish(t.Context(), f.Registration) })
+		t.Cleanup(running.Wait)
+		ready.Store(true)
+		eventually(t, "published", func() bool { return len(f.list()) == len(APIServiceNames()) })
+	})
 }
 
 // Req: A-09. The server verifies its own certificate too.
 func TestReadyCheckVerifiesCertificate(t *testing.T) {
-	loopback, ready := readyz(t)
-	ready.Store(true)
-	own, err := readyCheck(loopback)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !own(t.Context()) {
-		t.Error("the server does not recognise itself as ready")
-	}
-	stranger := rest.CopyConfig(loopback)
-	stranger.ServerName = "apiserver-loopback-client"
-	foreign, err := readyCheck(stranger)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if foreign(t.Context()) {
-		t.Error("a server with another name is accepted")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		loopback, ready := readyz(t)
+		ready.Store(true)
+		own, err := readyCheck(loopback)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !own(t.Context()) {
+			t.Error("the server does not recognise itself as ready")
+		}
+		stranger := rest.CopyConfig(loopback)
+		stranger.ServerName = "apiserver-loopback-client"
+		foreign, err := readyCheck(stranger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if foreign(t.Context()) {
+			t.Error("a server with another name is accepted")
+		}
+	})
 }

@@ -122,6 +122,9 @@ func TestDamagedStoreIsRefusedUnchanged(t *testing.T) {
 	young := readStore(t, dir)
 	must(t, useStore(t, dir, 1, sampleKeys-1))
 	store := readStore(t, dir)
+	// bbolt extends its file by 16 MiB, which would be slow to copy.
+	young[databaseFile] = young[databaseFile][:1<<20]
+	store[databaseFile] = store[databaseFile][:1<<20]
 	logs := store.named(".wal")
 	if len(logs) < 3 {
 		t.Fatalf("the sample needs three files of the log, and has %q", logs)

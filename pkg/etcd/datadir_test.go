@@ -11,6 +11,7 @@ import (
 
 // Req: A-02
 func TestPrepareDataDir(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name  string
 		setup func(t *testing.T, dir string)

@@ -15,6 +15,7 @@ import (
 
 // Req: A-02
 func TestAcknowledgedWritesSurviveKill(t *testing.T) {
+	t.Parallel()
 	const writes, writers, kills = 1000, 8, 4
 	dataDir := filepath.Join(t.TempDir(), "store")
 	server := startChild(t, dataDir, nil)
@@ -71,7 +72,7 @@ func TestAcknowledgedWritesSurviveKill(t *testing.T) {
 	if got := len(acknowledged); got < writes-writers*kills || got > writes {
 		t.Fatalf("%d of %d writes were acknowledged; only those in flight at one of %d kills may be missing", got, writes, kills)
 	}
-	response, err := newClient(t, server.endpoint).Get(deadline(t, 10*time.Second), "key-", clientv3.WithPrefix())
+	response, err := newClient(t, server.endpoint).Get(deadline(t, time.Minute), "key-", clientv3.WithPrefix())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 //
 // Req: A-02
 func TestWritesAreSyncedBeforeAcknowledged(t *testing.T) {
+	t.Parallel()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
 		t.Fatal("strace is not installed: apt-get install strace")

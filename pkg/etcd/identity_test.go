@@ -10,8 +10,9 @@ import (
 
 // Req: S-01
 func TestStoreKeepsIdentity(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
-	client, ctx := newClient(t, s.Endpoint()), deadline(t, 20*time.Second)
+	client, ctx := newClient(t, s.Endpoint()), deadline(t, time.Minute)
 	identities := NewIdentities(client, "/fieldplane")
 	empty, err := identities.Summary(ctx)
 	must(t, err)

@@ -12,6 +12,7 @@ import (
 
 // Req: I-05
 func TestMigrateCopiesStore(t *testing.T) {
+	t.Parallel()
 	ctx := deadline(t, time.Minute)
 	from := newClient(t, startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "from")}).Endpoint())
 	to := newClient(t, startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "to")}).Endpoint())

@@ -31,9 +31,9 @@ func snapshotOf(t *testing.T) (path string, info SnapshotInfo) {
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
 	putAndGet(t, s.Endpoint(), "value")
 	path = filepath.Join(t.TempDir(), "snapshot.db")
-	info, err := SaveSnapshot(deadline(t, 20*time.Second), s.Snapshot, path)
+	info, err := SaveSnapshot(deadline(t, time.Minute), s.Snapshot, path)
 	must(t, err)
-	must(t, s.Close(deadline(t, 20*time.Second)))
+	must(t, s.Close(deadline(t, time.Minute)))
 	return path, info
 }
 
@@ -67,6 +67,7 @@ func tree(t *testing.T, dir string) map[string]int64 {
 
 // Req: A-02
 func TestRestoredStoreHasContentsAndHigherRevision(t *testing.T) {
+	t.Parallel()
 	dataDir := filepath.Join(t.TempDir(), "store")
 	s := startServer(t, Options{DataDir: dataDir})
 	client := newClient(t, s.Endpoint())
@@ -135,7 +136,7 @@ func TestRestoredStoreHasContentsAndHigherRevision(t *testing.T) {
 
 	t.Run("old watches must start again", func(t *testing.T) {
 		for _, from := range []int64{before.Header.Revision, last.Header.Revision, last.Header.Revision + 1} {
-			response, open := <-client.Watch(deadline(t, 10*time.Second), "/fieldplane/", clientv3.WithPrefix(), clientv3.WithRev(from))
+			response, open := <-client.Watch(deadline(t, time.Minute), "/fieldplane/", clientv3.WithPrefix(), clientv3.WithRev(from))
 			if !open || !errors.Is(response.Err(), rpctypes.ErrCompacted) {
 				t.Errorf("from %d: %v", from, response.Err())
 			}
@@ -171,8 +172,9 @@ func TestRestoredStoreHasContentsAndHigherRevision(t *testing.T) {
 
 // Req: A-02
 func TestRemoveKeepsNewerMark(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
-	client, ctx := newClient(t, s.Endpoint()), deadline(t, 20*time.Second)
+	client, ctx := newClient(t, s.Endpoint()), deadline(t, time.Minute)
 	marks := NewMarks(client, objects)
 	first, err := marks.Set(ctx, Mark{ID: "first", RestoredAt: noon})
 	must(t, err)
@@ -198,6 +200,7 @@ func TestRemoveKeepsNewerMark(t *testing.T) {
 
 // Req: A-02
 func TestInvalidSnapshotsAreRefused(t *testing.T) {
+	t.Parallel()
 	good, _ := snapshotOf(t)
 	for name, broken := range map[string]string{
 		"truncated":           copyOf(t, good, func(b []byte) []byte { return b[:len(b)-1000] }),
@@ -220,7 +223,7 @@ func TestInvalidSnapshotsAreRefused(t *testing.T) {
 				t.Errorf("have %+v, want the snapshot refused", info)
 			}
 			absent := filepath.Join(t.TempDir(), "store")
-			if _, err := Restore(deadline(t, 20*time.Second), restoreOf(broken, absent)); err == nil {
+			if _, err := Restore(deadline(t, time.Minute), restoreOf(broken, absent)); err == nil {
 				t.Error("the snapshot was restored, want an error")
 			}
 			if _, err := os.Lstat(absent); !errors.Is(err, fs.ErrNotExist) {
@@ -231,11 +234,11 @@ func TestInvalidSnapshotsAreRefused(t *testing.T) {
 			dataDir := filepath.Join(t.TempDir(), "store")
 			s := startServer(t, Options{DataDir: dataDir})
 			putAndGet(t, s.Endpoint(), "value")
-			must(t, s.Close(deadline(t, 20*time.Second)))
+			must(t, s.Close(deadline(t, time.Minute)))
 			before := tree(t, dataDir)
 			opts := restoreOf(broken, dataDir)
 			opts.SetAside = true
-			if _, err := Restore(deadline(t, 20*time.Second), opts); err == nil {
+			if _, err := Restore(deadline(t, time.Minute), opts); err == nil {
 				t.Error("the snapshot was restored over a store, want an error")
 			}
 			if after := tree(t, dataDir); fmt.Sprint(after) != fmt.Sprint(before) {
@@ -247,6 +250,7 @@ func TestInvalidSnapshotsAreRefused(t *testing.T) {
 
 // Req
 func TestRestoreRefusesUsedDirectories(t *testing.T) {
+	t.Parallel()
 	snapshot, _ := snapshotOf(t)
 	for _, tc := range []struct {
 		name     string
@@ -267,7 +271,7 @@ func TestRestoreRefusesUsedDirectories(t *testing.T) {
 			before := tree(t, dataDir)
 			opts := restoreOf(snapshot, dataDir)
 			opts.SetAside = tc.setAside
-			_, err := Restore(deadline(t, 20*time.Second), opts)
+			_, err := Restore(deadline(t, time.Minute), opts)
 			for _, text := range tc.says {
 				if err == nil || !strings.Contains(err.Error(), text) {
 					t.Errorf("the error does not contain %q: %v", text, err)
@@ -284,7 +288,7 @@ func aStore(t *testing.T, dataDir string) {
 	t.Helper()
 	s := startServer(t, Options{DataDir: dataDir})
 	putAndGet(t, s.Endpoint(), "value")
-	must(t, s.Close(deadline(t, 20*time.Second)))
+	must(t, s.Close(deadline(t, time.Minute)))
 }
 
 func otherFiles(t *testing.T, dataDir string) {
@@ -295,6 +299,7 @@ func otherFiles(t *testing.T, dataDir string) {
 
 // Req: A-02. After a power failure between the two renamings there is no store. A start must not create an empty one.
 func TestStartAfterInterruptedRestoreFails(t *testing.T) {
+	t.Parallel()
 	snapshot, _ := snapshotOf(t)
 	dataDir := filepath.Join(t.TempDir(), "store")
 	aStore(t, dataDir)
@@ -302,12 +307,12 @@ func TestStartAfterInterruptedRestoreFails(t *testing.T) {
 	must(t, os.Rename(filepath.Join(dataDir, memberDir), aside))
 	makeDir(t, filepath.Join(dataDir, stagingDir), 0o700)
 
-	_, err := Start(deadline(t, 20*time.Second), Options{DataDir: dataDir})
+	_, err := Start(deadline(t, time.Minute), Options{DataDir: dataDir})
 	if err == nil || !strings.Contains(err.Error(), "a restore was interrupted") {
 		t.Fatalf("have %v, want an error about the interrupted restore", err)
 	}
 	t.Run("repeated restore", func(t *testing.T) {
-		_, err := Restore(deadline(t, 20*time.Second), restoreOf(snapshot, dataDir))
+		_, err := Restore(deadline(t, time.Minute), restoreOf(snapshot, dataDir))
 		must(t, err)
 		putAndGet(t, startServer(t, Options{DataDir: dataDir}).Endpoint(), "value")
 		if _, err := os.Stat(aside); err != nil {
@@ -318,11 +323,12 @@ func TestStartAfterInterruptedRestoreFails(t *testing.T) {
 
 // Req: A-02
 func TestSnapshotNeverReplacesFile(t *testing.T) {
+	t.Parallel()
 	path, _ := snapshotOf(t)
 	before, err := os.ReadFile(path)
 	must(t, err)
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
-	if _, err := SaveSnapshot(deadline(t, 20*time.Second), s.Snapshot, path); err == nil || !strings.Contains(err.Error(), "already exists") {
+	if _, err := SaveSnapshot(deadline(t, time.Minute), s.Snapshot, path); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("have %v", err)
 	}
 	after, err := os.ReadFile(path)

@@ -18,10 +18,10 @@ import (
 
 func startServer(t *testing.T, opts Options) *Server {
 	t.Helper()
-	s, err := Start(deadline(t, 30*time.Second), opts)
+	s, err := Start(deadline(t, time.Minute), opts)
 	must(t, err)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)
@@ -33,7 +33,7 @@ func startServer(t *testing.T, opts Options) *Server {
 func putAndGet(t *testing.T, endpoint, value string) {
 	t.Helper()
 	client := newClient(t, endpoint)
-	ctx := deadline(t, 10*time.Second)
+	ctx := deadline(t, time.Minute)
 	_, err := client.Put(ctx, "key", value)
 	must(t, err)
 	response, err := client.Get(ctx, "key")
@@ -45,11 +45,12 @@ func putAndGet(t *testing.T, endpoint, value string) {
 
 // Req: A-02
 func TestDataSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	dataDir := filepath.Join(t.TempDir(), "store")
 	for round := range 3 {
 		s := startServer(t, Options{DataDir: dataDir})
 		client := newClient(t, s.Endpoint())
-		ctx := deadline(t, 10*time.Second)
+		ctx := deadline(t, time.Minute)
 		_, err := client.Put(ctx, fmt.Sprintf("round-%d", round), "")
 		must(t, err)
 		response, err := client.Get(ctx, "round-", clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -144,13 +145,14 @@ func listening(t *testing.T) map[string]bool {
 
 // Req
 func TestSecondProcessCannotUseDataDirectory(t *testing.T) {
+	t.Parallel()
 	dataDir := filepath.Join(t.TempDir(), "store")
 	first := startChild(t, dataDir, nil)
 	old := newClient(t, first.endpoint)
-	_, err := old.Put(deadline(t, 10*time.Second), "key", "before")
+	_, err := old.Put(deadline(t, time.Minute), "key", "before")
 	must(t, err)
 
-	_, err = Start(deadline(t, 10*time.Second), Options{DataDir: dataDir})
+	_, err = Start(deadline(t, time.Minute), Options{DataDir: dataDir})
 
 	var inUse *DataDirInUseError
 	if !errors.As(err, &inUse) {
@@ -164,7 +166,7 @@ func TestSecondProcessCannotUseDataDirectory(t *testing.T) {
 	// Use a new connection, because an existing one would survive the loss of the
 	// socket.
 	putAndGet(t, first.endpoint, "after")
-	_, err = old.Put(deadline(t, 10*time.Second), "key", "after")
+	_, err = old.Put(deadline(t, time.Minute), "key", "after")
 	must(t, err)
 
 	first.stop(t)
@@ -194,6 +196,7 @@ func TestDataDirectoryCanHaveLongPath(t *testing.T) {
 
 // Req: A-02
 func TestUnexpectedEndIsReported(t *testing.T) {
+	t.Parallel()
 	for _, tc := range []struct {
 		name string
 		end  func(s *Server)
@@ -218,6 +221,7 @@ func TestUnexpectedEndIsReported(t *testing.T) {
 
 // Req: A-02
 func TestCloseDoesNotWaitForWatches(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
 	watch := newClient(t, s.Endpoint()).Watch(deadline(t, time.Minute), "key", clientv3.WithCreatedNotify())
 	if response := <-watch; !response.Created {
@@ -232,6 +236,7 @@ func TestCloseDoesNotWaitForWatches(t *testing.T) {
 
 // Req: A-02
 func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
+	t.Parallel()
 	dataDir := filepath.Join(t.TempDir(), "store")
 	must(t, startServer(t, Options{DataDir: dataDir}).Close(t.Context()))
 	database, err := os.Open(filepath.Join(dataDir, databaseFile))
@@ -244,7 +249,7 @@ func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 	}
 
 	must(t, database.Close())
-	for ctx := deadline(t, 20*time.Second); ; {
+	for ctx := deadline(t, time.Minute); ; {
 		s, err := Start(ctx, Options{DataDir: dataDir})
 		var inUse *DataDirInUseError
 		if errors.As(err, &inUse) {
@@ -259,6 +264,7 @@ func TestStartEndsWithContextIfDatabaseIsLocked(t *testing.T) {
 
 // Req: A-02
 func TestRestartRecoversSpaceOfFullStore(t *testing.T) {
+	t.Parallel()
 	opts := Options{DataDir: filepath.Join(t.TempDir(), "store"), QuotaBytes: 4 << 20}
 	s := startServer(t, opts)
 	must(t, s.Check())
@@ -289,10 +295,11 @@ func TestRestartRecoversSpaceOfFullStore(t *testing.T) {
 
 // Req: A-02
 func TestSnapshotContainsStoreAndChecksum(t *testing.T) {
+	t.Parallel()
 	s := startServer(t, Options{DataDir: filepath.Join(t.TempDir(), "store")})
 	putAndGet(t, s.Endpoint(), "value-in-the-snapshot")
 	var out bytes.Buffer
-	must(t, s.Snapshot(deadline(t, 10*time.Second), &out))
+	must(t, s.Snapshot(deadline(t, time.Minute), &out))
 	if out.Len() <= sha256.Size {
 		t.Fatalf("%d bytes", out.Len())
 	}

@@ -46,7 +46,7 @@ func startKeeper(t *testing.T, client *fake.Clientset, clock *clocktesting.FakeC
 
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
-	return startKeeper(t, fake.NewClientset(), clocktesting.NewFakeClock(begin()))
+	return startKeeper(t, fake.NewSimpleClientset(), clocktesting.NewFakeClock(begin()))
 }
 
 // pass advances the time and runs one check.
@@ -256,6 +256,17 @@ func TestAllConnectionsWorkDuringRotation(t *testing.T) {
 	pod, published := namespace, i.Credentials.Authority.TrustPEM()
 	controllers := authority.NewControllerClient(i.Credentials.Authority, i.clock)
 	i.annotate()
+	// The signatures of equal certificates need only one check, until the first of them expires.
+	validUntil := map[[2]string]time.Time{}
+	trusts := func(bundle, cert []byte, now time.Time) error {
+		key := [2]string{string(bundle), string(cert)}
+		if now.Before(validUntil[key]) {
+			return nil
+		}
+		all := certificates(t, slices.Concat(bundle, cert))
+		validUntil[key] = slices.MinFunc(all, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+		return verifies(t, bundle, cert, now)
+	}
 	signers := map[string]bool{}
 	for minute := range int(2*Overlap/time.Minute) + 60 {
 		// The clients still have the state of the previous minute.
@@ -266,21 +277,21 @@ func TestAllConnectionsWorkDuringRotation(t *testing.T) {
 		}
 		now := i.clock.Now()
 		signers[string(i.Credentials.Authority.CertificatePEM())] = true
-		if err := verifies(t, published, i.served(), now); err != nil {
+		if err := trusts(published, i.served(), now); err != nil {
 			t.Fatalf("minute %d: the aggregator does not trust the server: %v", minute, err)
 		}
 		config := controllers.TLSConfig("site-north")
 		shown, err := config.GetClientCertificate(nil)
 		must(t, err)
 		shownPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: shown.Certificate[0]})
-		if err := verifies(t, pod[caCertKey], shownPEM, now); err != nil {
+		if err := trusts(pod[caCertKey], shownPEM, now); err != nil {
 			t.Fatalf("minute %d: a probe does not trust the controllers: %v", minute, err)
 		}
-		if err := verifies(t, i.Credentials.Authority.TrustPEM(), pod[certKey], now); err != nil {
+		if err := trusts(i.Credentials.Authority.TrustPEM(), pod[certKey], now); err != nil {
 			t.Fatalf("minute %d: the controllers do not trust a probe: %v", minute, err)
 		}
 		// Two pods of a namespace: one is updated, the other not yet.
-		if err := verifies(t, pod[caCertKey], namespace[certKey], now); err != nil {
+		if err := trusts(pod[caCertKey], namespace[certKey], now); err != nil {
 			t.Fatalf("minute %d: a probe does not trust a newer one: %v", minute, err)
 		}
 		published = i.Credentials.Authority.TrustPEM()

@@ -56,7 +56,7 @@ func writes(client *fake.Clientset) []string {
 func TestEnsureServing(t *testing.T) {
 	names := ServingNames("fieldplane-apiserver", system)
 	// Each case begins with the Secret that a first start creates.
-	first := fake.NewClientset()
+	first := fake.NewSimpleClientset()
 	_, err := EnsureServing(t.Context(), first.CoreV1().Secrets(system), clocktesting.NewFakePassiveClock(begin()), names...)
 	must(t, err)
 	original := servingSecret(t, first).Data
@@ -91,7 +91,7 @@ func TestEnsureServing(t *testing.T) {
 			spoil: func(data map[string][]byte) map[string][]byte { data[caCertKey] = []byte("x"); return data }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewClientset()
+			client := fake.NewSimpleClientset()
 			data := maps.Clone(original)
 			if tc.spoil != nil {
 				data = tc.spoil(data)
@@ -144,7 +144,7 @@ func (s *slowCreate) Create(ctx context.Context, secret *corev1.Secret, opts met
 
 // Req: A-09
 func TestSimultaneousStartsAgreeOnCA(t *testing.T) {
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	clock := clocktesting.NewFakePassiveClock(begin())
 	const replicas = 8
 	got := make([]*Credentials, replicas)
@@ -184,7 +184,7 @@ func TestConflictIsRetried(t *testing.T) {
 		{name: "forbidden", verb: "update", answer: apierrors.NewForbidden(resource, ServingSecretName, nil), times: 1, wantErr: "forbidden"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewClientset()
+			client := fake.NewSimpleClientset()
 			secrets := client.CoreV1().Secrets(system)
 			_, err := EnsureServing(t.Context(), secrets, clocktesting.NewFakePassiveClock(begin()), "a.svc")
 			must(t, err)
@@ -232,7 +232,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 		{name: "certificate of another CA is renewed", ca: newCA, renewed: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewClientset()
+			client := fake.NewSimpleClientset()
 			before := ensure(t, client, ca, begin())
 			after := ensure(t, client, tc.ca, begin().Add(tc.later))
 			if renewed := !bytes.Equal(before[certKey], after[certKey]); renewed != tc.renewed {
@@ -269,7 +269,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 		})
 	}
 	t.Run("error names the namespace", func(t *testing.T) {
-		client := fake.NewClientset()
+		client := fake.NewSimpleClientset()
 		client.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, fmt.Errorf("refused")
 		})
@@ -282,7 +282,7 @@ func TestEnsureNamespaceCertificate(t *testing.T) {
 
 // Req: A-09
 func TestReadErrorDoesNotCreateSecret(t *testing.T) {
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	client.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, context.DeadlineExceeded
 	})

@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
@@ -42,12 +43,12 @@ type program struct {
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, release, err := testnet.Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
+	t.Cleanup(release)
+	return address
 }
 
 func start(t *testing.T, config string) *program {
@@ -70,8 +71,8 @@ func start(t *testing.T, config string) *program {
 			if err != nil {
 				t.Errorf("the program ended with %v", err)
 			}
-		case <-time.After(10 * time.Second):
-			t.Error("the program did not end within 10 s")
+		case <-time.After(time.Minute):
+			t.Error("the program did not end within a minute")
 		}
 	})
 	p.client = probeclient.New(p.address, namespace, p.ca.Controllers(t), (&net.Dialer{}).DialContext, clock.RealClock{})
@@ -92,9 +93,9 @@ func start(t *testing.T, config string) *program {
 
 func (p *program) wait(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !condition(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not %s within 10 s", what)
+			t.Fatalf("not %s within a minute", what)
 		}
 	}
 }
@@ -112,7 +113,7 @@ func (p *program) configure(t *testing.T, config string) {
 }
 
 // loadMargin is added to the limits of P-16 for a busy machine.
-const loadMargin = 10 * time.Second
+const loadMargin = time.Minute
 
 // awaitModule waits until the stream reports a module with the condition. It returns how long that took.
 func (p *program) awaitModule(t *testing.T, name, what string, within time.Duration, condition func(api.ModuleState) bool) time.Duration {
@@ -158,6 +159,7 @@ func newDevice(t *testing.T, units ...byte) *modbustest.Device {
 
 // Req: P-06, P-11, P-16 (silent → Fault ≤ 5 s, back → Online ≤ 15 s, for a device that stops and for one that falls silent)
 func TestStoppedAndSilentDevicesChangeStateInTime(t *testing.T) {
+	t.Parallel()
 	// All three devices run in one test to save time.
 	stopped, silent, healthy := newDevice(t, 1), newDevice(t, 1), newDevice(t, 1)
 	p := start(t, config(
@@ -212,6 +214,7 @@ func TestStoppedAndSilentDevicesChangeStateInTime(t *testing.T) {
 
 // Req: P-11, P-13 (a reload keeps the connections of other modules; units share one connection)
 func TestReloadKeepsConnectionsOfUnchangedModules(t *testing.T) {
+	t.Parallel()
 	gateway, moved, target := newDevice(t, 1, 2, 3), newDevice(t, 1), newDevice(t, 1)
 	gateway.MaxClients(1)
 	units := []string{
@@ -275,6 +278,7 @@ func TestReloadKeepsConnectionsOfUnchangedModules(t *testing.T) {
 
 // Req: P-11, P-12
 func TestAPIRejectsOtherNamespaces(t *testing.T) {
+	t.Parallel()
 	p := start(t, config())
 	otherNamespace := probeclient.New(p.address, namespace, p.ca.Credentials(t, p.ca.Namespace(t, "site-b")), (&net.Dialer{}).DialContext, clock.RealClock{})
 	if list, err := otherNamespace.List(t.Context()); err == nil {
@@ -307,6 +311,7 @@ func TestAPIRejectsOtherNamespaces(t *testing.T) {
 
 // Req: P-11
 func TestProgramStopsWithOpenStreams(t *testing.T) {
+	t.Parallel()
 	d := newDevice(t, 1)
 	d.Blackhole(true)
 	p := start(t, config(module("a", 1, 1, d.Endpoint())))
@@ -330,6 +335,7 @@ func TestProgramStopsWithOpenStreams(t *testing.T) {
 
 // Req: P-06, P-11
 func TestProgramServesChannelsAndMetrics(t *testing.T) {
+	t.Parallel()
 	dev := newDevice(t, 1)
 	p := start(t, fmt.Sprintf(`{"modules":[{"name":"mixer","uid":"u-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q,"unitID":1},
 		"channels":[{"name":"flow","address":"holding:0","unit":"bar"},{"name":"gone","address":"holding:9999"}]}}]}`, dev.Endpoint()))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -114,36 +115,38 @@ func TestTablesFitInto150Columns(t *testing.T) {
 		{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sda", "--yes"}, {"reject", "machine", plugintest.UUID, "--reason", "scrap"},
 	} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
-			s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil)
-			s.Namespace, s.Channels, s.Input = longNamespace, longChannels, "y\n"
-			s.Steps = []func(){func() {
-				objects := longPlant()
-				cluster := objects[len(objects)-1].(*talos.TalosCluster)
-				cluster.Status.Discovery.StartedAt, cluster.Status.Discovery.CompletedAt = ptr.To(metav1.NewTime(plugintest.Now().Add(20*time.Second))), ptr.To(metav1.NewTime(plugintest.Now().Add(30*time.Second)))
-				if err := s.Client.Tracker().Update(talos.SchemeGroupVersion.WithResource("talosclusters"), cluster, longNamespace); err != nil {
-					t.Error(err)
+			synctest.Test(t, func(t *testing.T) {
+				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil)
+				s.Namespace, s.Channels, s.Input = longNamespace, longChannels, "y\n"
+				s.Steps = []func(){func() {
+					objects := longPlant()
+					cluster := objects[len(objects)-1].(*talos.TalosCluster)
+					cluster.Status.Discovery.StartedAt, cluster.Status.Discovery.CompletedAt = ptr.To(metav1.NewTime(plugintest.Now().Add(20*time.Second))), ptr.To(metav1.NewTime(plugintest.Now().Add(30*time.Second)))
+					if err := s.Client.Tracker().Update(talos.SchemeGroupVersion.WithResource("talosclusters"), cluster, longNamespace); err != nil {
+						t.Error(err)
+					}
+				}}
+				if args[len(args)-1] == "-w" {
+					stream := s.Streaming()
+					w := plugintest.Start(t, s, args...).Tick(0)
+					w.Send(stream, "ADDED", longTags())
+					w.Tick(0).End(terminal.ExitDone)
+					s.Out = w.Out.String()
+				} else {
+					s.Run(t, args...).WantOK(t)
 				}
-			}}
-			if args[len(args)-1] == "-w" {
-				stream := s.Streaming()
-				w := plugintest.Start(t, s, args...).Tick(0)
-				w.Send(stream, "ADDED", longTags())
-				w.Tick(0).End(terminal.ExitDone)
-				s.Out = w.Out.String()
-			} else {
-				s.Run(t, args...).WantOK(t)
-			}
-			widest := 0
-			for line := range strings.Lines(s.Out) {
-				// Warnings are sentences. The terminal wraps them.
-				if !strings.HasPrefix(line, "Warning: ") {
-					widest = max(widest, terminal.TextWidth(strings.TrimRight(line, "\n")))
+				widest := 0
+				for line := range strings.Lines(s.Out) {
+					// Warnings are sentences. The terminal wraps them.
+					if !strings.HasPrefix(line, "Warning: ") {
+						widest = max(widest, terminal.TextWidth(strings.TrimRight(line, "\n")))
+					}
 				}
-			}
-			t.Logf("%d columns:\n%s", widest, s.Out)
-			if widest > 150 {
-				t.Errorf("a line has %d columns, want at most 150", widest)
-			}
+				t.Logf("%d columns:\n%s", widest, s.Out)
+				if widest > 150 {
+					t.Errorf("a line has %d columns, want at most 150", widest)
+				}
+			})
 		})
 	}
 }

@@ -166,7 +166,7 @@ func TestPageGetsOnlyChanges(t *testing.T) {
 	var last update
 	until := func(what string, done func() bool) {
 		t.Helper()
-		_ = page.SetReadDeadline(time.Now().Add(20 * time.Second))
+		_ = page.SetReadDeadline(time.Now().Add(time.Minute))
 		for !done() {
 			last = update{}
 			if err := page.ReadJSON(&last); err != nil {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -224,80 +225,88 @@ Not shown: talosmachines, talosclusters. You may not list them.
 }
 
 func TestStatusIsRedrawnOnTerminal(t *testing.T) {
-	s := newSession(ailing()...)
-	window := s.UseTerminal(200, 50)
-	w := plugintest.Start(t, s, "status", "-w").Until("Updated 0s ago. Press Ctrl-C to end.")
-	plugintest.WantContains(t, w.Picture(), "\nNamespace site-a: 7 Units (", "\ne-stuck ", "\nplc-1 ", "\nm-failed ")
-	window.Resize(200, 12)
-	plugintest.WantContains(t, w.Tick(0).Picture(), "\nc-held ", "2 healthy Units", "more lines do not fit. Without -w, the command shows all")
-	window.Resize(200, 50)
-	s.Deny("*", apierrors.NewServiceUnavailable("away"))
-	w.Tick(statusEvery).Until("OUT OF DATE FOR 2s. Trying again: cannot read the state of the plant: away")
-	plugintest.WantContains(t, w.Tick(0).Picture(), "\ne-stuck ")
-	w.End(terminal.ExitDone)
-	if _, after, ok := plugintest.CutLast(w.Out.String(), terminal.LeaveScreen); !ok || !strings.Contains(after, "\ne-stuck ") || strings.Contains(after, "\x1b") {
-		t.Errorf("the terminal is not restored with the last picture: %q", after)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(ailing()...)
+		window := s.UseTerminal(200, 50)
+		w := plugintest.Start(t, s, "status", "-w").Until("Updated 0s ago. Press Ctrl-C to end.")
+		plugintest.WantContains(t, w.Picture(), "\nNamespace site-a: 7 Units (", "\ne-stuck ", "\nplc-1 ", "\nm-failed ")
+		window.Resize(200, 12)
+		plugintest.WantContains(t, w.Tick(0).Picture(), "\nc-held ", "2 healthy Units", "more lines do not fit. Without -w, the command shows all")
+		window.Resize(200, 50)
+		s.Deny("*", apierrors.NewServiceUnavailable("away"))
+		w.Tick(statusEvery).Until("OUT OF DATE FOR 2s. Trying again: cannot read the state of the plant: away")
+		plugintest.WantContains(t, w.Tick(0).Picture(), "\ne-stuck ")
+		w.End(terminal.ExitDone)
+		if _, after, ok := plugintest.CutLast(w.Out.String(), terminal.LeaveScreen); !ok || !strings.Contains(after, "\ne-stuck ") || strings.Contains(after, "\x1b") {
+			t.Errorf("the terminal is not restored with the last picture: %q", after)
+		}
+	})
 }
 
 func TestStatusLogsChangesWithoutTerminal(t *testing.T) {
-	unit := plugintest.Mixer()
-	s := newSession(unit, plugintest.Mixer(func(u *physical.Unit) { u.Name = "other" }))
-	w := plugintest.Start(t, s, "status", "-w").Until("other: Running")
-	edit := func(edits ...func(*physical.Unit)) {
-		t.Helper()
-		changed := plugintest.Mixer(edits...)
-		if err := s.Client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), changed, "site-a"); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		unit := plugintest.Mixer()
+		s := newSession(unit, plugintest.Mixer(func(u *physical.Unit) { u.Name = "other" }))
+		w := plugintest.Start(t, s, "status", "-w").Until("other: Running")
+		edit := func(edits ...func(*physical.Unit)) {
+			t.Helper()
+			changed := plugintest.Mixer(edits...)
+			if err := s.Client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), changed, "site-a"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		edit(plugintest.HeldByFault("plc-1"))
+		w.Tick(statusEvery).Until("Unit site-a/mixer: Held")
+		edit(plugintest.HeldByFault("plc-1"), func(u *physical.Unit) { u.Status.Mode = physical.UnitModeManual })
+		w.Tick(statusEvery).Tick(0)
+		if err := s.Client.Tracker().Delete(physical.SchemeGroupVersion.WithResource("units"), "site-a", "other"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	edit(plugintest.HeldByFault("plc-1"))
-	w.Tick(statusEvery).Until("Unit site-a/mixer: Held")
-	edit(plugintest.HeldByFault("plc-1"), func(u *physical.Unit) { u.Status.Mode = physical.UnitModeManual })
-	w.Tick(statusEvery).Tick(0)
-	if err := s.Client.Tracker().Delete(physical.SchemeGroupVersion.WithResource("units"), "site-a", "other"); err != nil {
-		t.Fatal(err)
-	}
-	w.Tick(statusEvery).Until("no longer listed")
-	w.End(terminal.ExitDone)
-	plugintest.WantText(t, w.Out.String(), `2026-11-29T12:00:00.000Z Namespace site-a: 2 Units (2 Running); 0 IOModules; 0 Controllers; 0 machines; 0 TalosClusters
+		w.Tick(statusEvery).Until("no longer listed")
+		w.End(terminal.ExitDone)
+		plugintest.WantText(t, w.Out.String(), `2026-11-29T12:00:00.000Z Namespace site-a: 2 Units (2 Running); 0 IOModules; 0 Controllers; 0 machines; 0 TalosClusters
 2026-11-29T12:00:00.000Z Unit site-a/mixer: Running
 2026-11-29T12:00:00.000Z Unit site-a/other: Running
 2026-11-29T12:00:02.000Z Unit site-a/mixer: Held IOModuleFault: plc-1
 2026-11-29T12:00:06.000Z Unit site-a/other: no longer listed
 `)
+	})
 }
 
 func TestRefusedStatusEndsWatch(t *testing.T) {
-	s := newSession().Deny("*", apierrors.NewUnauthorized("no"))
-	w := plugintest.Start(t, s, "status", "-w")
-	s.Ticks <- s.Clock.Now()
-	w.WantEnd(terminal.ExitFailed)
-	plugintest.WantContains(t, w.ErrOut.String(), "error: cannot read the state of the plant: ")
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession().Deny("*", apierrors.NewUnauthorized("no"))
+		w := plugintest.Start(t, s, "status", "-w")
+		s.Ticks <- s.Clock.Now()
+		w.WantEnd(terminal.ExitFailed)
+		plugintest.WantContains(t, w.ErrOut.String(), "error: cannot read the state of the plant: ")
+	})
 }
 
 // TestStatusFitsAnyTerminal checks that the picture is never larger than the terminal.
 func TestStatusFitsAnyTerminal(t *testing.T) {
-	objects := ailing()
-	for i := range 40 {
-		objects = append(objects, plugintest.Mixer(func(u *physical.Unit) { u.Name = fmt.Sprintf("unit-%02d", i) }))
-	}
-	s := newSession(objects...)
-	window := s.UseTerminal(80, 24)
-	w := plugintest.Start(t, s, "status", "-w", "-A").Until("Updated 0s ago")
-	for height := 1; height < 60; height += 7 {
-		for width := 1; width < 200; width += 33 {
-			window.Resize(width, height)
-			picture := strings.Split(w.Tick(0).Picture(), "\n")
-			if len(picture) > height {
-				t.Fatalf("have %d lines, want at most %d", len(picture), height)
-			}
-			for _, line := range picture {
-				if terminal.TextWidth(line) > width {
-					t.Fatalf("have line %q, want at most %d columns", line, width)
+	synctest.Test(t, func(t *testing.T) {
+		objects := ailing()
+		for i := range 40 {
+			objects = append(objects, plugintest.Mixer(func(u *physical.Unit) { u.Name = fmt.Sprintf("unit-%02d", i) }))
+		}
+		s := newSession(objects...)
+		window := s.UseTerminal(80, 24)
+		w := plugintest.Start(t, s, "status", "-w", "-A").Until("Updated 0s ago")
+		for height := 1; height < 60; height += 7 {
+			for width := 1; width < 200; width += 33 {
+				window.Resize(width, height)
+				picture := strings.Split(w.Tick(0).Picture(), "\n")
+				if len(picture) > height {
+					t.Fatalf("have %d lines, want at most %d", len(picture), height)
+				}
+				for _, line := range picture {
+					if terminal.TextWidth(line) > width {
+						t.Fatalf("have line %q, want at most %d columns", line, width)
+					}
 				}
 			}
 		}
-	}
-	w.End(terminal.ExitDone)
+		w.End(terminal.ExitDone)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -130,12 +131,13 @@ func changedTags(tags ...v1alpha1.TagValue) *v1alpha1.UnitTags {
 
 // Req: P-15
 func TestTagsAreRedrawnOnTerminal(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	s.UseTerminal(90, 24)
-	stream := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
-	w.Send(stream, watch.Added, plugintest.MixerTags())
-	plugintest.WantText(t, w.Tick(0).Picture(), `Unit site-a/mixer   4 tags: 2 Good, 1 Uncertain, 1 Bad                            12:00:00
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		s.UseTerminal(90, 24)
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		plugintest.WantText(t, w.Tick(0).Picture(), `Unit site-a/mixer   4 tags: 2 Good, 1 Uncertain, 1 Bad                            12:00:00
 Live, updated 0s ago. Press Ctrl-C to end.
 
 TAG               VALUE   UNIT    QUALITY     STATUS                      AGE
@@ -143,43 +145,45 @@ pump-3/speed     1450.5   1/min   Good        Good                        1s
 pump-3/temp          61   °C      Uncertain   Uncertain_LastUsableValue   7s
 valve-1/batch   " `+"\uFFFD"+`[2J"           Good        Good                        in 60s
 valve-1/open                      Bad         Bad_NoCommunication`)
-	drawn := w.Out.String()
-	if w.Tick(0); w.Out.String() != drawn {
-		t.Error("unchanged lines are drawn again")
-	}
+		drawn := w.Out.String()
+		if w.Tick(0); w.Out.String() != drawn {
+			t.Error("unchanged lines are drawn again")
+		}
 
-	w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
-		Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "temp", "62", v1alpha1.QualityGood)},
-		Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "batch"}, {ControlModule: "valve-1", Name: "open"}},
-	})
-	plugintest.WantText(t, w.Tick(3*time.Second).Picture(), `Unit site-a/mixer   2 tags: 2 Good, 0 Uncertain, 0 Bad                            12:00:03
+		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
+			Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "temp", "62", v1alpha1.QualityGood)},
+			Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "batch"}, {ControlModule: "valve-1", Name: "open"}},
+		})
+		plugintest.WantText(t, w.Tick(3*time.Second).Picture(), `Unit site-a/mixer   2 tags: 2 Good, 0 Uncertain, 0 Bad                            12:00:03
 Live, updated 3s ago. Press Ctrl-C to end.
 
 TAG               VALUE   UNIT    QUALITY     STATUS                      AGE
 pump-3/speed     1450.5   1/min   Good        Good                        4s
 pump-3/temp          62   1/min   Good        Good                        4s`)
 
-	w.End(terminal.ExitDone)
-	if before, after, ok := plugintest.CutLast(w.Out.String(), terminal.LeaveScreen); !ok || strings.Count(before, terminal.EnterScreen) != 1 || !strings.Contains(after, "12:00:03\nEnded at the time above") || !strings.Contains(after, "\npump-3/temp          62 ") || strings.Contains(after, "\x1b") {
-		t.Errorf("the terminal is not restored with the last values: %q", after)
-	}
+		w.End(terminal.ExitDone)
+		if before, after, ok := plugintest.CutLast(w.Out.String(), terminal.LeaveScreen); !ok || strings.Count(before, terminal.EnterScreen) != 1 || !strings.Contains(after, "12:00:03\nEnded at the time above") || !strings.Contains(after, "\npump-3/temp          62 ") || strings.Contains(after, "\x1b") {
+			t.Errorf("the terminal is not restored with the last values: %q", after)
+		}
+	})
 }
 
 func TestSmallTerminalCountsHiddenTags(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	window := s.UseTerminal(60, 8)
-	stream := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
-	tags := &v1alpha1.UnitTags{}
-	for i := range 20 {
-		quality := v1alpha1.QualityGood
-		if i%10 == 9 {
-			quality = v1alpha1.QualityBad
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		window := s.UseTerminal(60, 8)
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
+		tags := &v1alpha1.UnitTags{}
+		for i := range 20 {
+			quality := v1alpha1.QualityGood
+			if i%10 == 9 {
+				quality = v1alpha1.QualityBad
+			}
+			tags.Items = append(tags.Items, plugintest.Tag("cm", fmt.Sprintf("tag-%02d", i), "1", quality))
 		}
-		tags.Items = append(tags.Items, plugintest.Tag("cm", fmt.Sprintf("tag-%02d", i), "1", quality))
-	}
-	w.Send(stream, watch.Added, tags)
-	plugintest.WantText(t, w.Tick(0).Picture(), `Unit site-a/mixer   20 tags: 18 Good, 0 Uncertain, 2 Bad
+		w.Send(stream, watch.Added, tags)
+		plugintest.WantText(t, w.Tick(0).Picture(), `Unit site-a/mixer   20 tags: 18 Good, 0 Uncertain, 2 Bad
 Live, updated 0s ago. Press Ctrl-C to end.
 
 TAG         VALUE   UNIT    QUALITY   STATUS   AGE
@@ -188,52 +192,55 @@ cm/tag-01       1   1/min   Good      Good     1s
 cm/tag-02       1   1/min   Good      Good     1s
 17 more tags do not fit, 2 of them not Good. Select tags wi…`)
 
-	window.Resize(30, 24)
-	picture := w.Tick(0).Picture()
-	plugintest.WantContains(t, picture, "Unit site-a/mixer   20 tags: …\n", "\ncm/tag-19       1   1/min   B…")
-	for _, line := range strings.Split(picture, "\n") {
-		if terminal.TextWidth(line) > 30 {
-			t.Errorf("wider than the terminal: %q", line)
+		window.Resize(30, 24)
+		picture := w.Tick(0).Picture()
+		plugintest.WantContains(t, picture, "Unit site-a/mixer   20 tags: …\n", "\ncm/tag-19       1   1/min   B…")
+		for _, line := range strings.Split(picture, "\n") {
+			if terminal.TextWidth(line) > 30 {
+				t.Errorf("wider than the terminal: %q", line)
+			}
 		}
-	}
-	for height := range 8 {
-		window.Resize(30, height)
-		if lines := strings.Count(w.Tick(0).Picture(), "\n") + 1; lines > max(1, height) {
-			t.Errorf("%d lines on a terminal of %d", lines, height)
+		for height := range 8 {
+			window.Resize(30, height)
+			if lines := strings.Count(w.Tick(0).Picture(), "\n") + 1; lines > max(1, height) {
+				t.Errorf("%d lines on a terminal of %d", lines, height)
+			}
 		}
-	}
-	w.End(terminal.ExitDone)
+		w.End(terminal.ExitDone)
+	})
 }
 
 // Req: P-15
 func TestLostStreamIsReconnected(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	s.UseTerminal(120, 24)
-	first := s.Streaming()
-	s.Failing(apierrors.NewServiceUnavailable("the runtime is not in contact\x1b"))
-	second := s.Streaming()
-	third := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w", "pump-3/speed").Until("Connecting.")
-	w.Send(first, watch.Added, plugintest.MixerTags())
-	w.Tick(0)
-	w.Send(first, watch.Error, &metav1.Status{Message: "the runtime fell silent", Code: 503})
-	w.Until("CONNECTION LOST 0s ago. These are the last known values. Connecting again: the runtime is not in contact\uFFFD")
-	plugintest.WantContains(t, w.Tick(0).Picture(), "Unit site-a/mixer   1 tags ", "pump-3/speed   1450.5   1/min   was Good ")
-	w.Tick(time.Second).Tick(0)
-	// The new stream has sent no event, so the last values are not confirmed yet.
-	plugintest.WantContains(t, w.Picture(), "CONNECTION LOST 1s ago", "was Good")
-	w.Send(second, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "7", v1alpha1.QualityGood)))
-	plugintest.WantContains(t, w.Tick(0).Picture(), "Live, updated 0s ago", "pump-3/speed        7   1/min   Good ")
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		s.UseTerminal(120, 24)
+		first := s.Streaming()
+		s.Failing(apierrors.NewServiceUnavailable("the runtime is not in contact\x1b"))
+		second := s.Streaming()
+		third := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w", "pump-3/speed").Until("Connecting.")
+		w.Send(first, watch.Added, plugintest.MixerTags())
+		w.Tick(0)
+		w.Send(first, watch.Error, &metav1.Status{Message: "the runtime fell silent", Code: 503})
+		w.Until("CONNECTION LOST 0s ago. These are the last known values. Connecting again: the runtime is not in contact\uFFFD")
+		plugintest.WantContains(t, w.Tick(0).Picture(), "Unit site-a/mixer   1 tags ", "pump-3/speed   1450.5   1/min   was Good ")
+		w.Tick(time.Second).Tick(0)
+		// The new stream has sent no event, so the last values are not confirmed yet.
+		plugintest.WantContains(t, w.Picture(), "CONNECTION LOST 1s ago", "was Good")
+		w.Send(second, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "7", v1alpha1.QualityGood)))
+		plugintest.WantContains(t, w.Tick(0).Picture(), "Live, updated 0s ago", "pump-3/speed        7   1/min   Good ")
 
-	// Bookmarks show that the stream is alive. Without them, the plugin treats it as lost.
-	w.Tick(streamSilence)
-	w.Send(second, watch.Bookmark, &v1alpha1.UnitTags{})
-	plugintest.WantContains(t, w.Tick(streamQuiet).Picture(), "Live, updated 7s ago", " Good ")
-	plugintest.WantContains(t, w.Tick(streamSilence-streamQuiet).Picture(), "No news for 12s. These are the last known values.", "was Good")
-	plugintest.WantContains(t, w.Tick(time.Second).Until("the server stopped sending").Picture(), "CONNECTION LOST", "was Good")
-	w.Send(third, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "8", v1alpha1.QualityGood)))
-	plugintest.WantContains(t, w.Tick(0).Picture(), "Live, updated 0s ago", "pump-3/speed        8 ")
-	w.End(terminal.ExitDone)
+		// Bookmarks show that the stream is alive. Without them, the plugin treats it as lost.
+		w.Tick(streamSilence)
+		w.Send(second, watch.Bookmark, &v1alpha1.UnitTags{})
+		plugintest.WantContains(t, w.Tick(streamQuiet).Picture(), "Live, updated 7s ago", " Good ")
+		plugintest.WantContains(t, w.Tick(streamSilence-streamQuiet).Picture(), "No news for 12s. These are the last known values.", "was Good")
+		plugintest.WantContains(t, w.Tick(time.Second).Until("the server stopped sending").Picture(), "CONNECTION LOST", "was Good")
+		w.Send(third, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "8", v1alpha1.QualityGood)))
+		plugintest.WantContains(t, w.Tick(0).Picture(), "Live, updated 0s ago", "pump-3/speed        8 ")
+		w.End(terminal.ExitDone)
+	})
 }
 
 func TestRefusedStreamEndsWatch(t *testing.T) {
@@ -248,70 +255,79 @@ func TestRefusedStreamEndsWatch(t *testing.T) {
 		{"older server", apierrors.NewGenericServerResponse(404, "get", group, "mixer", "404 page not found", 0, true), "does not know units/tags"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession()
-			s.Failing(test.answer)
-			w := plugintest.Start(t, s, "tags", "mixer", "-w").WantEnd(terminal.ExitFailed)
-			plugintest.WantContains(t, w.ErrOut.String(), test.want)
+			synctest.Test(t, func(t *testing.T) {
+				s := newSession()
+				s.Failing(test.answer)
+				w := plugintest.Start(t, s, "tags", "mixer", "-w").WantEnd(terminal.ExitFailed)
+				plugintest.WantContains(t, w.ErrOut.String(), test.want)
+			})
 		})
 	}
+}
 
-	// A Unit that is deleted during the watch ends it too.
-	s := newSession(plugintest.Mixer())
-	s.UseTerminal(80, 24)
-	stream := s.Streaming()
-	s.Failing(apierrors.NewNotFound(group, "mixer"))
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
-	w.Send(stream, watch.Added, plugintest.MixerTags())
-	stream.Stop()
-	go func() {
-		for {
-			select {
-			case s.Ticks <- s.Clock.Now():
-			case <-t.Context().Done():
-				return
+func TestDeletedUnitEndsWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		group := v1alpha1.Resource("units")
+		s := newSession(plugintest.Mixer())
+		s.UseTerminal(80, 24)
+		stream := s.Streaming()
+		s.Failing(apierrors.NewNotFound(group, "mixer"))
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		stream.Stop()
+		go func() {
+			for {
+				select {
+				case s.Ticks <- s.Clock.Now():
+				case <-t.Context().Done():
+					return
+				}
 			}
-		}
-	}()
-	w.WantEnd(terminal.ExitFailed)
-	plugintest.WantContains(t, w.Out.String(), terminal.LeaveScreen)
-	plugintest.WantContains(t, w.ErrOut.String(), "there is no Unit mixer")
+		}()
+		w.WantEnd(terminal.ExitFailed)
+		plugintest.WantContains(t, w.Out.String(), terminal.LeaveScreen)
+		plugintest.WantContains(t, w.ErrOut.String(), "there is no Unit mixer")
+	})
 }
 
 func TestUnansweredStreamIsRetried(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	asked, hangs := make(chan struct{}), make(chan struct{})
-	defer close(hangs)
-	s.Streams = append(s.Streams, func() (watch.Interface, error) { close(asked); <-hangs; return nil, errors.New("late") })
-	stream := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
-	<-asked
-	w.Tick(openTimeout + time.Second).Until("Connection lost: no answer from the server.").Tick(time.Second)
-	w.Send(stream, watch.Added, plugintest.MixerTags())
-	w.Tick(0)
-	plugintest.WantContains(t, w.Out.String(), "pump-3/speed")
-	w.End(terminal.ExitDone)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		asked, hangs := make(chan struct{}), make(chan struct{})
+		defer close(hangs)
+		s.Streams = append(s.Streams, func() (watch.Interface, error) { close(asked); <-hangs; return nil, errors.New("late") })
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
+		<-asked
+		w.Tick(openTimeout + time.Second).Until("Connection lost: no answer from the server.").Tick(time.Second)
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		w.Tick(0)
+		plugintest.WantContains(t, w.Out.String(), "pump-3/speed")
+		w.End(terminal.ExitDone)
+	})
 }
 
 // Req: P-15
 func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	stream, second := s.Streaming(), s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
-	w.Send(stream, watch.Added, plugintest.MixerTags())
-	later := plugintest.Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) { t.SourceTime = ptr.To(metav1.NewMicroTime(plugintest.Now())) })
-	w.Send(stream, watch.Modified, changedTags(later))
-	w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
-	w.Tick(1500 * time.Millisecond)
-	w.Send(stream, watch.Modified, &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{plugintest.Tag("pump-3", "speed", "1451", v1alpha1.QualityGood)}, Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "open"}}})
-	w.Tick(0)
-	stream.Stop()
-	w.Until("Connection lost: the server closed the connection").Tick(time.Second)
-	all := plugintest.MixerTags()
-	all.Items = all.Items[:2]
-	all.Items[0].Value = ptr.To("0")
-	w.Send(second, watch.Added, all)
-	w.Tick(0).End(terminal.ExitDone)
-	plugintest.WantText(t, w.Out.String(), `TIME                       TAG               VALUE   UNIT    QUALITY     STATUS
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		stream, second := s.Streaming(), s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		later := plugintest.Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) { t.SourceTime = ptr.To(metav1.NewMicroTime(plugintest.Now())) })
+		w.Send(stream, watch.Modified, changedTags(later))
+		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+		w.Tick(1500 * time.Millisecond)
+		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{plugintest.Tag("pump-3", "speed", "1451", v1alpha1.QualityGood)}, Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "open"}}})
+		w.Tick(0)
+		stream.Stop()
+		w.Until("Connection lost: the server closed the connection").Tick(time.Second)
+		all := plugintest.MixerTags()
+		all.Items = all.Items[:2]
+		all.Items[0].Value = ptr.To("0")
+		w.Send(second, watch.Added, all)
+		w.Tick(0).End(terminal.ExitDone)
+		plugintest.WantText(t, w.Out.String(), `TIME                       TAG               VALUE   UNIT    QUALITY     STATUS
 2026-11-29T12:00:00.000Z   pump-3/speed     1450.5   1/min   Good        Good
 2026-11-29T12:00:00.000Z   pump-3/temp          61   °C      Uncertain   Uncertain_LastUsableValue
 2026-11-29T12:00:00.000Z   valve-1/batch   " `+"\uFFFD"+`[2J"           Good        Good
@@ -321,32 +337,37 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 2026-11-29T12:00:02.500Z   pump-3/speed          0   1/min   Good        Good
 2026-11-29T12:00:02.500Z   valve-1/batch                     removed
 `)
-	plugintest.WantText(t, w.ErrOut.String(), `2026-11-29T12:00:01.500Z Connection lost: the server closed the connection. The values above may be out of date. Connecting again.
+		plugintest.WantText(t, w.ErrOut.String(), `2026-11-29T12:00:01.500Z Connection lost: the server closed the connection. The values above may be out of date. Connecting again.
 2026-11-29T12:00:02.500Z Connected again after 1s.
 `)
+	})
 }
 
 func TestTagsArePrintedAsObjects(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	// Objects are for programs, so the output is the same on a terminal.
-	s.UseTerminal(80, 24)
-	stream := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "pump-3/speed", "-w", "-o", "json").Tick(0)
-	w.Send(stream, watch.Added, plugintest.MixerTags())
-	w.Send(stream, watch.Modified, changedTags(plugintest.Tag("pump-3", "temp", "1", v1alpha1.QualityGood)))
-	w.Send(stream, watch.Modified, changedTags(plugintest.Tag("pump-3", "speed", "2", v1alpha1.QualityGood)))
-	w.Tick(0).End(terminal.ExitDone)
-	if have := w.Out.String(); strings.Count(have, `"kind": "UnitTags"`) != 2 || !strings.Contains(have, `"value": "2"`) || strings.Contains(have, "temp") || strings.Contains(have, "\x1b") {
-		t.Error(have)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		// Objects are for programs, so the output is the same on a terminal.
+		s.UseTerminal(80, 24)
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "pump-3/speed", "-w", "-o", "json").Tick(0)
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		w.Send(stream, watch.Modified, changedTags(plugintest.Tag("pump-3", "temp", "1", v1alpha1.QualityGood)))
+		w.Send(stream, watch.Modified, changedTags(plugintest.Tag("pump-3", "speed", "2", v1alpha1.QualityGood)))
+		w.Tick(0).End(terminal.ExitDone)
+		if have := w.Out.String(); strings.Count(have, `"kind": "UnitTags"`) != 2 || !strings.Contains(have, `"value": "2"`) || strings.Contains(have, "temp") || strings.Contains(have, "\x1b") {
+			t.Error(have)
+		}
+	})
 }
 
 func TestUnexpectedObjectClosesStream(t *testing.T) {
-	s := newSession(plugintest.Mixer())
-	stream := s.Streaming()
-	w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
-	w.Send(stream, watch.Added, runtime.Object(plugintest.Mixer()))
-	w.Until("Connection lost: the server sent a *v1alpha1.Unit.").End(terminal.ExitDone)
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
+		w.Send(stream, watch.Added, runtime.Object(plugintest.Mixer()))
+		w.Until("Connection lost: the server sent a *v1alpha1.Unit.").End(terminal.ExitDone)
+	})
 }
 
 func TestReconnectAttemptsBecomeSlower(t *testing.T) {

@@ -67,14 +67,7 @@ func (c *child) boot(t *testing.T) {
 	if err := c.process.Start(); err != nil {
 		t.Fatal(err)
 	}
-	c.wait(t, "alive", func() bool {
-		response, err := http.Get("http://" + c.health + "/livez")
-		if err != nil {
-			return false
-		}
-		_ = response.Body.Close()
-		return response.StatusCode == http.StatusOK
-	})
+	c.waitForStart(t)
 }
 
 func (c *child) kill9(t *testing.T) {
@@ -135,6 +128,7 @@ func TestLatchSurvivesKill(t *testing.T) {
 	both := strings.Replace(config(plc.Endpoint(), temperature, strings.Replace(speed, `"ioModule":"io"`, `"ioModule":"drive"`, 1)), `"modules":[`,
 		fmt.Sprintf(`"modules":[{"name":"drive","uid":"drive-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q}}},`, other.Endpoint()), 1)
 	c := startChild(t, both)
+	ordered := time.Now()
 	c.order(t, api.Order{Revision: 1, State: isa88.Running})
 	c.wait(t, "read", func() bool { return c.tags(t)["tank/temperature"].Status.Good() })
 	plc.Stop()
@@ -146,10 +140,9 @@ func TestLatchSurvivesKill(t *testing.T) {
 		}
 		return false
 	})
-	if c.report(t).Latch != nil || other.Unit(1).Holding(1) != 7 {
+	if held := c.report(t).Latch != nil || other.Unit(1).Holding(1) != 7; held && time.Since(ordered) < api.Contact {
 		t.Fatal("the Unit is held, want no hold after only some seconds without the server")
 	}
-	time.Sleep(api.Contact - 5*time.Second)
 	c.wait(t, "held", func() bool { return c.report(t).Latch != nil && other.Unit(1).Holding(1) == 0 })
 	latch := c.report(t).Latch
 

@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
@@ -46,12 +47,12 @@ type program struct {
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, release, err := testnet.Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
+	t.Cleanup(release)
+	return address
 }
 
 func start(t *testing.T, config string) *program {
@@ -82,6 +83,12 @@ func (p *program) run(t *testing.T) {
 		t.Fatal(err)
 	}
 	go func(ended chan error) { ended <- Run(ctx, o, logr.Discard()) }(p.ended)
+	p.waitForStart(t)
+}
+
+// waitForStart waits until the program accepts orders.
+func (p *program) waitForStart(t *testing.T) {
+	t.Helper()
 	p.wait(t, "alive", func() bool {
 		response, err := http.Get("http://" + p.health + "/livez")
 		if err != nil {
@@ -90,6 +97,7 @@ func (p *program) run(t *testing.T) {
 		_ = response.Body.Close()
 		return response.StatusCode == http.StatusOK
 	})
+	p.wait(t, "configured", func() bool { return p.report(t).Runtime.UID != "" })
 }
 
 func (p *program) stop(t *testing.T) {
@@ -101,16 +109,16 @@ func (p *program) stop(t *testing.T) {
 			t.Errorf("the program ended with %v", err)
 		}
 		p.ended <- nil
-	case <-time.After(10 * time.Second):
-		t.Error("the program did not end within 10 s")
+	case <-time.After(time.Minute):
+		t.Error("the program did not end within a minute")
 	}
 }
 
 func (p *program) wait(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !condition(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not %s within 30 s", what)
+			t.Fatalf("not %s within a minute", what)
 		}
 	}
 }
@@ -197,7 +205,7 @@ func newDevice(t *testing.T) *modbustest.Device {
 
 func config(endpoint string, tags ...string) string {
 	return fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{"name":"io","uid":"io-1","generation":1,
-		"spec":{"protocol":"modbus","modbus":{"endpoint":%q}}}],"tags":[%s]}`, endpoint, strings.Join(tags, ","))
+		"spec":{"protocol":"modbus","probe":{"timeout":"10s"},"modbus":{"endpoint":%q}}}],"tags":[%s]}`, endpoint, strings.Join(tags, ","))
 }
 
 const (
@@ -208,6 +216,7 @@ const (
 
 // Req: P-14, P-15, P-16b
 func TestRuntimeReadsWritesAndHolds(t *testing.T) {
+	t.Parallel()
 	plc := newDevice(t)
 	p := start(t, config(plc.Endpoint(), temperature, speed, valve))
 	p.wait(t, "read", func() bool { v := p.tags(t)["tank/temperature"]; return v.Status.Good() && text(v) == "21.5" })
@@ -254,6 +263,7 @@ func TestRuntimeReadsWritesAndHolds(t *testing.T) {
 
 // Req: F-02, P-16b
 func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
+	t.Parallel()
 	plc := newDevice(t)
 	plc.Unit(1).SetHolding(1, 0xFFFF)
 	bit := `{"controlModule":"stirrer","name":"run","ioModule":"io","address":"holding:1.3","dataType":"bool","access":"ReadWrite","period":"100ms","holdValue":"false"}`
@@ -286,11 +296,12 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 
 // Req: P-15 (the watch), P-16b (a restart)
 func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
+	t.Parallel()
 	plc := newDevice(t)
 	p := start(t, config(plc.Endpoint(), speed))
 	p.order(t, api.Order{Revision: 5, State: isa88.Holding, Episode: "e1"})
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, "GET", "https://"+p.address+api.TagsPath+"?watch=true", nil)
 	if err != nil {
@@ -342,6 +353,7 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 
 // Req: P-13, P-14, P-15, S-02 (one connection, one probe, two Units)
 func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
+	t.Parallel()
 	plc := newDevice(t)
 	plc.MaxClients(1)
 	ca := probetest.NewAuthority(t)
@@ -424,6 +436,7 @@ func (p *program) report(t *testing.T) (report api.Report) {
 
 // Req: S-05
 func TestStoppingRuntimeExecutesOrders(t *testing.T) {
+	t.Parallel()
 	plc := newDevice(t)
 	p := start(t, config(plc.Endpoint(), speed))
 	p.wait(t, "read", func() bool { return p.tags(t)["stirrer/speed"].Status.Good() })

@@ -53,14 +53,14 @@ type plant struct {
 
 func (p plant) plugin(t *testing.T) (*Guard, *fake.Clientset) {
 	t.Helper()
-	host := kubefake.NewClientset()
+	host := kubefake.NewSimpleClientset()
 	if p.live != nil {
-		host = kubefake.NewClientset(p.live)
+		host = kubefake.NewSimpleClientset(p.live)
 	}
 	if p.liveErr != nil {
 		host.PrependReactor("get", "namespaces", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, p.liveErr })
 	}
-	client := fake.NewClientset(p.machines...)
+	client := fake.NewSimpleClientset(p.machines...)
 	if p.listErr != nil {
 		client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, p.listErr })
 	}
@@ -240,8 +240,8 @@ func TestOnlyUnexpectedObjectsAreRefused(t *testing.T) {
 func TestInitialization(t *testing.T) {
 	plugins := admission.NewPlugins()
 	Register(plugins)
-	host := kubefake.NewClientset()
-	ours := initializer.New(nil, fake.NewClientset(), nil, initializer.NewServerIdentity())
+	host := kubefake.NewSimpleClientset()
+	ours := initializer.New(nil, fake.NewSimpleClientset(), nil, initializer.NewServerIdentity())
 	theirs := genericinitializer.New(host, nil, kubeinformers.NewSharedInformerFactory(host, 0), nil, nil, nil, nil, nil)
 	plugin, err := plugins.InitPlugin(PluginName, nil, admission.PluginInitializers{ours, theirs})
 	if err != nil {

@@ -30,7 +30,7 @@ func (w *wantsAll) SetServerIdentity(server ServerIdentity) { w.server = server 
 func (w *wantsAll) ValidateInitialization() error           { return nil }
 
 func TestInitializeSetsWantedDependencies(t *testing.T) {
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	authz := authorizer.AuthorizerFunc(func(context.Context, authorizer.Attributes) (authorizer.Decision, string, error) {
 		return authorizer.DecisionDeny, "", nil
 	})

@@ -99,7 +99,7 @@ func TestOtherResourcesAndSubresourcesPass(t *testing.T) {
 func TestRegistration(t *testing.T) {
 	plugins := admission.NewPlugins()
 	Register(plugins)
-	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, fake.NewClientset(), nil, initializer.ServerIdentity{}))
+	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, fake.NewSimpleClientset(), nil, initializer.ServerIdentity{}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 // Req: F-05
 func TestProfileMustHaveProtocolOfModule(t *testing.T) {
 	rules := New()
-	rules.SetFieldplaneClient(fake.NewClientset(&v1alpha1.DeviceProfile{
+	rules.SetFieldplaneClient(fake.NewSimpleClientset(&v1alpha1.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolModbus},
 	}))
 	for _, tc := range []struct {

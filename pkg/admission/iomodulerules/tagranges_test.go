@@ -34,7 +34,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 		{"unreadable module", "pump", "10", true, apierrors.IsServiceUnavailable},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			client := fake.NewClientset(pump)
+			client := fake.NewSimpleClientset(pump)
 			if tc.broken {
 				client.PrependReactor("get", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
 					return true, nil, errors.New("the store is away")
@@ -65,7 +65,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 // Req: S-06
 func TestUnchangedTagsAreNotRefused(t *testing.T) {
 	rules := New()
-	rules.SetFieldplaneClient(fake.NewClientset(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: v1alpha1.IOModuleSpec{
+	rules.SetFieldplaneClient(fake.NewSimpleClientset(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: v1alpha1.IOModuleSpec{
 		Protocol: v1alpha1.ProtocolModbus, Channels: []v1alpha1.Channel{{Name: "flow", Address: "holding:1", Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}},
 	}}))
 	stored := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{

@@ -74,7 +74,7 @@ func with(machine *talos.TalosMachine, change func(*talos.TalosMachineSpec)) *ta
 func newPlugin(authz authorizer.UnconditionalAuthorizer) *Approval {
 	plugin := New()
 	plugin.SetUncachedAuthorizer(authz)
-	plugin.SetFieldplaneClient(fake.NewClientset())
+	plugin.SetFieldplaneClient(fake.NewSimpleClientset())
 	plugin.SetServerIdentity(initializer.NewServerIdentity(serviceAccount, loopback))
 	return plugin
 }
@@ -443,7 +443,7 @@ func TestInitialization(t *testing.T) {
 	plugins := admission.NewPlugins()
 	Register(plugins)
 	server := initializer.NewServerIdentity(loopback)
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, client, &recorder{}, server))
 	if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 			} {
 				for _, dryRun := range []bool{false, true} {
 					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", write.name, plant.name, answer.name, dryRun), func(t *testing.T) {
-						client := fake.NewClientset(plant.machines...)
+						client := fake.NewSimpleClientset(plant.machines...)
 						if plant.listErr != nil {
 							client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, plant.listErr })
 						}
@@ -138,7 +138,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 
 	// The server may write the status, but not fields that affect machines.
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
-	plugin.SetFieldplaneClient(fake.NewClientset(machine("site-a", "m1", "c1", yes)))
+	plugin.SetFieldplaneClient(fake.NewSimpleClientset(machine("site-a", "m1", "c1", yes)))
 	if err := validateCluster(plugin, same, same, "status", false, loopback); err != nil {
 		t.Errorf("the server's write of status: %v", err)
 	}
@@ -227,7 +227,7 @@ func TestKubernetesDowngradeIsRefused(t *testing.T) {
 	}
 	for version, refused := range map[string]string{"v1.34.0": "cannot be downgraded", "v1.36.0": ""} {
 		plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
-		plugin.SetFieldplaneClient(fake.NewClientset(machine.DeepCopy()))
+		plugin.SetFieldplaneClient(fake.NewSimpleClientset(machine.DeepCopy()))
 		err := validateCluster(plugin, of("v1.35.1"), of(version), "", false, "alice")
 		if refused == "" && err != nil || refused != "" && (code(err) != http.StatusUnprocessableEntity || !strings.Contains(err.Error(), refused)) {
 			t.Errorf("%s: %v", version, err)

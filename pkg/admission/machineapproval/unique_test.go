@@ -38,7 +38,7 @@ func TestHostNamesAndAddressesAreUnique(t *testing.T) {
 		for _, dryRun := range []bool{true, false} {
 			t.Run(tc.name, func(t *testing.T) {
 				plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
-				plugin.SetFieldplaneClient(fake.NewClientset(&v1alpha1.TalosMachine{
+				plugin.SetFieldplaneClient(fake.NewSimpleClientset(&v1alpha1.TalosMachine{
 					ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: other},
 					Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: "c1"}, Approved: ptr.To(true), Network: &v1alpha1.MachineNetwork{
 						Hostname: "twin", Links: []v1alpha1.MachineLinkConfig{{Addresses: []string{"10.0.0.7/24"}}},

@@ -59,9 +59,9 @@ type plant struct {
 
 func (p plant) plugin(t *testing.T, authz authorizer.UnconditionalAuthorizer) (*Endpoint, *fake.Clientset) {
 	t.Helper()
-	client := fake.NewClientset()
+	client := fake.NewSimpleClientset()
 	if p.live != nil {
-		client = fake.NewClientset(p.live)
+		client = fake.NewSimpleClientset(p.live)
 	}
 	if p.liveErr != nil {
 		client.PrependReactor("get", "talosclusters", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, p.liveErr })
@@ -246,7 +246,7 @@ func TestUnexpectedObjectsAreRefused(t *testing.T) {
 func TestInitialization(t *testing.T) {
 	plugins := admission.NewPlugins()
 	Register(plugins)
-	client, server := fake.NewClientset(), initializer.NewServerIdentity(loopback)
+	client, server := fake.NewSimpleClientset(), initializer.NewServerIdentity(loopback)
 	factory := informers.NewSharedInformerFactory(client, 0)
 	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(factory, client, &recorder{}, server))
 	if err != nil {

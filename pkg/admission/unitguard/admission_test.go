@@ -74,14 +74,14 @@ func site(terminating bool) *corev1.Namespace {
 
 func (p *plant) plugin(t *testing.T) *Guard {
 	t.Helper()
-	host := kubefake.NewClientset()
+	host := kubefake.NewSimpleClientset()
 	if p.live != nil {
-		host = kubefake.NewClientset(p.live)
+		host = kubefake.NewSimpleClientset(p.live)
 	}
 	if p.liveErr != nil {
 		host.PrependReactor("get", "namespaces", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, p.liveErr })
 	}
-	client := fake.NewClientset(p.objects...)
+	client := fake.NewSimpleClientset(p.objects...)
 	if p.failing != "" {
 		client.PrependReactor("*", p.failing, func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, errors.New("the store is away")
@@ -658,7 +658,7 @@ func TestInitialization(t *testing.T) {
 	if err == nil {
 		t.Errorf("have %v, want an error without dependencies", guard)
 	}
-	host := kubefake.NewClientset()
+	host := kubefake.NewSimpleClientset()
 	factory := kubeinformers.NewSharedInformerFactory(host, 0)
 	identity := initializer.NewServerIdentity(loopback)
 	for name, leave := range map[string]func(*Guard){
@@ -671,8 +671,8 @@ func TestInitialization(t *testing.T) {
 	} {
 		g := New()
 		g.SetUncachedAuthorizer(&reviewer{})
-		g.SetFieldplaneClient(fake.NewClientset())
-		g.SetFieldplaneInformers(informers.NewSharedInformerFactory(fake.NewClientset(), 0))
+		g.SetFieldplaneClient(fake.NewSimpleClientset())
+		g.SetFieldplaneInformers(informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0))
 		g.SetServerIdentity(identity)
 		g.SetExternalKubeClientSet(host)
 		g.SetExternalKubeInformerFactory(factory)

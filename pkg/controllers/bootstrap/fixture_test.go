@@ -32,11 +32,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 func TestMain(m *testing.M) {
 	// The watch of the fake clientset panics if more events than this wait.
-	watch.DefaultChanSize = 1 << 16
+	watch.DefaultChanSize = 1 << 12
 
 	os.Exit(m.Run())
 }
@@ -46,12 +47,12 @@ const (
 	own       = "fieldplane-system"
 )
 
-// material has two bundles. They are created only once, because their keys take time.
+// material has two bundles.
 var material = sync.OnceValues(func() ([2][]byte, error) {
 	var both [2][]byte
 
 	for i := range both {
-		data, err := render.GenerateBundle("v1.13")
+		data, err := rendertest.GenerateBundle()
 		if err != nil {
 			return both, err
 		}
@@ -201,7 +202,7 @@ func prepare(t *testing.T, objects ...runtime.Object) *world {
 	}
 
 	w := &world{
-		t: t, api: fakeapi.New(ours...), host: kubefake.NewClientset(host...),
+		t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...),
 		network: machinetest.NewNetwork(), events: record.NewFakeRecorder(1000),
 	}
 

@@ -23,16 +23,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 const own = "fieldplane-system"
 
-// material has two bundles. They are created only once, because their keys take time.
+// material has two bundles.
 var material = sync.OnceValues(func() ([2][]byte, error) {
 	var both [2][]byte
 
 	for i := range both {
-		data, err := render.GenerateBundle("v1.13")
+		data, err := rendertest.GenerateBundle()
 		if err != nil {
 			return both, err
 		}
@@ -133,7 +134,7 @@ type world struct {
 func start(t *testing.T, host []runtime.Object, objects ...runtime.Object) *world {
 	t.Helper()
 
-	w := &world{t: t, api: fakeapi.New(objects...), host: kubefake.NewClientset(host...), events: record.NewFakeRecorder(100)}
+	w := &world{t: t, api: fakeapi.New(objects...), host: kubefake.NewSimpleClientset(host...), events: record.NewFakeRecorder(100)}
 	w.host.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 		w.mu.Lock()
 		w.reads++

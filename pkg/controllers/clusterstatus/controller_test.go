@@ -98,7 +98,7 @@ func TestMachinesAreCounted(t *testing.T) {
 		)
 
 		ctx := context.Background()
-		defer run(t, api, kubefake.NewClientset(), &record.FakeRecorder{})()
+		defer run(t, api, kubefake.NewSimpleClientset(), &record.FakeRecorder{})()
 
 		// The condition is written once.
 		time.Sleep(time.Second)

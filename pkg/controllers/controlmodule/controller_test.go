@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -135,94 +136,98 @@ func run(t *testing.T, objects ...runtime.Object) *fake.Clientset {
 
 // Req: S-08
 func TestOnlyYoungerTagHasOutputTaken(t *testing.T) {
-	writes := func(name string, second int64) *v1alpha1.ControlModule {
-		out := tag("out", "flow", "holding:1")
-		out.Access = v1alpha1.AccessReadWrite
-		c := inlet(out)
-		c.Name, c.CreationTimestamp = name, metav1.NewTime(time.Unix(second, 0))
-		return c
-	}
-	client := run(t, writes("younger", 2), writes("older", 1), modbus("flow"))
-	taken := func(name, want string) {
-		t.Helper()
-		have := "nothing yet"
-		for end := time.Now().Add(30 * time.Second); have != want; time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%s: have OutputTaken %q, want %q", name, have, want)
-			}
-			is, err := client.PhysicalV1alpha1().ControlModules(ns).Get(t.Context(), name, metav1.GetOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if is.Status.ObservedGeneration != is.Generation {
-				continue
-			}
-			have = ""
-			if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionOutputTaken); condition != nil {
-				have = condition.Message
+	synctest.Test(t, func(t *testing.T) {
+		writes := func(name string, second int64) *v1alpha1.ControlModule {
+			out := tag("out", "flow", "holding:1")
+			out.Access = v1alpha1.AccessReadWrite
+			c := inlet(out)
+			c.Name, c.CreationTimestamp = name, metav1.NewTime(time.Unix(second, 0))
+			return c
+		}
+		client := run(t, writes("younger", 2), writes("older", 1), modbus("flow"))
+		taken := func(name, want string) {
+			t.Helper()
+			have := "nothing yet"
+			for end := time.Now().Add(30 * time.Second); have != want; time.Sleep(5 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("%s: have OutputTaken %q, want %q", name, have, want)
+				}
+				is, err := client.PhysicalV1alpha1().ControlModules(ns).Get(t.Context(), name, metav1.GetOptions{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if is.Status.ObservedGeneration != is.Generation {
+					continue
+				}
+				have = ""
+				if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionOutputTaken); condition != nil {
+					have = condition.Message
+				}
 			}
 		}
-	}
-	taken("younger", "tag younger/out writes the same output as tag older/out: holding:1 of IOModule flow")
-	taken("older", "")
-	if err := client.PhysicalV1alpha1().ControlModules(ns).Delete(t.Context(), "older", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	taken("younger", "")
+		taken("younger", "tag younger/out writes the same output as tag older/out: holding:1 of IOModule flow")
+		taken("older", "")
+		if err := client.PhysicalV1alpha1().ControlModules(ns).Delete(t.Context(), "older", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		taken("younger", "")
+	})
 }
 
 // Req: P-14
 func TestConditionFollowsItsReferences(t *testing.T) {
-	client, ctx := run(t, inlet(tag("a", "flow", "holding:1"))), t.Context()
-	becomes := func(what, want string) {
-		t.Helper()
-		got := ""
-		for end := time.Now().Add(10 * time.Second); got != want; time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%s: have condition %q, want %q", what, got, want)
-			}
-			is, err := client.PhysicalV1alpha1().ControlModules(ns).Get(ctx, "inlet", metav1.GetOptions{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionReferencesResolved); condition != nil && is.Status.ObservedGeneration == is.Generation {
-				got = string(condition.Status) + " " + condition.Reason
+	synctest.Test(t, func(t *testing.T) {
+		client, ctx := run(t, inlet(tag("a", "flow", "holding:1"))), t.Context()
+		becomes := func(what, want string) {
+			t.Helper()
+			got := ""
+			for end := time.Now().Add(10 * time.Second); got != want; time.Sleep(5 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("%s: have condition %q, want %q", what, got, want)
+				}
+				is, err := client.PhysicalV1alpha1().ControlModules(ns).Get(ctx, "inlet", metav1.GetOptions{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if condition := meta.FindStatusCondition(is.Status.Conditions, v1alpha1.ConditionReferencesResolved); condition != nil && is.Status.ObservedGeneration == is.Generation {
+					got = string(condition.Status) + " " + condition.Reason
+				}
 			}
 		}
-	}
-	becomes("no Unit", "False UnitNotFound")
-	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}
-	if _, err := client.PhysicalV1alpha1().Units(ns).Create(ctx, unit, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	becomes("Unit created", "False IOModuleNotFound")
-	if _, err := client.PhysicalV1alpha1().IOModules(ns).Create(ctx, modbus("flow"), metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	becomes("module created", "True Resolved")
-	changed := modbus("flow")
-	changed.Generation, changed.Spec = 2, v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolOPCUA}
-	if _, err := client.PhysicalV1alpha1().IOModules(ns).Update(ctx, changed, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	becomes("module with another protocol", "False TagInvalid")
-	if err := client.PhysicalV1alpha1().IOModules(ns).Delete(ctx, "flow", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	becomes("module deleted", "False IOModuleNotFound")
+		becomes("no Unit", "False UnitNotFound")
+		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}
+		if _, err := client.PhysicalV1alpha1().Units(ns).Create(ctx, unit, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		becomes("Unit created", "False IOModuleNotFound")
+		if _, err := client.PhysicalV1alpha1().IOModules(ns).Create(ctx, modbus("flow"), metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		becomes("module created", "True Resolved")
+		changed := modbus("flow")
+		changed.Generation, changed.Spec = 2, v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolOPCUA}
+		if _, err := client.PhysicalV1alpha1().IOModules(ns).Update(ctx, changed, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		becomes("module with another protocol", "False TagInvalid")
+		if err := client.PhysicalV1alpha1().IOModules(ns).Delete(ctx, "flow", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		becomes("module deleted", "False IOModuleNotFound")
 
-	time.Sleep(2 * batchWindow)
-	client.ClearActions()
-	other := modbus("other")
-	if _, err := client.PhysicalV1alpha1().IOModules(ns).Create(ctx, other, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(2 * batchWindow)
-	for _, a := range client.Actions() {
-		if a.GetVerb() == "update" {
-			t.Errorf("have write %v after an unrelated change, want none", a)
+		time.Sleep(2 * batchWindow)
+		client.ClearActions()
+		other := modbus("other")
+		if _, err := client.PhysicalV1alpha1().IOModules(ns).Create(ctx, other, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
 		}
-	}
+		time.Sleep(2 * batchWindow)
+		for _, a := range client.Actions() {
+			if a.GetVerb() == "update" {
+				t.Errorf("have write %v after an unrelated change, want none", a)
+			}
+		}
+	})
 }
 
 // Req: P-14

@@ -47,7 +47,7 @@ type plant struct {
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	p := &plant{
 		t:     t,
-		host:  fake.NewClientset(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}),
+		host:  fake.NewSimpleClientset(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}}),
 		ours:  physicalfake.NewSimpleClientset(objects...),
 		clock: clocktesting.NewFakeClock(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)),
 	}

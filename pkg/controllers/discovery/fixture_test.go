@@ -29,7 +29,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// The watch of the fake clientset panics if more events than this wait.
-	watch.DefaultChanSize = 1 << 16
+	watch.DefaultChanSize = 1 << 12
 
 	os.Exit(m.Run())
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -184,7 +185,7 @@ func newSite(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime.Ob
 // siteAtRest returns a site with a controller that does not run yet.
 func siteAtRest(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime.Object) (*site, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &site{t: t, ctx: ctx, host: fake.NewClientset(hostObjects...), ours: physicalfake.NewSimpleClientset(objects...), probe: &fakeProbe{}}
+	s := &site{t: t, ctx: ctx, host: fake.NewSimpleClientset(hostObjects...), ours: physicalfake.NewSimpleClientset(objects...), probe: &fakeProbe{}}
 	s.versionModules()
 	s.informs = physicalinformers.NewSharedInformerFactory(s.ours, 0)
 	s.kube = informers.NewSharedInformerFactory(s.host, 0)
@@ -329,44 +330,46 @@ func (s *site) updatePod(pod *corev1.Pod) {
 
 // Req: P-06, P-07
 func TestModuleLifecycle(t *testing.T) {
-	c := clocktesting.NewFakeClock(begin())
-	s := newSite(t, c, nil, []runtime.Object{modbus("flow")})
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+	synctest.Test(t, func(t *testing.T) {
+		c := clocktesting.NewFakeClock(begin())
+		s := newSite(t, c, nil, []runtime.Object{modbus("flow")})
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
 
-	if _, err := s.host.CoreV1().ConfigMaps(ns).Create(s.ctx, listing(`{"name":"flow"}`), metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
+		if _, err := s.host.CoreV1().ConfigMaps(ns).Create(s.ctx, listing(`{"name":"flow"}`), metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 
-	pod := running("p1")
-	pod.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{
-		{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable}}}
-	s.createPod(pod)
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbeUnschedulable)
+		pod := running("p1")
+		pod.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{
+			{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable}}}
+		s.createPod(pod)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbeUnschedulable)
 
-	s.updatePod(running("p1"))
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
-	s.probe.say(says("flow", false, false, api.ReasonMeasuring))
-	s.await("flow", v1alpha1.ModuleUnknown, "NotMeasured")
-	online := says("flow", true, true, api.ReasonConnected)
-	s.probe.say(online)
-	s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
-	online.Identity = &driver.Identity{Vendor: "Acme", Serial: "7"}
-	s.probe.say(online)
-	s.eventually("identity in the status", func() bool {
-		i := s.module("flow").Status.Identity
-		return i != nil && i.Vendor == "Acme" && i.Serial == "7"
+		s.updatePod(running("p1"))
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.probe.say(says("flow", false, false, api.ReasonMeasuring))
+		s.await("flow", v1alpha1.ModuleUnknown, "NotMeasured")
+		online := says("flow", true, true, api.ReasonConnected)
+		s.probe.say(online)
+		s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
+		online.Identity = &driver.Identity{Vendor: "Acme", Serial: "7"}
+		s.probe.say(online)
+		s.eventually("identity in the status", func() bool {
+			i := s.module("flow").Status.Identity
+			return i != nil && i.Vendor == "Acme" && i.Serial == "7"
+		})
+		s.probe.say(says("flow", true, false, "Timeout"))
+		s.await("flow", v1alpha1.ModuleFault, "Timeout")
+
+		status := s.module("flow").Status
+		if status.ProbePodName != networkprobe.BaseName || status.ObservedGeneration != 1 || status.Health != v1alpha1.HealthFailure {
+			t.Errorf("have status %+v", status)
+		}
+		if n := s.probe.opened.Load(); n != 1 {
+			t.Errorf("have %d opened streams, want 1", n)
+		}
 	})
-	s.probe.say(says("flow", true, false, "Timeout"))
-	s.await("flow", v1alpha1.ModuleFault, "Timeout")
-
-	status := s.module("flow").Status
-	if status.ProbePodName != networkprobe.BaseName || status.ObservedGeneration != 1 || status.Health != v1alpha1.HealthFailure {
-		t.Errorf("have status %+v", status)
-	}
-	if n := s.probe.opened.Load(); n != 1 {
-		t.Errorf("have %d opened streams, want 1", n)
-	}
 }
 
 // online returns a site with an Online module flow.
@@ -449,18 +452,20 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 
 // Req: P-08, P-12
 func TestForeignPodIsNotContacted(t *testing.T) {
-	pod := running("p1")
-	pod.Labels = nil
-	cm := listing(`{"name":"flow"}`)
-	cm.Annotations = map[string]string{networkprobe.ProblemAnnotation: "Pod network-io-probe is not fieldplane's"}
-	s := newSite(t, clocktesting.NewFakeClock(begin()), []runtime.Object{cm, pod}, []runtime.Object{modbus("flow")})
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
-	if m := s.module("flow").Status.Message; m != cm.Annotations[networkprobe.ProblemAnnotation] {
-		t.Errorf("have message %q", m)
-	}
-	if n := s.probe.opened.Load(); n != 0 {
-		t.Error("stream opened to a foreign pod")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		pod := running("p1")
+		pod.Labels = nil
+		cm := listing(`{"name":"flow"}`)
+		cm.Annotations = map[string]string{networkprobe.ProblemAnnotation: "Pod network-io-probe is not fieldplane's"}
+		s := newSite(t, clocktesting.NewFakeClock(begin()), []runtime.Object{cm, pod}, []runtime.Object{modbus("flow")})
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
+		if m := s.module("flow").Status.Message; m != cm.Annotations[networkprobe.ProblemAnnotation] {
+			t.Errorf("have message %q", m)
+		}
+		if n := s.probe.opened.Load(); n != 0 {
+			t.Error("stream opened to a foreign pod")
+		}
+	})
 }
 
 // Req: P-06
@@ -516,26 +521,28 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 		{"changed specification", func(m *v1alpha1.IOModule, _ *corev1.Pod) { m.Generation = 2 }, v1alpha1.ReasonProbePending},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m, p := module.DeepCopy(), old.DeepCopy()
-			tc.change(m, p)
-			c := clocktesting.NewFakeClock(begin())
-			// When module zz has a status, the controller has processed all modules.
-			s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), p}, []runtime.Object{m, modbus("zz")})
-			s.probe.mu.Lock()
-			s.probe.silent = true
-			s.probe.mu.Unlock()
-			s.probe.breakStreams(true)
-			s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
-			if tc.want != "Timeout" {
-				s.await("flow", v1alpha1.ModuleUnknown, tc.want)
-				return
-			}
-			if got := s.module("flow").Status; got.State != v1alpha1.ModuleFault {
-				t.Fatalf("have state %s (%s), want Fault", got.State, got.Reason)
-			}
-			s.eventually("silence of the probe reported", func() bool {
-				c.Step(silenceCheck)
-				return s.module("flow").Status.Reason == "ProbeUnavailable"
+			synctest.Test(t, func(t *testing.T) {
+				m, p := module.DeepCopy(), old.DeepCopy()
+				tc.change(m, p)
+				c := clocktesting.NewFakeClock(begin())
+				// When module zz has a status, the controller has processed all modules.
+				s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), p}, []runtime.Object{m, modbus("zz")})
+				s.probe.mu.Lock()
+				s.probe.silent = true
+				s.probe.mu.Unlock()
+				s.probe.breakStreams(true)
+				s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+				if tc.want != "Timeout" {
+					s.await("flow", v1alpha1.ModuleUnknown, tc.want)
+					return
+				}
+				if got := s.module("flow").Status; got.State != v1alpha1.ModuleFault {
+					t.Fatalf("have state %s (%s), want Fault", got.State, got.Reason)
+				}
+				s.eventually("silence of the probe reported", func() bool {
+					c.Step(silenceCheck)
+					return s.module("flow").Status.Reason == "ProbeUnavailable"
+				})
 			})
 		})
 	}
@@ -543,213 +550,217 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 
 // Req: P-04, P-05
 func TestModuleStatusFollowsController(t *testing.T) {
-	bound := func(name string, protocol v1alpha1.Protocol, controller string) *v1alpha1.IOModule {
-		m := modbus(name)
-		m.Spec.Protocol, m.Spec.ControllerRef = protocol, &v1alpha1.ControllerReference{Name: controller}
-		return m
-	}
-	controller := func(name string, phase v1alpha1.ControllerPhase, alive time.Duration) *v1alpha1.Controller {
-		c := &v1alpha1.Controller{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Status: v1alpha1.ControllerStatus{Phase: phase}}
-		if alive >= 0 {
-			c.Status.LastAlive = &metav1.Time{Time: begin().Add(-alive)}
+	synctest.Test(t, func(t *testing.T) {
+		bound := func(name string, protocol v1alpha1.Protocol, controller string) *v1alpha1.IOModule {
+			m := modbus(name)
+			m.Spec.Protocol, m.Spec.ControllerRef = protocol, &v1alpha1.ControllerReference{Name: controller}
+			return m
 		}
-		return c
-	}
-	const never = -1
-	c := clocktesting.NewFakeClock(begin())
-	stopped := bound("stopped", v1alpha1.ProtocolSimulation, "dead")
-	stopped.Status.State = v1alpha1.ModuleOnline
-	s := newSite(t, c, nil, []runtime.Object{
-		controller("new", "", never), controller("awaiting", v1alpha1.ControllerAwaitingNode, never),
-		controller("broken", v1alpha1.ControllerNotReady, never), controller("edge", v1alpha1.ControllerReady, never),
-		controller("unborn", v1alpha1.ControllerSimulated, never), controller("sim", v1alpha1.ControllerSimulated, 29*time.Second),
-		controller("dead", v1alpha1.ControllerSimulated, time.Hour),
-		bound("a", v1alpha1.ProtocolModbus, "absent"), bound("b", v1alpha1.ProtocolModbus, "new"), bound("c", v1alpha1.ProtocolModbus, "awaiting"),
-		bound("d", v1alpha1.ProtocolModbus, "broken"), bound("e", v1alpha1.ProtocolModbus, "edge"),
-		bound("f", v1alpha1.ProtocolSimulation, "absent"), bound("g", v1alpha1.ProtocolSimulation, "unborn"),
-		bound("h", v1alpha1.ProtocolSimulation, "sim"), stopped,
+		controller := func(name string, phase v1alpha1.ControllerPhase, alive time.Duration) *v1alpha1.Controller {
+			c := &v1alpha1.Controller{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}, Status: v1alpha1.ControllerStatus{Phase: phase}}
+			if alive >= 0 {
+				c.Status.LastAlive = &metav1.Time{Time: begin().Add(-alive)}
+			}
+			return c
+		}
+		const never = -1
+		c := clocktesting.NewFakeClock(begin())
+		stopped := bound("stopped", v1alpha1.ProtocolSimulation, "dead")
+		stopped.Status.State = v1alpha1.ModuleOnline
+		s := newSite(t, c, nil, []runtime.Object{
+			controller("new", "", never), controller("awaiting", v1alpha1.ControllerAwaitingNode, never),
+			controller("broken", v1alpha1.ControllerNotReady, never), controller("edge", v1alpha1.ControllerReady, never),
+			controller("unborn", v1alpha1.ControllerSimulated, never), controller("sim", v1alpha1.ControllerSimulated, 29*time.Second),
+			controller("dead", v1alpha1.ControllerSimulated, time.Hour),
+			bound("a", v1alpha1.ProtocolModbus, "absent"), bound("b", v1alpha1.ProtocolModbus, "new"), bound("c", v1alpha1.ProtocolModbus, "awaiting"),
+			bound("d", v1alpha1.ProtocolModbus, "broken"), bound("e", v1alpha1.ProtocolModbus, "edge"),
+			bound("f", v1alpha1.ProtocolSimulation, "absent"), bound("g", v1alpha1.ProtocolSimulation, "unborn"),
+			bound("h", v1alpha1.ProtocolSimulation, "sim"), stopped,
+		})
+		for name, want := range map[string]struct {
+			state  v1alpha1.ModuleState
+			reason string
+			found  metav1.ConditionStatus
+		}{
+			"a":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound, metav1.ConditionFalse},
+			"b":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
+			"c":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
+			"d":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotReady, metav1.ConditionTrue},
+			"e":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated, metav1.ConditionTrue},
+			"f":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound, metav1.ConditionFalse},
+			"g":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonNeverSeen, metav1.ConditionTrue},
+			"h":       {v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive, metav1.ConditionTrue},
+			"stopped": {v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive, metav1.ConditionTrue},
+		} {
+			s.await(name, want.state, want.reason)
+			if found := meta.FindStatusCondition(s.module(name).Status.Conditions, v1alpha1.ConditionControllerFound); found == nil || found.Status != want.found {
+				t.Errorf("%s: ControllerFound %+v, want %s", name, found, want.found)
+			}
+		}
+		// Modules of a silent Controller become Offline one full period after the start, not earlier.
+		c.Step(29 * time.Second)
+		s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
+		s.await("stopped", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
+		s.passes(c, "module that was Online at the start becomes Offline", s.is("stopped", v1alpha1.ReasonControllerSilent))
+		s.passes(c, "module with a heartbeat becomes Offline", s.is("h", v1alpha1.ReasonControllerSilent))
+		for _, name := range []string{"stopped", "h"} {
+			if state := s.module(name).Status.State; state != v1alpha1.ModuleOffline {
+				t.Errorf("module %s: have state %s, want Offline", name, state)
+			}
+		}
+
+		alive := controller("sim", v1alpha1.ControllerSimulated, -30*time.Second)
+		alive.Status.LastAlive = &metav1.Time{Time: c.Now()}
+		if _, err := s.ours.PhysicalV1alpha1().Controllers(ns).Update(s.ctx, alive, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
+
+		// Without controllerRef the condition is removed.
+		m := s.module("a")
+		m.Spec.ControllerRef = nil
+		if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, m, metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("a", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		if meta.FindStatusCondition(s.module("a").Status.Conditions, v1alpha1.ConditionControllerFound) != nil {
+			t.Error("have condition ControllerFound without a controllerRef")
+		}
 	})
-	for name, want := range map[string]struct {
-		state  v1alpha1.ModuleState
-		reason string
-		found  metav1.ConditionStatus
-	}{
-		"a":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound, metav1.ConditionFalse},
-		"b":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
-		"c":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
-		"d":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotReady, metav1.ConditionTrue},
-		"e":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated, metav1.ConditionTrue},
-		"f":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound, metav1.ConditionFalse},
-		"g":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonNeverSeen, metav1.ConditionTrue},
-		"h":       {v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive, metav1.ConditionTrue},
-		"stopped": {v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive, metav1.ConditionTrue},
-	} {
-		s.await(name, want.state, want.reason)
-		if found := meta.FindStatusCondition(s.module(name).Status.Conditions, v1alpha1.ConditionControllerFound); found == nil || found.Status != want.found {
-			t.Errorf("%s: ControllerFound %+v, want %s", name, found, want.found)
-		}
-	}
-	// Modules of a silent Controller become Offline one full period after the start, not earlier.
-	c.Step(29 * time.Second)
-	s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
-	s.await("stopped", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
-	s.passes(c, "module that was Online at the start becomes Offline", s.is("stopped", v1alpha1.ReasonControllerSilent))
-	s.passes(c, "module with a heartbeat becomes Offline", s.is("h", v1alpha1.ReasonControllerSilent))
-	for _, name := range []string{"stopped", "h"} {
-		if state := s.module(name).Status.State; state != v1alpha1.ModuleOffline {
-			t.Errorf("module %s: have state %s, want Offline", name, state)
-		}
-	}
-
-	alive := controller("sim", v1alpha1.ControllerSimulated, -30*time.Second)
-	alive.Status.LastAlive = &metav1.Time{Time: c.Now()}
-	if _, err := s.ours.PhysicalV1alpha1().Controllers(ns).Update(s.ctx, alive, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
-
-	// Without controllerRef the condition is removed.
-	m := s.module("a")
-	m.Spec.ControllerRef = nil
-	if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, m, metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.await("a", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
-	if meta.FindStatusCondition(s.module("a").Status.Conditions, v1alpha1.ConditionControllerFound) != nil {
-		t.Error("have condition ControllerFound without a controllerRef")
-	}
 }
 
 // Req: A-06
 func TestConflictIsRetried(t *testing.T) {
-	s := newSite(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, nil)
-	s.refuse.Store(3)
-	s.probe.say(says("flow", true, true, api.ReasonConnected))
-	if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Create(s.ctx, modbus("flow"), metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
-	if left := s.refuse.Load(); left >= 0 {
-		t.Errorf("have %d conflicts left, want none", left)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, nil)
+		s.refuse.Store(3)
+		s.probe.say(says("flow", true, true, api.ReasonConnected))
+		if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Create(s.ctx, modbus("flow"), metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
+		if left := s.refuse.Load(); left >= 0 {
+			t.Errorf("have %d conflicts left, want none", left)
+		}
+	})
 }
 
 // Both controllers together, from the creation of a thousand modules to their deletion.
 //
 // Req: P-06, P-08, P-16
 func TestThousandModulesOfOneProbe(t *testing.T) {
-	const count = 1000
-	ctx, cancel := context.WithCancel(context.Background())
-	s := &site{t: t, ctx: ctx, host: fake.NewClientset(), ours: physicalfake.NewSimpleClientset(), probe: &fakeProbe{}}
-	s.versionModules()
-	s.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
-		pod.UID, pod.CreationTimestamp = "p1", metav1.Now()
-		return false, nil, nil
-	})
-	s.informs = physicalinformers.NewSharedInformerFactory(s.ours, 0)
-	s.kube = informers.NewSharedInformerFactory(s.host, 0)
-	core, modules := s.kube.Core().V1(), s.informs.Physical().V1alpha1().IOModules()
-	probes := networkprobe.New(networkprobe.Options{
-		Image: "io-probe:v1", Host: s.host, Pods: core.Pods(), ConfigMaps: core.ConfigMaps(), Nodes: core.Nodes(), Namespaces: core.Namespaces(),
-		Modules: modules, Profiles: s.informs.Physical().V1alpha1().DeviceProfiles(), Controllers: s.informs.Physical().V1alpha1().Controllers(),
-		EnsureCertificate: func(context.Context, string) error { return nil },
-		Silence:           func(*corev1.Pod) time.Duration { return 0 },
-		Recorder:          record.NewFakeRecorder(100), Clock: clock.RealClock{},
-		Installation: func(context.Context) (string, error) { return "installation", nil },
-	})
-	states := New(Options{
-		Client: s.ours.PhysicalV1alpha1(), Modules: modules, Controllers: s.informs.Physical().V1alpha1().Controllers(),
-		Pods: core.Pods(), ConfigMaps: core.ConfigMaps(), Nodes: core.Nodes(),
-		Follow: s.probe.follow, Distrusted: probes.Reconsider, Clock: clock.RealClock{},
-	})
-	s.start(cancel, probes.Run, states.Run)
+	synctest.Test(t, func(t *testing.T) {
+		const count = 1000
+		ctx, cancel := context.WithCancel(context.Background())
+		s := &site{t: t, ctx: ctx, host: fake.NewSimpleClientset(), ours: physicalfake.NewSimpleClientset(), probe: &fakeProbe{}}
+		s.versionModules()
+		s.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
+			pod.UID, pod.CreationTimestamp = "p1", metav1.Now()
+			return false, nil, nil
+		})
+		s.informs = physicalinformers.NewSharedInformerFactory(s.ours, 0)
+		s.kube = informers.NewSharedInformerFactory(s.host, 0)
+		core, modules := s.kube.Core().V1(), s.informs.Physical().V1alpha1().IOModules()
+		probes := networkprobe.New(networkprobe.Options{
+			Image: "io-probe:v1", Host: s.host, Pods: core.Pods(), ConfigMaps: core.ConfigMaps(), Nodes: core.Nodes(), Namespaces: core.Namespaces(),
+			Modules: modules, Profiles: s.informs.Physical().V1alpha1().DeviceProfiles(), Controllers: s.informs.Physical().V1alpha1().Controllers(),
+			EnsureCertificate: func(context.Context, string) error { return nil },
+			Silence:           func(*corev1.Pod) time.Duration { return 0 },
+			Recorder:          record.NewFakeRecorder(100), Clock: clock.RealClock{},
+			Installation: func(context.Context) (string, error) { return "installation", nil },
+		})
+		states := New(Options{
+			Client: s.ours.PhysicalV1alpha1(), Modules: modules, Controllers: s.informs.Physical().V1alpha1().Controllers(),
+			Pods: core.Pods(), ConfigMaps: core.ConfigMaps(), Nodes: core.Nodes(),
+			Follow: s.probe.follow, Distrusted: probes.Reconsider, Clock: clock.RealClock{},
+		})
+		s.start(cancel, probes.Run, states.Run)
 
-	var all []string
-	for i := range count {
-		all = append(all, fmt.Sprintf("m-%04d", i))
-		if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Create(ctx, modbus(all[i]), metav1.CreateOptions{}); err != nil {
-			t.Fatal(err)
+		var all []string
+		for i := range count {
+			all = append(all, fmt.Sprintf("m-%04d", i))
+			if _, err := s.ours.PhysicalV1alpha1().IOModules(ns).Create(ctx, modbus(all[i]), metav1.CreateOptions{}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	s.eventually("all modules in the ConfigMap", func() bool {
-		cm, err := s.host.CoreV1().ConfigMaps(ns).Get(ctx, networkprobe.BaseName, metav1.GetOptions{})
-		return err == nil && slices.Equal(networkprobe.ListedModules(cm), all)
-	})
-	var pod *corev1.Pod
-	s.eventually("probe pod created", func() (ok bool) {
-		var err error
-		pod, err = s.host.CoreV1().Pods(ns).Get(ctx, networkprobe.BaseName, metav1.GetOptions{})
-		return err == nil
-	})
-	pod.Status.Phase, pod.Status.PodIP = corev1.PodRunning, "192.0.2.100"
-	s.updatePod(pod)
+		s.eventually("all modules in the ConfigMap", func() bool {
+			cm, err := s.host.CoreV1().ConfigMaps(ns).Get(ctx, networkprobe.BaseName, metav1.GetOptions{})
+			return err == nil && slices.Equal(networkprobe.ListedModules(cm), all)
+		})
+		var pod *corev1.Pod
+		s.eventually("probe pod created", func() (ok bool) {
+			var err error
+			pod, err = s.host.CoreV1().Pods(ns).Get(ctx, networkprobe.BaseName, metav1.GetOptions{})
+			return err == nil
+		})
+		pod.Status.Phase, pod.Status.PodIP = corev1.PodRunning, "192.0.2.100"
+		s.updatePod(pod)
 
-	everybody := func(connected bool, reason string) (list []api.ModuleState) {
-		for _, name := range all {
-			list = append(list, says(name, true, connected, reason))
-		}
-		return list
-	}
-	lister := modules.Lister().IOModules(ns)
-	allAre := func(state v1alpha1.ModuleState) func() bool {
-		return func() bool {
+		everybody := func(connected bool, reason string) (list []api.ModuleState) {
 			for _, name := range all {
-				if m, err := lister.Get(name); err != nil || m.Status.State != state {
-					return false
+				list = append(list, says(name, true, connected, reason))
+			}
+			return list
+		}
+		lister := modules.Lister().IOModules(ns)
+		allAre := func(state v1alpha1.ModuleState) func() bool {
+			return func() bool {
+				for _, name := range all {
+					if m, err := lister.Get(name); err != nil || m.Status.State != state {
+						return false
+					}
+				}
+				return true
+			}
+		}
+		s.probe.say(everybody(true, api.ReasonConnected)...)
+		s.running.Go(func() {
+			heart := time.NewTicker(api.DefaultHeartbeat / 2)
+			defer heart.Stop()
+			for {
+				select {
+				case <-ctx.Done():
+					return
+				case <-heart.C:
+					s.probe.say()
 				}
 			}
-			return true
+		})
+		s.eventually("all modules Online", allAre(v1alpha1.ModuleOnline))
+
+		// Writes from an old cache have conflicts.
+		s.eventually("no more writes", func() bool {
+			settled := s.writes.Load()
+			time.Sleep(100 * time.Millisecond)
+			return s.writes.Load() == settled
+		})
+		before := s.writes.Load()
+		const faults = 3
+		for _, name := range all[500 : 500+faults] {
+			s.probe.say(says(name, true, false, "Timeout"))
+			s.await(name, v1alpha1.ModuleFault, "Timeout")
 		}
-	}
-	s.probe.say(everybody(true, api.ReasonConnected)...)
-	s.running.Go(func() {
-		heart := time.NewTicker(api.DefaultHeartbeat / 2)
-		defer heart.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-heart.C:
-				s.probe.say()
+		if n := s.writes.Load() - before; n != faults {
+			t.Errorf("have %d writes for heartbeats and %d faults, want one per fault", n, faults)
+		}
+
+		s.probe.say(everybody(false, "Refused")...)
+		s.eventually("all modules at Fault", allAre(v1alpha1.ModuleFault))
+		if n := s.probe.opened.Load(); n != 1 {
+			t.Errorf("have %d streams for one probe, want 1", n)
+		}
+
+		for _, name := range all {
+			if err := s.ours.PhysicalV1alpha1().IOModules(ns).Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
+				t.Fatal(err)
 			}
 		}
+		s.eventually("pod and ConfigMap deleted", func() bool {
+			pods, err1 := s.host.CoreV1().Pods(ns).List(ctx, metav1.ListOptions{})
+			cms, err2 := s.host.CoreV1().ConfigMaps(ns).List(ctx, metav1.ListOptions{})
+			return err1 == nil && err2 == nil && len(pods.Items)+len(cms.Items) == 0
+		})
+		s.eventually("stream closed", func() bool { return s.probe.open.Load() == 0 })
 	})
-	s.eventually("all modules Online", allAre(v1alpha1.ModuleOnline))
-
-	// Writes from an old cache have conflicts.
-	s.eventually("no more writes", func() bool {
-		settled := s.writes.Load()
-		time.Sleep(100 * time.Millisecond)
-		return s.writes.Load() == settled
-	})
-	before := s.writes.Load()
-	const faults = 3
-	for _, name := range all[500 : 500+faults] {
-		s.probe.say(says(name, true, false, "Timeout"))
-		s.await(name, v1alpha1.ModuleFault, "Timeout")
-	}
-	if n := s.writes.Load() - before; n != faults {
-		t.Errorf("have %d writes for heartbeats and %d faults, want one per fault", n, faults)
-	}
-
-	began := time.Now()
-	s.probe.say(everybody(false, "Refused")...)
-	s.eventually("all modules at Fault", allAre(v1alpha1.ModuleFault))
-	t.Logf("stored a fault of every module in %s", time.Since(began))
-	if n := s.probe.opened.Load(); n != 1 {
-		t.Errorf("have %d streams for one probe, want 1", n)
-	}
-
-	for _, name := range all {
-		if err := s.ours.PhysicalV1alpha1().IOModules(ns).Delete(ctx, name, metav1.DeleteOptions{}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.eventually("pod and ConfigMap deleted", func() bool {
-		pods, err1 := s.host.CoreV1().Pods(ns).List(ctx, metav1.ListOptions{})
-		cms, err2 := s.host.CoreV1().ConfigMaps(ns).List(ctx, metav1.ListOptions{})
-		return err1 == nil && err2 == nil && len(pods.Items)+len(cms.Items) == 0
-	})
-	s.eventually("stream closed", func() bool { return s.probe.open.Load() == 0 })
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -85,31 +86,33 @@ func TestEvictedAndEndedProbesAreReported(t *testing.T) {
 
 // Req: P-07, P-11
 func TestSilentProbeOnLostNodeIsReported(t *testing.T) {
-	node := func(ready corev1.ConditionStatus) *corev1.Node {
-		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{
-			{Type: corev1.NodeReady, Status: ready}}}}
-	}
-	pod := running("p1")
-	pod.Spec.NodeName = "n1"
-	c := clocktesting.NewFakeClock(begin())
-	s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), pod, node(corev1.ConditionTrue)}, []runtime.Object{modbus("flow"), modbus("zz")})
-	s.probe.say(says("flow", true, true, api.ReasonConnected))
-	s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
-	becomes := func(ready corev1.ConditionStatus) {
-		t.Helper()
-		if _, err := s.host.CoreV1().Nodes().Update(s.ctx, node(ready), metav1.UpdateOptions{}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		node := func(ready corev1.ConditionStatus) *corev1.Node {
+			return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}, Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{
+				{Type: corev1.NodeReady, Status: ready}}}}
 		}
-	}
-	// The results of a probe that responds count, even if its node is not ready.
-	becomes(corev1.ConditionUnknown)
-	s.probe.say(says("flow", true, false, "Timeout"))
-	s.await("flow", v1alpha1.ModuleFault, "Timeout")
-	s.probe.breakStreams(true)
-	s.passes(c, "reason ProbeNodeLost", s.is("flow", v1alpha1.ReasonProbeNodeLost))
-	if got := s.module("flow").Status; got.State != v1alpha1.ModuleUnknown || !strings.Contains(got.Message, "node n1 is unreachable") {
-		t.Errorf("have status %+v", got)
-	}
-	becomes(corev1.ConditionTrue)
-	s.await("flow", v1alpha1.ModuleUnknown, "ProbeUnavailable")
+		pod := running("p1")
+		pod.Spec.NodeName = "n1"
+		c := clocktesting.NewFakeClock(begin())
+		s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), pod, node(corev1.ConditionTrue)}, []runtime.Object{modbus("flow"), modbus("zz")})
+		s.probe.say(says("flow", true, true, api.ReasonConnected))
+		s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
+		becomes := func(ready corev1.ConditionStatus) {
+			t.Helper()
+			if _, err := s.host.CoreV1().Nodes().Update(s.ctx, node(ready), metav1.UpdateOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// The results of a probe that responds count, even if its node is not ready.
+		becomes(corev1.ConditionUnknown)
+		s.probe.say(says("flow", true, false, "Timeout"))
+		s.await("flow", v1alpha1.ModuleFault, "Timeout")
+		s.probe.breakStreams(true)
+		s.passes(c, "reason ProbeNodeLost", s.is("flow", v1alpha1.ReasonProbeNodeLost))
+		if got := s.module("flow").Status; got.State != v1alpha1.ModuleUnknown || !strings.Contains(got.Message, "node n1 is unreachable") {
+			t.Errorf("have status %+v", got)
+		}
+		becomes(corev1.ConditionTrue)
+		s.await("flow", v1alpha1.ModuleUnknown, "ProbeUnavailable")
+	})
 }

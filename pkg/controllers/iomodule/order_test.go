@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -61,26 +62,28 @@ func TestOtherNamespacesDoNotDelayFaults(t *testing.T) {
 
 // Req: I-06
 func TestDetectedIsWhenProbeReportedFailure(t *testing.T) {
-	s, cancel := siteAtRest(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
-	s.controller.Prefer(func(types.NamespacedName) bool { return true })
-	s.start(cancel, s.controller.Run)
-	s.probe.say(says("flow", true, true, api.ReasonConnected))
-	s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
-	detected := func() time.Time { return s.controller.Detected(nn(ns, "flow")) }
+	synctest.Test(t, func(t *testing.T) {
+		s, cancel := siteAtRest(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
+		s.controller.Prefer(func(types.NamespacedName) bool { return true })
+		s.start(cancel, s.controller.Run)
+		s.probe.say(says("flow", true, true, api.ReasonConnected))
+		s.await("flow", v1alpha1.ModuleOnline, api.ReasonConnected)
+		detected := func() time.Time { return s.controller.Detected(nn(ns, "flow")) }
 
-	// At first the store has no space for the failure.
-	s.full.Store(true)
-	before := time.Now()
-	s.probe.say(says("flow", true, false, "Timeout"))
-	s.eventually("the first write fails", func() bool { return s.noSpace.Load() > 0 })
-	after := time.Now()
-	s.eventually("another write fails", func() bool { return s.noSpace.Load() > 2 })
-	s.full.Store(false)
-	s.await("flow", v1alpha1.ModuleFault, "Timeout")
-	if at := detected(); at.Before(before) || at.After(after) {
-		t.Errorf("have detection %s after the report of the probe, want at most %s", at.Sub(before), after.Sub(before))
-	}
+		// At first the store has no space for the failure.
+		s.full.Store(true)
+		before := time.Now()
+		s.probe.say(says("flow", true, false, "Timeout"))
+		s.eventually("the first write fails", func() bool { return s.noSpace.Load() > 0 })
+		after := time.Now()
+		s.eventually("another write fails", func() bool { return s.noSpace.Load() > 2 })
+		s.full.Store(false)
+		s.await("flow", v1alpha1.ModuleFault, "Timeout")
+		if at := detected(); at.Before(before) || at.After(after) {
+			t.Errorf("have detection %s after the report of the probe, want at most %s", at.Sub(before), after.Sub(before))
+		}
 
-	s.probe.say(says("flow", true, true, api.ReasonConnected))
-	s.eventually("the failure is forgotten", func() bool { return detected().IsZero() })
+		s.probe.say(says("flow", true, true, api.ReasonConnected))
+		s.eventually("the failure is forgotten", func() bool { return detected().IsZero() })
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -62,47 +63,51 @@ func TestFrequentChangesAreWrittenRarely(t *testing.T) {
 
 // Req: P-06, P-16
 func TestDelayedStatusIsWrittenLater(t *testing.T) {
-	c := clocktesting.NewFakeClock(begin())
-	s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
-	s.eventually("stream opened", func() bool { return s.probe.opened.Load() > 0 })
-	tell := func(connected bool, message string) {
-		m := says("flow", true, connected, "ProtocolError")
-		m.Message = message
-		s.probe.say(m)
-	}
-	tell(true, "0")
-	s.await("flow", v1alpha1.ModuleOnline, "ProtocolError")
-	var last string
-	for i := range 200 {
-		last = fmt.Sprint("story ", i)
-		tell(true, last)
-	}
-	s.eventually("delayed write", func() bool { return c.HasWaiters() })
-	if n := s.writes.Load(); n > chatterBurst+8 {
-		t.Errorf("have %d writes", n)
-	}
-	s.eventually("last message written", func() bool {
-		c.Step(time.Second)
-		s.probe.say()
-		return s.module("flow").Status.Message == last
+	synctest.Test(t, func(t *testing.T) {
+		c := clocktesting.NewFakeClock(begin())
+		s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
+		s.eventually("stream opened", func() bool { return s.probe.opened.Load() > 0 })
+		tell := func(connected bool, message string) {
+			m := says("flow", true, connected, "ProtocolError")
+			m.Message = message
+			s.probe.say(m)
+		}
+		tell(true, "0")
+		s.await("flow", v1alpha1.ModuleOnline, "ProtocolError")
+		var last string
+		for i := range 200 {
+			last = fmt.Sprint("story ", i)
+			tell(true, last)
+		}
+		s.eventually("delayed write", func() bool { return c.HasWaiters() })
+		if n := s.writes.Load(); n > chatterBurst+8 {
+			t.Errorf("have %d writes", n)
+		}
+		s.eventually("last message written", func() bool {
+			c.Step(time.Second)
+			s.probe.say()
+			return s.module("flow").Status.Message == last
+		})
+		for range 20 {
+			tell(true, "another")
+		}
+		// A fault is written immediately.
+		tell(false, "gone")
+		s.await("flow", v1alpha1.ModuleFault, "ProtocolError")
 	})
-	for range 20 {
-		tell(true, "another")
-	}
-	// A fault is written immediately.
-	tell(false, "gone")
-	s.await("flow", v1alpha1.ModuleFault, "ProtocolError")
 }
 
 // Req: P-07, P-09
 func TestTooLargeModuleIsReported(t *testing.T) {
-	m := modbus("flow")
-	for i := range 4096 {
-		m.Spec.Channels = append(m.Spec.Channels, v1alpha1.Channel{Name: fmt.Sprintf("%0240d", i), Address: "holding:1"})
-	}
-	s := newSite(t, clocktesting.NewFakeClock(begin()), nil, []runtime.Object{m})
-	s.await("flow", v1alpha1.ModuleUnknown, "ConfigurationError")
-	if text := s.module("flow").Status.Message; !strings.Contains(text, "bytes in the configuration of a probe") {
-		t.Errorf("have message %q", text)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := modbus("flow")
+		for i := range 4096 {
+			m.Spec.Channels = append(m.Spec.Channels, v1alpha1.Channel{Name: fmt.Sprintf("%0240d", i), Address: "holding:1"})
+		}
+		s := newSite(t, clocktesting.NewFakeClock(begin()), nil, []runtime.Object{m})
+		s.await("flow", v1alpha1.ModuleUnknown, "ConfigurationError")
+		if text := s.module("flow").Status.Message; !strings.Contains(text, "bytes in the configuration of a probe") {
+			t.Errorf("have message %q", text)
+		}
+	})
 }

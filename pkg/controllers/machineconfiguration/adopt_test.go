@@ -13,10 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 var onceForeignBundle = sync.OnceValues(func() (*secrets.Bundle, error) {
-	data, err := render.GenerateBundle("v1.13")
+	data, err := rendertest.GenerateBundle()
 	if err != nil {
 		return nil, err
 	}

@@ -31,11 +31,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 func TestMain(m *testing.M) {
 	// The watch of the fake clientset panics if more events than this wait.
-	watch.DefaultChanSize = 1 << 16
+	watch.DefaultChanSize = 1 << 12
 
 	os.Exit(m.Run())
 }
@@ -62,7 +63,7 @@ func bundleYAML(t *testing.T) []byte {
 	return data
 }
 
-var onceBundle = sync.OnceValues(func() ([]byte, error) { return render.GenerateBundle("v1.13") })
+var onceBundle = sync.OnceValues(rendertest.GenerateBundle)
 
 func bundleOf(t *testing.T) *secrets.Bundle {
 	t.Helper()
@@ -331,7 +332,7 @@ func start(t *testing.T, n *node, objects ...runtime.Object) *world {
 		}
 	}
 
-	w := &world{t: t, api: fakeapi.New(ours...), host: kubefake.NewClientset(host...), node: n, events: &events{}}
+	w := &world{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...), node: n, events: &events{}}
 	w.run()
 	t.Cleanup(func() {
 		w.stop()

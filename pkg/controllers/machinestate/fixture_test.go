@@ -32,11 +32,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 func TestMain(m *testing.M) {
 	// The watch of the fake clientset panics if more events than this wait.
-	watch.DefaultChanSize = 1 << 16
+	watch.DefaultChanSize = 1 << 12
 
 	os.Exit(m.Run())
 }
@@ -55,10 +56,10 @@ func bundleYAML(n int) []byte {
 	return data[n]
 }
 
-// onceBundles creates two bundles for all tests, for the cluster and for another one. Their keys take time.
+// onceBundles creates two bundles for all tests, for the cluster and for another one.
 var onceBundles = sync.OnceValues(func() (out [2][]byte, err error) {
 	for n := range out {
-		if out[n], err = render.GenerateBundle("v1.13"); err != nil {
+		if out[n], err = rendertest.GenerateBundle(); err != nil {
 			return out, err
 		}
 	}
@@ -234,7 +235,7 @@ func prepare(t *testing.T, objects ...runtime.Object) *world {
 
 	w := &world{
 		t: t, api: fakeapi.New(objects...), net: machinetest.NewNetwork(), events: &events{}, stop: func() {},
-		host: kubefake.NewClientset(&corev1.Secret{
+		host: kubefake.NewSimpleClientset(&corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{Namespace: own, Name: "c-bundle", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"}},
 			Data:       map[string][]byte{bundle.Key: bundleYAML(0)},
 		}),

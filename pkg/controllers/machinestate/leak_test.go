@@ -24,6 +24,7 @@ import (
 // rest of the object, or a log line.
 // Req: T-15
 func TestSecretsAppearNowhere(t *testing.T) {
+	t.Parallel()
 	material := render.BundleMaterial(bundleOf(0))
 	if len(material) < 20 {
 		t.Fatalf("have only %d secret values", len(material))

@@ -194,6 +194,7 @@ func (h *history) crash() {
 // reboot only on request. When all failures end, every machine gets its desired configuration.
 // Req: T-12, T-18a, A-06
 func TestInvariantsHoldForRandomEvents(t *testing.T) {
+	t.Parallel()
 	seeds := int64(6)
 	if testing.Short() {
 		seeds = 1

@@ -8,7 +8,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -29,17 +28,12 @@ var onceRenderings = sync.OnceValue(func() *renderings { return &renderings{made
 // rendered is render.Render with a cache. The result depends only on the specifications, the name of the cluster, the bundle and the
 // kubelet version.
 func rendered(in render.Input) ([]byte, error) {
-	hash, err := bundle.HashOf(in.Bundle)
-	if err != nil {
-		return nil, err
-	}
-
 	kubelet := ""
 	if behind := render.Behind(in.Cluster, in.Machines); behind != nil {
 		kubelet = behind.Status.KubernetesVersion
 	}
 
-	text, err := json.Marshal([]any{in.Machine.Spec, in.Cluster.Name, in.Cluster.Spec, hash, kubelet})
+	text, err := json.Marshal([]any{in.Machine.Spec, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet})
 	if err != nil {
 		return nil, err
 	}

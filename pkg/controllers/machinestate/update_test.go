@@ -321,6 +321,7 @@ func (w *world) oneAtATime(machines ...int) {
 
 // Req: T-18a
 func TestRolloutUpdatesWorkersFirstOneByOne(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, six()...)
 		w.oneAtATime(1, 2, 3, 4, 5, 6)
@@ -362,6 +363,7 @@ func TestRolloutUpdatesWorkersFirstOneByOne(t *testing.T) {
 
 // Req: T-18a
 func TestRolloutWaitsForUnhealthyMachine(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, six()...)
 		w.oneAtATime(1, 2, 3, 4, 5, 6)
@@ -485,6 +487,7 @@ func stride() int64 {
 // The process ends at each API call in turn, before or after the effect of the call, and a new process continues.
 // Req: A-06, T-18a
 func TestCrashNeverRepeatsAnUpdate(t *testing.T) {
+	t.Parallel()
 	for _, side := range []string{"before", "behind"} {
 		for call := int64(1); ; call += stride() {
 			var reached atomic.Bool
@@ -544,6 +547,7 @@ func TestCrashNeverRepeatsAnUpdate(t *testing.T) {
 
 // Req: A-06, T-18a
 func TestCrashNeverRepeatsAReboot(t *testing.T) {
+	t.Parallel()
 	for _, side := range []string{"before", "behind"} {
 		for call := int64(1); ; call += stride() {
 			var reached atomic.Bool
@@ -656,6 +660,7 @@ func TestUnknownResultIsCheckedBeforeNextUpdate(t *testing.T) {
 // Two leaders overlap, for example because one was suspended and does not know yet that it lost its lease.
 // Req: A-06, T-18a
 func TestTwoLeadersUpdateOneMachineAtATime(t *testing.T) {
+	t.Parallel()
 	for seed := range int64(5) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -718,6 +723,7 @@ func TestRunReturnsAfterCurrentUpdate(t *testing.T) {
 //
 // Req: T-18a
 func TestAPIServersAreUpgradedBeforeKubelets(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, newCluster(), controlPlane(1), controlPlane(2), worker(3))
 		w.settle()

@@ -57,7 +57,7 @@ type plant struct {
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	p := &plant{
 		t:        t,
-		host:     fake.NewClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
+		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
 		clock:    clocktesting.NewFakeClock(begin()),
 		recorder: record.NewFakeRecorder(1000),
 		silent:   time.Hour,

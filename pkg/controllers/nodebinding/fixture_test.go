@@ -122,7 +122,7 @@ func start(t *testing.T, objects ...runtime.Object) *world {
 		}
 	}
 
-	w := &world{t: t, api: fakeapi.New(ours...), host: kubefake.NewClientset(host...), events: record.NewFakeRecorder(100)}
+	w := &world{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...), events: record.NewFakeRecorder(100)}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	factory := informers.NewSharedInformerFactory(w.api.Fake, 0)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -167,7 +168,7 @@ type site struct {
 
 func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRuntime) *site {
 	t.Helper()
-	s := &site{t: t, host: fake.NewClientset(), clock: ticking, runtimes: runtimes}
+	s := &site{t: t, host: fake.NewSimpleClientset(), clock: ticking, runtimes: runtimes}
 	factory := informers.NewSharedInformerFactory(s.host, 0)
 	s.c = New(Options{
 		Pods: factory.Core().V1().Pods(),
@@ -260,142 +261,152 @@ func order(revision int64, state isa88.State) api.Order {
 
 // Req: P-16b
 func TestOrderIsSentAndReported(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.c.Tell(mixer(), order(1, isa88.Idle))
-	if report, pod, contact := s.report(); pod != "" || contact || report.Applied {
-		t.Errorf("without a pod: have report %+v of pod %q, contact %t, want none", report, pod, contact)
-	}
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("contact", s.contact(true))
-	report, pod, _ := s.report()
-	if pod != "unit-runtime-mixer" || report.Runtime.BootID != "b1" {
-		t.Errorf("have report %+v of pod %s, want boot ID b1 of unit-runtime-mixer", report, pod)
-	}
-	s.await("first order applied", func() bool {
-		report, _, _ := s.report()
-		return report.Applied && report.Order.Revision == 1
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.c.Tell(mixer(), order(1, isa88.Idle))
+		if report, pod, contact := s.report(); pod != "" || contact || report.Applied {
+			t.Errorf("without a pod: have report %+v of pod %q, contact %t, want none", report, pod, contact)
+		}
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("contact", s.contact(true))
+		report, pod, _ := s.report()
+		if pod != "unit-runtime-mixer" || report.Runtime.BootID != "b1" {
+			t.Errorf("have report %+v of pod %s, want boot ID b1 of unit-runtime-mixer", report, pod)
+		}
+		s.await("first order applied", func() bool {
+			report, _, _ := s.report()
+			return report.Applied && report.Order.Revision == 1
+		})
+		told := time.Now()
+		s.c.Tell(mixer(), order(2, isa88.Holding))
+		s.await("second order applied", func() bool {
+			report, _, _ := s.report()
+			return report.Order.Revision == 2
+		})
+		// A later repetition would also deliver the order.
+		if took := time.Since(told); took >= api.KeepAlive {
+			t.Errorf("order took %s, want less than the time between repetitions", took)
+		}
+		if s.changes.Load() == 0 {
+			t.Error("have no reported change, want at least one")
+		}
 	})
-	told := time.Now()
-	s.c.Tell(mixer(), order(2, isa88.Holding))
-	s.await("second order applied", func() bool {
-		report, _, _ := s.report()
-		return report.Order.Revision == 2
-	})
-	// A later repetition would also deliver the order.
-	if took := time.Since(told); took >= api.KeepAlive {
-		t.Errorf("order took %s, want less than the time between repetitions", took)
-	}
-	if s.changes.Load() == 0 {
-		t.Error("have no reported change, want at least one")
-	}
 }
 
 // Req: P-16b
 func TestRepeatedOrOldOrderIsIgnored(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.c.Tell(mixer(), order(5, isa88.Running))
-	s.await("contact", s.contact(true))
-	// After the first report of a stream, the order is repeated if the runtime does not know it.
-	s.await("order received", func() bool { return len(f.taken()) >= 1 })
-	time.Sleep(50 * time.Millisecond)
-	before := len(f.taken())
-	s.c.Tell(mixer(), order(5, isa88.Running))
-	s.c.Tell(mixer(), order(4, isa88.Idle))
-	time.Sleep(50 * time.Millisecond)
-	if orders := f.taken(); len(orders) != before {
-		t.Errorf("orders %+v, want none after the first %d", orders, before)
-	}
-	renewed := api.Order{UID: "another", Revision: 1, State: isa88.Idle}
-	s.c.Tell(mixer(), renewed)
-	s.await("order of the new Unit with the same name", func() bool {
-		orders := f.taken()
-		return orders[len(orders)-1] == renewed
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.c.Tell(mixer(), order(5, isa88.Running))
+		s.await("contact", s.contact(true))
+		// After the first report of a stream, the order is repeated if the runtime does not know it.
+		s.await("order received", func() bool { return len(f.taken()) >= 1 })
+		time.Sleep(50 * time.Millisecond)
+		before := len(f.taken())
+		s.c.Tell(mixer(), order(5, isa88.Running))
+		s.c.Tell(mixer(), order(4, isa88.Idle))
+		time.Sleep(50 * time.Millisecond)
+		if orders := f.taken(); len(orders) != before {
+			t.Errorf("orders %+v, want none after the first %d", orders, before)
+		}
+		renewed := api.Order{UID: "another", Revision: 1, State: isa88.Idle}
+		s.c.Tell(mixer(), renewed)
+		s.await("order of the new Unit with the same name", func() bool {
+			orders := f.taken()
+			return orders[len(orders)-1] == renewed
+		})
+		if _, _, contact := s.report(); contact {
+			t.Error("runtime of the former Unit is in contact with the new Unit")
+		}
 	})
-	if _, _, contact := s.report(); contact {
-		t.Error("runtime of the former Unit is in contact with the new Unit")
-	}
 }
 
 // Req: P-16b
 func TestOrderIsRepeated(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
-	s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.c.Tell(mixer(), order(1, isa88.Running))
-	s.await("contact", s.contact(true))
-	// settled waits until no more orders arrive, and returns their number.
-	settled := func() int {
-		n := -1
-		s.await("no more orders", func() bool {
-			last := n
-			n = len(f.taken())
-			time.Sleep(5 * time.Millisecond)
-			return last == n
-		})
-		return n
-	}
-	step := func(d time.Duration) {
-		f.say(func(r *api.Report) { r.Runtime.Time = r.Runtime.Time.Add(d) })
-		settled()
-		fakeClock.Step(d)
-	}
-	n := settled()
-	step(api.KeepAlive)
-	s.await("order repeated", func() bool { return len(f.taken()) > n })
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
+		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.await("contact", s.contact(true))
+		// settled waits until no more orders arrive, and returns their number.
+		settled := func() int {
+			n := -1
+			s.await("no more orders", func() bool {
+				last := n
+				n = len(f.taken())
+				time.Sleep(5 * time.Millisecond)
+				return last == n
+			})
+			return n
+		}
+		step := func(d time.Duration) {
+			f.say(func(r *api.Report) { r.Runtime.Time = r.Runtime.Time.Add(d) })
+			settled()
+			fakeClock.Step(d)
+		}
+		n := settled()
+		step(api.KeepAlive)
+		s.await("order repeated", func() bool { return len(f.taken()) > n })
 
-	f.mu.Lock()
-	f.refuse = errors.New("it is busy")
-	f.mu.Unlock()
-	n = settled()
-	fakeClock.Step(api.KeepAlive)
-	s.await("order refused", func() bool { return len(f.taken()) > n })
-	n = settled()
-	for range 5 {
-		fakeClock.Step(lastReconnect)
-		settled()
-	}
-	if tried := len(f.taken()) - n; tried < 4 {
-		t.Errorf("have %d attempts in 5 seconds, want about one per second", tried)
-	}
+		f.mu.Lock()
+		f.refuse = errors.New("it is busy")
+		f.mu.Unlock()
+		n = settled()
+		fakeClock.Step(api.KeepAlive)
+		s.await("order refused", func() bool { return len(f.taken()) > n })
+		n = settled()
+		for range 5 {
+			fakeClock.Step(lastReconnect)
+			settled()
+		}
+		if tried := len(f.taken()) - n; tried < 4 {
+			t.Errorf("have %d attempts in 5 seconds, want about one per second", tried)
+		}
+	})
 }
 
 // Req: P-16b (HOLD does not wait for an order that hangs)
 func TestNewOrderCancelsHangingOrder(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	f.hang = true
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.c.Tell(mixer(), order(1, isa88.Running))
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("first order hangs", func() bool { return len(f.taken()) == 1 })
-	alarms := order(2, isa88.Running)
-	alarms.Alarms = "[]"
-	s.c.Tell(mixer(), alarms)
-	time.Sleep(20 * time.Millisecond)
-	if n := len(f.taken()); n != 1 {
-		t.Errorf("have %d orders, want 1: an order that only changes alarms must not interrupt", n)
-	}
-	s.c.Tell(mixer(), order(3, isa88.Holding))
-	s.await("HOLD received", func() bool { orders := f.taken(); return orders[len(orders)-1].State == isa88.Holding })
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		f.hang = true
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("first order hangs", func() bool { return len(f.taken()) == 1 })
+		alarms := order(2, isa88.Running)
+		alarms.Alarms = "[]"
+		s.c.Tell(mixer(), alarms)
+		time.Sleep(20 * time.Millisecond)
+		if n := len(f.taken()); n != 1 {
+			t.Errorf("have %d orders, want 1: an order that only changes alarms must not interrupt", n)
+		}
+		s.c.Tell(mixer(), order(3, isa88.Holding))
+		s.await("HOLD received", func() bool { orders := f.taken(); return orders[len(orders)-1].State == isa88.Holding })
+	})
 }
 
 // Until an upgrade ends, a Unit may have runtimes of two versions.
 //
 // Req: P-16b, U-02
 func TestEarlierRuntimeTakesOrderWithAlarms(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	f.early = true
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	hold := order(1, isa88.Holding)
-	hold.Alarms = `[{"controlModule":"m","name":"p"}]`
-	s.c.Tell(mixer(), hold)
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("HOLD executed", func() bool {
-		report, _, inContact := s.report()
-		return inContact && report.Order != nil && report.Order.State == isa88.Holding
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		f.early = true
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		hold := order(1, isa88.Holding)
+		hold.Alarms = `[{"controlModule":"m","name":"p"}]`
+		s.c.Tell(mixer(), hold)
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("HOLD executed", func() bool {
+			report, _, inContact := s.report()
+			return inContact && report.Order != nil && report.Order.State == isa88.Holding
+		})
 	})
 }
 
@@ -435,155 +446,167 @@ func TestRuntimeIsInContact(t *testing.T) {
 
 // Req: P-16b
 func TestLostContactIsReported(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
-	s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.c.Tell(mixer(), order(1, isa88.Running))
-	s.await("contact", s.contact(true))
-	f.set(func() { f.refuse = io.ErrUnexpectedEOF })
-	s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
-	if !s.contact(true)() {
-		t.Error("contact lost immediately after the stream broke")
-	}
-	told := s.changes.Load()
-	s.await("lost contact reported", func() bool { fakeClock.Step(contactCheck); return s.changes.Load() > told && s.contact(false)() })
-	report, pod, _ := s.report()
-	if report.Runtime.BootID != "b1" || pod != "unit-runtime-mixer" {
-		t.Errorf("have report %+v of pod %q, want the last report", report, pod)
-	}
-	f.mu.Lock()
-	f.refuse = nil
-	f.mu.Unlock()
-	s.await("contact again", func() bool { fakeClock.Step(contactCheck); return s.contact(true)() })
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
+		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.await("contact", s.contact(true))
+		f.set(func() { f.refuse = io.ErrUnexpectedEOF })
+		s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
+		if !s.contact(true)() {
+			t.Error("contact lost immediately after the stream broke")
+		}
+		told := s.changes.Load()
+		s.await("lost contact reported", func() bool { fakeClock.Step(contactCheck); return s.changes.Load() > told && s.contact(false)() })
+		report, pod, _ := s.report()
+		if report.Runtime.BootID != "b1" || pod != "unit-runtime-mixer" {
+			t.Errorf("have report %+v of pod %q, want the last report", report, pod)
+		}
+		f.mu.Lock()
+		f.refuse = nil
+		f.mu.Unlock()
+		s.await("contact again", func() bool { fakeClock.Step(contactCheck); return s.contact(true)() })
+	})
 }
 
 // Req: P-16b
 func TestNewPodStartsWithoutHistory(t *testing.T) {
-	first, second := newFakeRuntime("uid-of-mixer"), newFakeRuntime("uid-of-mixer")
-	second.report.Runtime.BootID = "b2"
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): first, at("192.0.2.2"): second})
-	s.c.Tell(mixer(), order(1, isa88.Running))
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("contact", s.contact(true))
+	synctest.Test(t, func(t *testing.T) {
+		first, second := newFakeRuntime("uid-of-mixer"), newFakeRuntime("uid-of-mixer")
+		second.report.Runtime.BootID = "b2"
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): first, at("192.0.2.2"): second})
+		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("contact", s.contact(true))
 
-	failed := podOf("mixer", "192.0.2.1", "p1")
-	failed.Status.Phase = corev1.PodFailed
-	s.update(failed)
-	s.await("ended pod ignored", func() bool { _, pod, contact := s.report(); return pod == "" && !contact })
-	if first.now(func() int { return first.following }) != 0 || first.now(func() int { return first.closed }) != 1 {
-		t.Error("former runtime still followed, or its client not closed")
-	}
-	s.update(podOf("mixer", "192.0.2.2", "p2"))
-	s.await("order and report of the new runtime", func() bool {
-		report, _, contact := s.report()
-		return contact && report.Runtime.BootID == "b2" && len(second.taken()) > 0
+		failed := podOf("mixer", "192.0.2.1", "p1")
+		failed.Status.Phase = corev1.PodFailed
+		s.update(failed)
+		s.await("ended pod ignored", func() bool { _, pod, contact := s.report(); return pod == "" && !contact })
+		if first.now(func() int { return first.following }) != 0 || first.now(func() int { return first.closed }) != 1 {
+			t.Error("former runtime still followed, or its client not closed")
+		}
+		s.update(podOf("mixer", "192.0.2.2", "p2"))
+		s.await("order and report of the new runtime", func() bool {
+			report, _, contact := s.report()
+			return contact && report.Runtime.BootID == "b2" && len(second.taken()) > 0
+		})
+		s.c.Forget(mixer())
+		if err := s.host.CoreV1().Pods(ns).Delete(context.Background(), "unit-runtime-mixer", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		s.await("no report left", func() bool { _, pod, _ := s.report(); return pod == "" })
+		if contacts := s.c.Report(mixer()); len(contacts) != 1 || contacts[0].UID != "p2" {
+			t.Errorf("have contacts %+v, want p2: a pod that was deleted by force may still run", contacts)
+		}
+		s.c.mu.Lock()
+		defer s.c.mu.Unlock()
+		if len(s.c.links)+len(s.c.orders) != 0 {
+			t.Errorf("have %d links and %d orders, want none", len(s.c.links), len(s.c.orders))
+		}
 	})
-	s.c.Forget(mixer())
-	if err := s.host.CoreV1().Pods(ns).Delete(context.Background(), "unit-runtime-mixer", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	s.await("no report left", func() bool { _, pod, _ := s.report(); return pod == "" })
-	if contacts := s.c.Report(mixer()); len(contacts) != 1 || contacts[0].UID != "p2" {
-		t.Errorf("have contacts %+v, want p2: a pod that was deleted by force may still run", contacts)
-	}
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
-	if len(s.c.links)+len(s.c.orders) != 0 {
-		t.Errorf("have %d links and %d orders, want none", len(s.c.links), len(s.c.orders))
-	}
 }
 
 // Req: P-12
 func TestForeignPodIsNotContacted(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	for name, change := range map[string]func(*corev1.Pod){
-		"copy with another name":         func(p *corev1.Pod) { p.Name = "copy" },
-		"foreign pod with the same name": func(p *corev1.Pod) { p.Labels[probepod.ManagedByLabel] = "Helm" },
-	} {
-		pod := podOf("mixer", "192.0.2.1", "p1")
-		change(pod)
-		s.create(pod)
-		time.Sleep(20 * time.Millisecond)
-		if _, pod, _ := s.report(); pod != "" || f.now(func() int { return f.watches }) != 0 {
-			t.Errorf("%s: pod is followed", name)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		for name, change := range map[string]func(*corev1.Pod){
+			"copy with another name":         func(p *corev1.Pod) { p.Name = "copy" },
+			"foreign pod with the same name": func(p *corev1.Pod) { p.Labels[probepod.ManagedByLabel] = "Helm" },
+		} {
+			pod := podOf("mixer", "192.0.2.1", "p1")
+			change(pod)
+			s.create(pod)
+			time.Sleep(20 * time.Millisecond)
+			if _, pod, _ := s.report(); pod != "" || f.now(func() int { return f.watches }) != 0 {
+				t.Errorf("%s: pod is followed", name)
+			}
 		}
-	}
+	})
 }
 
 // Req: P-11
 func TestRefusedCertificateIsReported(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	f.refuse = fmt.Errorf("handshake: %w", &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}})
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("refused certificate reported", func() bool { return s.distrusted.Load() > 0 })
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		f.refuse = fmt.Errorf("handshake: %w", &tls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}})
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("refused certificate reported", func() bool { return s.distrusted.Load() > 0 })
+	})
 }
 
 // Req: P-16b
 func TestRestartedRuntimeGetsItsOrderAtOnce(t *testing.T) {
-	f := newFakeRuntime("uid-of-mixer")
-	s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-	s.c.Tell(mixer(), order(1, isa88.Running))
-	s.create(podOf("mixer", "192.0.2.1", "p1"))
-	s.await("contact", s.contact(true))
-	f.set(func() { f.refuse = io.EOF })
-	s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
-	before := len(f.taken())
-	began := time.Now()
-	f.mu.Lock()
-	f.refuse, f.report = nil, api.Report{Runtime: api.RuntimeInfo{BootID: "b2", UID: "uid-of-mixer"}}
-	f.mu.Unlock()
-	s.await("order received", func() bool { return len(f.taken()) > before })
-	if took := time.Since(began); took >= api.KeepAlive {
-		t.Errorf("order took %s, want it when the new stream opens, not at the next repetition", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("contact", s.contact(true))
+		f.set(func() { f.refuse = io.EOF })
+		s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
+		before := len(f.taken())
+		began := time.Now()
+		f.mu.Lock()
+		f.refuse, f.report = nil, api.Report{Runtime: api.RuntimeInfo{BootID: "b2", UID: "uid-of-mixer"}}
+		f.mu.Unlock()
+		s.await("order received", func() bool { return len(f.taken()) > before })
+		if took := time.Since(began); took >= api.KeepAlive {
+			t.Errorf("order took %s, want it when the new stream opens, not at the next repetition", took)
+		}
+	})
 }
 
 // Req: P-16b (a thousand Units)
 func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
-	units := 1000
-	if testing.Short() {
-		units = 100
-	}
-	before := runtime.NumGoroutine()
-	runtimes := map[string]*fakeRuntime{}
-	ip := func(i int) string { return fmt.Sprintf("192.0.%d.%d", i/250, i%250) }
-	for i := range units {
-		runtimes[at(ip(i))] = newFakeRuntime(fmt.Sprintf("uid-of-u%d", i))
-	}
-	s := newSite(t, clock.RealClock{}, runtimes)
-	for i := range units {
-		key := types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}
-		s.c.Tell(key, api.Order{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
-		s.create(podOf(key.Name, ip(i), types.UID(fmt.Sprint("p", i))))
-	}
-	all := func(revision int64) func() bool {
-		return func() bool {
-			for i := range units {
-				contacts := s.c.Report(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)})
-				if len(contacts) != 1 || !contacts[0].InContact || contacts[0].Report.Order == nil || contacts[0].Report.Order.Revision != revision {
-					return false
+	synctest.Test(t, func(t *testing.T) {
+		units := 1000
+		if testing.Short() {
+			units = 100
+		}
+		before := runtime.NumGoroutine()
+		runtimes := map[string]*fakeRuntime{}
+		ip := func(i int) string { return fmt.Sprintf("192.0.%d.%d", i/250, i%250) }
+		for i := range units {
+			runtimes[at(ip(i))] = newFakeRuntime(fmt.Sprintf("uid-of-u%d", i))
+		}
+		s := newSite(t, clock.RealClock{}, runtimes)
+		for i := range units {
+			key := types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}
+			s.c.Tell(key, api.Order{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
+			s.create(podOf(key.Name, ip(i), types.UID(fmt.Sprint("p", i))))
+			// The watch of the fake client has room for only 100 events.
+			synctest.Wait()
+		}
+		all := func(revision int64) func() bool {
+			return func() bool {
+				for i := range units {
+					contacts := s.c.Report(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)})
+					if len(contacts) != 1 || !contacts[0].InContact || contacts[0].Report.Order == nil || contacts[0].Report.Order.Revision != revision {
+						return false
+					}
 				}
+				return true
 			}
-			return true
 		}
-	}
-	s.await("all runtimes in contact", all(1))
-	if n := runtime.NumGoroutine() - before; n > 3*units+50 {
-		t.Errorf("have %d goroutines for %d Units", n, units)
-	}
-	told := time.Now()
-	for i := range units {
-		s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, api.Order{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 2, State: isa88.Holding})
-	}
-	s.await("HOLD applied by all runtimes", all(2))
-	t.Logf("%d orders were applied in %s", units, time.Since(told))
-	s.stop()
-	for end := time.Now().Add(patient); runtime.NumGoroutine() > before+5; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("have %d goroutines before and %d after", before, runtime.NumGoroutine())
+		s.await("all runtimes in contact", all(1))
+		if n := runtime.NumGoroutine() - before; n > 3*units+50 {
+			t.Errorf("have %d goroutines for %d Units", n, units)
 		}
-	}
+		for i := range units {
+			s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, api.Order{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 2, State: isa88.Holding})
+		}
+		s.await("HOLD applied by all runtimes", all(2))
+		s.stop()
+		for end := time.Now().Add(patient); runtime.NumGoroutine() > before+5; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("have %d goroutines before and %d after", before, runtime.NumGoroutine())
+			}
+		}
+	})
 }

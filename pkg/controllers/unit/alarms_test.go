@@ -162,11 +162,11 @@ func TestFloodOfAlarmsDelaysNoHold(t *testing.T) {
 		p.mu.Unlock()
 		var failed time.Time
 		for tick := range 4 * seconds {
+			var alarms []api.Alarm
+			for j := range api.MaxAlarms {
+				alarms = append(alarms, alarm(fmt.Sprintf("t%d-%d", tick, j)))
+			}
 			for i := range units {
-				var alarms []api.Alarm
-				for j := range api.MaxAlarms {
-					alarms = append(alarms, alarm(fmt.Sprintf("t%d-%d", tick, j)))
-				}
 				p.raise(name(i), alarms...)
 			}
 			if tick == 2*seconds {

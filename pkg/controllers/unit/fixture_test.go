@@ -38,7 +38,7 @@ import (
 
 // The fake API server panics if a watcher is more than 100 events behind. Tests with a thousand Units need more.
 func TestMain(m *testing.M) {
-	watch.DefaultChanSize = 100000
+	watch.DefaultChanSize = 1 << 13
 	m.Run()
 }
 

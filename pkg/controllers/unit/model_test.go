@@ -2,6 +2,7 @@ package unit
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,7 +164,8 @@ type model struct {
 	// careless: the store does not check versions. deaf: changes of modules do not queue the Unit.
 	careless, deaf bool
 
-	known map[question]answer
+	known  map[question]answer
+	orders map[question]api.Order
 	// violation describes the first violation.
 	violation string
 	reached   int
@@ -197,7 +199,7 @@ func (m *model) fail(w world, format string, args ...any) {
 	}
 }
 
-func stateIndex(s isa88.State) uint8 { return uint8(slices.Index(isa88.States(), s)) }
+func stateIndex(s isa88.State) uint8 { return uint8(slices.Index(modelStates, s)) }
 
 func moduleName(i int) string { return "m" + strconv.Itoa(i) }
 
@@ -314,15 +316,22 @@ func (w *world) report(m *model, unit modelUnit) runtime {
 	return r
 }
 
+// about returns the part of a question that describes the Unit and the report of its runtime.
+func (w *world) about(unit modelUnit) question {
+	q := question{unit: unit, contact: w.contact, latch: w.heardLatch}
+	if w.done {
+		q.hasOrder, q.order, q.current, q.applied = true, w.doneState, w.doneVersion == unit.version, w.applied
+	}
+	return q
+}
+
 // ask calls decide, or returns a known answer.
 func (m *model) ask(w *world, unit modelUnit, modules [mostModules]modelModule, live bool) answer {
-	q := question{unit: unit, modules: modules, live: live, contact: w.contact, silent: w.silent, latch: w.heardLatch}
+	q := w.about(unit)
+	q.modules, q.live, q.silent = modules, live, w.silent
 	q.unit.version = 0
 	if live {
 		q.confirmed = w.confirmed
-	}
-	if w.done {
-		q.hasOrder, q.order, q.current, q.applied = true, w.doneState, w.doneVersion == unit.version, w.applied
 	}
 	if w.contact {
 		q.link = w.link
@@ -481,7 +490,11 @@ func (m *model) tell(w *world, unit modelUnit) {
 	if w.told && unit.version < w.toldVersion {
 		return
 	}
-	order := m.order(m.object(unit), w.report(m, unit))
+	order, known := m.orders[w.about(unit)]
+	if !known {
+		order = m.order(m.object(unit), w.report(m, unit))
+		m.orders[w.about(unit)] = order
+	}
 	w.told, w.toldVersion, w.toldState = true, unit.version, stateIndex(order.State)
 	w.acknowledged = order.LatchAcknowledged != ""
 	if w.acknowledged && unit.version == w.unit.version && (isa88.Holdable(unit.isa()) || (unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed) {
@@ -668,49 +681,34 @@ func (m *model) since(w *world, i int) uint8 {
 func (m *model) canonical(w world) world {
 	versions := []*uint8{&w.unit.version, &w.cachedUnit.version, &w.readUnit.version, &w.decided.base, &w.former.base, &w.toldVersion, &w.doneVersion}
 	w.decided.next.version, w.former.next.version = 0, 0
-	var used [256]bool
-	var rank [256]uint8
+	// A step adds at most one version to these, so they are small.
+	var used uint64
 	for _, v := range versions {
-		used[*v] = true
-	}
-	next := uint8(0)
-	for v := range used {
-		if used[v] {
-			rank[v] = next
-			next++
-		}
+		used |= 1 << *v
 	}
 	for _, v := range versions {
-		*v = rank[*v]
+		*v = uint8(bits.OnesCount64(used & (1<<*v - 1)))
 	}
-	units := []*modelUnit{&w.unit, &w.cachedUnit, &w.readUnit, &w.decided.next, &w.former.next}
-	renumber := func(values ...*uint8) {
-		var names [256]uint8
-		next := uint8(1)
-		for _, v := range values {
-			if *v == 0 {
-				continue
-			}
-			if names[*v] == 0 {
-				names[*v] = next
-				next++
-			}
-			*v = names[*v]
-		}
-	}
-	var episodes []*uint8
-	for _, u := range units {
-		episodes = append(episodes, &u.episode)
-	}
-	renumber(episodes...)
+	renumber(&w.unit.episode, &w.cachedUnit.episode, &w.readUnit.episode, &w.decided.next.episode, &w.former.next.episode)
 	for i := range m.modules {
-		stays := []*uint8{&w.modules[i].since, &w.cachedModules[i].since, &w.readModules[i].since}
-		for _, u := range units {
-			stays = append(stays, &u.overridden[i].module.since)
-		}
-		renumber(stays...)
+		renumber(&w.modules[i].since, &w.cachedModules[i].since, &w.readModules[i].since,
+			&w.unit.overridden[i].module.since, &w.cachedUnit.overridden[i].module.since, &w.readUnit.overridden[i].module.since,
+			&w.decided.next.overridden[i].module.since, &w.former.next.overridden[i].module.since)
 	}
 	return w
+}
+
+// renumber numbers different values in the order of their first occurrence. Zero stays zero.
+func renumber(values ...*uint8) {
+	var names [16]uint8
+	next := uint8(1)
+	for _, v := range values {
+		if *v != 0 && names[*v] == 0 {
+			names[*v] = next
+			next++
+		}
+		*v = names[*v]
+	}
 }
 
 // begins adds all possible worlds at the start of the controllers.
@@ -777,87 +775,70 @@ func (m *model) begins(left uint8, add func(world)) {
 	}
 }
 
+// node is a reached world. It has the highest number of steps left with which it was reached, which covers all lower numbers.
+type node struct {
+	world world
+	// next has the nodes after each step of the controllers.
+	next []*node
+	// length is the number of nodes on the longest path of the controllers from here. It is 0 until pathLength visits the node.
+	length int
+}
+
 // explore tries all steps in every order, and stops at the first violation.
 func (m *model) explore(left uint8) {
 	m.known = map[question]answer{}
-	seen := map[world]struct{}{}
-	var line []world
-	push := func(w world) {
+	m.orders = map[question]api.Order{}
+	seen := map[world]*node{}
+	var line []*node
+	reach := func(w world) *node {
 		w = m.canonical(w)
-		if _, ok := seen[w]; !ok {
-			seen[w] = struct{}{}
-			line = append(line, w)
+		key := w
+		key.left = 0
+		n := seen[key]
+		if n == nil {
+			n = &node{}
+			seen[key] = n
+		} else if n.world.left >= w.left {
+			return n
 		}
+		n.world = w
+		line = append(line, n)
+		return n
 	}
+	push := func(w world) { reach(w) }
 	m.begins(left, push)
 	for i := 0; i < len(line) && m.violation == ""; i++ {
-		w := line[i]
-		moves := false
-		m.controllerSteps(w, func(n world) { moves = true; push(n) })
-		if !moves {
-			if by := m.endangered(&w); by != "" {
-				m.fail(w, "the controllers have ended, and the Unit is %s despite %s", w.unit.isa(), by)
+		n := line[i]
+		n.next = n.next[:0]
+		m.controllerSteps(n.world, func(w world) { n.next = append(n.next, reach(w)) })
+		if len(n.next) == 0 {
+			if by := m.endangered(&n.world); by != "" {
+				m.fail(n.world, "the controllers have ended, and the Unit is %s despite %s", n.world.unit.isa(), by)
 			}
 		}
-		m.otherSteps(w, push)
+		m.otherSteps(n.world, push)
 	}
 	m.reached = len(seen)
-	if m.violation == "" {
-		m.checkEnds(line)
+	for _, n := range line {
+		m.longest = max(m.longest, m.pathLength(n)-1)
 	}
 }
 
-// checkEnds proves that the graph of the controllers' steps has no cycle, so they always come to an end. It also finds the longest path.
-func (m *model) checkEnds(all []world) {
-	type frame struct {
-		w    world
-		next []world
-		way  int
-	}
-	const onTheWay = -1
-	length := make(map[world]int, len(all))
-	steps := func(w world) []world {
-		var next []world
-		m.controllerSteps(w, func(n world) {
-			n = m.canonical(n)
-			n.left = 0
-			next = append(next, n)
-		})
-		return next
-	}
-	for _, start := range all {
-		start.left = 0
-		if _, ok := length[start]; ok {
-			continue
+// pathLength returns the length of a node. It proves that the controllers' steps have no cycle, so they always come to an end.
+func (m *model) pathLength(n *node) int {
+	const onThePath = -1
+	switch n.length {
+	case onThePath:
+		m.fail(n.world, "the controllers never end: their steps form a cycle")
+	case 0:
+		n.length = onThePath
+		longest := 0
+		for _, next := range n.next {
+			longest = max(longest, m.pathLength(next))
 		}
-		stack := []frame{{start, steps(start), 0}}
-		length[start] = onTheWay
-		for len(stack) > 0 && m.violation == "" {
-			top := &stack[len(stack)-1]
-			if len(top.next) == 0 {
-				length[top.w] = top.way
-				m.longest = max(m.longest, top.way)
-				way := top.way + 1
-				stack = stack[:len(stack)-1]
-				if len(stack) > 0 {
-					below := &stack[len(stack)-1]
-					below.way = max(below.way, way)
-				}
-				continue
-			}
-			n := top.next[len(top.next)-1]
-			top.next = top.next[:len(top.next)-1]
-			switch known, ok := length[n]; {
-			case ok && known == onTheWay:
-				m.fail(n, "the controllers never end: their steps form a cycle")
-			case ok:
-				top.way = max(top.way, known+1)
-			default:
-				length[n] = onTheWay
-				stack = append(stack, frame{n, steps(n), 0})
-			}
-		}
+		n.length = longest + 1
 	}
+	return n.length
 }
 
 // Req: P-16, P-16b, P-16c

@@ -79,11 +79,11 @@ type writerModel struct {
 
 	violation string
 	reached   int
-	// ended are the states that were checked for rule 2.
-	ended map[doubled]bool
+	// served has the known results of reconcile.
+	served map[doubled]doubled
 }
 
-func podUID(i int) types.UID { return types.UID(fmt.Sprint("pod-", i)) }
+func podUID(i int) types.UID { return [...]types.UID{"pod-0", "pod-1"}[i] }
 
 func (m *writerModel) fail(w doubled, format string, args ...any) {
 	if m.violation == "" {
@@ -122,8 +122,25 @@ func (w *doubled) contacts() []runtimelink.Contact {
 	return all
 }
 
-// serve lets the server decide, store the status and set the order.
+// serve calls reconcile with the part of a state that the server knows, or uses a known result.
 func (m *writerModel) serve(w doubled) doubled {
+	visible := w
+	visible.order, visible.overwritten, visible.left = api.Order{}, false, 0
+	for i := range visible.runtimes {
+		r := &visible.runtimes[i]
+		r.is, r.cut, r.old = saying{}, false, false
+	}
+	next, known := m.served[visible]
+	if !known {
+		next = m.reconcile(visible)
+		m.served[visible] = next
+	}
+	next.runtimes, next.overwritten, next.left = w.runtimes, w.overwritten, w.left
+	return next
+}
+
+// reconcile lets the server decide, store the status and set the order.
+func (m *writerModel) reconcile(w doubled) doubled {
 	unit := unitIn(w.state)
 	unit.Spec.OnRuntimeLost = m.policy
 	unit.Status.RuntimePodUID = w.writer
@@ -289,11 +306,6 @@ func (m *writerModel) check(w doubled) {
 	if writers > 1 {
 		m.fail(w, "two runtimes may write")
 	}
-	w.left = 0
-	if m.ended[w] {
-		return
-	}
-	m.ended[w] = true
 	end := w
 	for before := (doubled{}); end != before; {
 		before, end = end, m.serve(end)
@@ -320,20 +332,28 @@ func (m *writerModel) check(w doubled) {
 }
 
 func (m *writerModel) explore(left uint8) {
+	m.served = map[doubled]doubled{}
 	begins := doubled{state: isa88.Running, writer: podUID(0), commanded: true, left: left}
 	begins.runtimes[0].runs = true
 	begins = m.deliver(m.serve(begins.hear(0)), 0).hear(0)
-	m.ended = map[doubled]bool{}
-	seen := map[doubled]struct{}{begins: {}}
-	line := []doubled{begins}
+	// seen has the most events left with which a state was reached. That covers all lower numbers.
+	seen := map[doubled]uint8{}
+	var line []*doubled
+	push := func(w doubled) {
+		key := w
+		key.left = 0
+		most, known := seen[key]
+		if !known {
+			m.check(w)
+		}
+		if !known || w.left > most {
+			seen[key] = w.left
+			line = append(line, new(w))
+		}
+	}
+	push(begins)
 	for i := 0; i < len(line) && m.violation == ""; i++ {
-		m.check(line[i])
-		m.steps(line[i], func(n doubled) {
-			if _, ok := seen[n]; !ok {
-				seen[n] = struct{}{}
-				line = append(line, n)
-			}
-		})
+		m.steps(*line[i], push)
 	}
 	m.reached = len(seen)
 }

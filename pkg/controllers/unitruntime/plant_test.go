@@ -62,7 +62,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	t.Helper()
 	p := &plant{
 		t:        t,
-		host:     fake.NewClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
+		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
 		ours:     physicalfake.NewSimpleClientset(),
 		clock:    clocktesting.NewFakeClock(begin()),
 		silent:   time.Hour,

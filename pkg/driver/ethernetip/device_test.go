@@ -768,6 +768,8 @@ func TestMutatedRepliesDoNotPanic(t *testing.T) {
 			}
 			cancel()
 			_ = d.Close()
+			// The device must see the end of this connection, because the next driver uses the same numbers.
+			synctest.Wait()
 		}
 		dev.Mutate(nil)
 		mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))

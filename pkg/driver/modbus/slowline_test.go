@@ -36,7 +36,8 @@ func TestMissingUnitDoesNotAffectOthers(t *testing.T) {
 		known bool
 	}{
 		{"the gateway waits as long as the timeout", request, false},
-		{"known gateway that waits longer", 2 * request, true},
+		// After two timeouts, the driver closes the connection. The reply must not come at the same instant.
+		{"known gateway that waits longer", 2*request - time.Millisecond, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

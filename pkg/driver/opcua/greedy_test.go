@@ -17,21 +17,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// heapBytes returns a metric of the Go runtime.
-func heapBytes(name string) int64 {
-	sample := []metrics.Sample{{Name: name}}
-	metrics.Read(sample)
-	return int64(sample[0].Value.Uint64())
-}
-
 // heapInUse returns the size of the heap. Above a limit, it first removes the garbage, whose amount depends on timing.
-func heapInUse(limit int64) int64 {
-	const objects = "/memory/classes/heap/objects:bytes"
-	if size := heapBytes(objects); size <= limit {
-		return size
+func heapInUse(limit uint64) uint64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	metrics.Read(sample)
+	if sample[0].Value.Uint64() > limit {
+		runtime.GC()
+		metrics.Read(sample)
 	}
-	runtime.GC()
-	return heapBytes(objects)
+	return sample[0].Value.Uint64()
 }
 
 // refer returns a reference to a node.
@@ -235,6 +229,7 @@ func TestLargeArrayMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, nested := range []bool{false, true} {
 			f := newFixture(t)
+			var array []byte
 			f.spoil = func(stage string, reply []byte) []byte {
 				if stage != "Read" {
 					return reply
@@ -257,20 +252,25 @@ func TestLargeArrayMemory(t *testing.T) {
 					body = binary.LittleEndian.AppendUint32(body, n)
 					body = append(body, make([]byte, n)...)
 				}
+				array = body[at+5:]
 				return inChunks(append(reply[:24:24], body...))
 			}
 			f.serve()
 			config := f.plain()
 			config.Timeout = time.Minute
 			dev := opened(t, testDriver(Options{}), config)
-			const allocated = "/gc/heap/allocs:bytes"
-			before := heapBytes(allocated)
 			if _, err := dev.Check(t.Context()); driver.ReasonOf(err) != driver.ReasonProtocolError {
 				t.Errorf("nested %v: have %v, want ProtocolError", nested, err)
 			}
-			if grew := (heapBytes(allocated) - before) >> 20; grew > 64 {
-				t.Errorf("nested %v: have %d MiB for a reply of 3 MiB, want at most 64", nested, grew)
+			// The check has dropped the decoded value, so decode it again.
+			limit := heapInUse(0) + 8<<20
+			d := decoder{b: array}
+			value := d.variant(0)
+			if heapInUse(limit) > limit || d.err != nil {
+				t.Errorf("nested %v: a reply of 3 MiB takes more than 8 MiB, or has the error %v", nested, d.err)
 			}
+			runtime.KeepAlive(value)
+			runtime.KeepAlive(array)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -196,10 +197,10 @@ func TestIndexIsFastForLargeObjects(t *testing.T) {
 		for n := range 40 {
 			x.Changed(nil, many(fmt.Sprint("mixer-", n), 1, address))
 		}
-		began, press := time.Now(), module("press", reference)
+		began, press := cpuTime(t), module("press", reference)
 		x.Changed(nil, press)
 		conflicts := x.Conflicts(press)
-		if took := time.Since(began); took > 15*time.Second || len(conflicts) == 0 || len(conflicts) > 100_000 {
+		if took := cpuTime(t) - began; took > 15*time.Second || len(conflicts) == 0 || len(conflicts) > 100_000 {
 			t.Errorf("%s: %d conflicts after %s", name, len(conflicts), took)
 		}
 	}
@@ -252,4 +253,14 @@ func TestSameDevice(t *testing.T) {
 			t.Errorf("%s: the same device is %t", name, !tc.same)
 		}
 	}
+}
+
+// cpuTime returns how long this process has computed. Other processes do not affect it.
+func cpuTime(t *testing.T) time.Duration {
+	t.Helper()
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano())
 }

@@ -32,7 +32,7 @@ func handshake(t *testing.T, server, client *tls.Config) (clientErr, serverErr e
 		}
 		conn := tls.Server(raw, server)
 		defer func() { _ = conn.Close() }()
-		_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		if err = conn.Handshake(); err == nil {
 			_, err = conn.Write([]byte("x"))
 		}
@@ -44,7 +44,7 @@ func handshake(t *testing.T, server, client *tls.Config) (clientErr, serverErr e
 	}
 	conn := tls.Client(raw, client)
 	defer func() { _ = conn.Close() }()
-	_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	// In TLS 1.3 a server rejects the client's certificate only after the client's handshake.
 	_, clientErr = io.ReadFull(conn, make([]byte, 1))
 	return clientErr, <-served

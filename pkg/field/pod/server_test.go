@@ -12,14 +12,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
 
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
+
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
 
 const namespace = "site-a"
 
@@ -52,10 +57,14 @@ func program(t *testing.T, work ...func(context.Context)) Program {
 
 func serve(t *testing.T, p Program) (s *Server, stop func() error) {
 	t.Helper()
-	s, err := Listen("127.0.0.1:0", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	listen := func() net.Listener {
+		listener, err := network.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return listener
 	}
+	s = &Server{api: listen(), health: listen()}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(ctx, p) }()
@@ -107,37 +116,40 @@ func TestProgramIsNotReadyWithoutValidCertificate(t *testing.T) {
 
 // Req: P-11
 func TestServeStopsInOrderWithOpenStreams(t *testing.T) {
-	var readyAtTheEnd atomic.Int64
-	health := make(chan string, 1)
-	p := program(t, func(ctx context.Context) {
-		<-ctx.Done()
-		response, err := http.Get(<-health + "/readyz")
-		if err == nil {
-			readyAtTheEnd.Store(int64(response.StatusCode))
-			_ = response.Body.Close()
+	synctest.Test(t, func(t *testing.T) {
+		client := &http.Client{Transport: &http.Transport{DialContext: network.Dial}}
+		var readyAtTheEnd atomic.Int64
+		health := make(chan string, 1)
+		p := program(t, func(ctx context.Context) {
+			<-ctx.Done()
+			response, err := client.Get(<-health + "/readyz")
+			if err == nil {
+				readyAtTheEnd.Store(int64(response.StatusCode))
+				_ = response.Body.Close()
+			}
+		})
+		s, stop := serve(t, p)
+		url := "http://" + s.health.Addr().String()
+		if response, err := client.Get(url + "/readyz"); err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("ready: %v, %v", response, err)
+		}
+		stream, err := client.Get(url + "/stream")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = stream.Body.Close() }()
+		health <- url
+		began := time.Now()
+		if err := stop(); err != nil {
+			t.Errorf("have %v, want no error", err)
+		}
+		if took := time.Since(began); took >= shutdownTimeout {
+			t.Errorf("have %s until the end with an open stream, want less than shutdownTimeout", took)
+		}
+		if code := readyAtTheEnd.Load(); code != http.StatusServiceUnavailable {
+			t.Errorf("have %d from /readyz while the program was stopping, want 503", code)
 		}
 	})
-	s, stop := serve(t, p)
-	url := "http://" + s.health.Addr().String()
-	if response, err := http.Get(url + "/readyz"); err != nil || response.StatusCode != http.StatusOK {
-		t.Fatalf("ready: %v, %v", response, err)
-	}
-	stream, err := http.Get(url + "/stream")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = stream.Body.Close() }()
-	health <- url
-	began := time.Now()
-	if err := stop(); err != nil {
-		t.Errorf("have %v, want no error", err)
-	}
-	if took := time.Since(began); took >= shutdownTimeout {
-		t.Errorf("have %s until the end with an open stream, want less than shutdownTimeout", took)
-	}
-	if code := readyAtTheEnd.Load(); code != http.StatusServiceUnavailable {
-		t.Errorf("have %d from /readyz while the program was stopping, want 503", code)
-	}
 }
 
 func TestServeReturnsWhenListenerFails(t *testing.T) {
@@ -153,32 +165,30 @@ func TestServeReturnsWhenListenerFails(t *testing.T) {
 
 // Req: P-11 (clients cannot block the health checks of the pod)
 func TestSilentClientsAreDisconnected(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes longer than BodyTimeout")
-	}
-	s, _ := serve(t, program(t))
-	var all sync.WaitGroup
-	for name, sent := range map[string]string{
-		"nothing":              "",
-		"half a header":        "GET /livez HTTP/1.1\r\nHost: x\r\n",
-		"a body that is late":  "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n",
-		"a chunk that is late": "POST /livez HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab",
-	} {
-		for _, to := range []net.Listener{s.api, s.health} {
-			all.Go(func() {
-				if err := sendAndWait(to.Addr().String(), sent); err != nil {
-					t.Errorf("a client that sends %s: %v", name, err)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := serve(t, program(t))
+		var all sync.WaitGroup
+		for name, sent := range map[string]string{
+			"nothing":              "",
+			"half a header":        "GET /livez HTTP/1.1\r\nHost: x\r\n",
+			"a body that is late":  "GET /livez HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n",
+			"a chunk that is late": "POST /livez HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab",
+		} {
+			for _, to := range []net.Listener{s.api, s.health} {
+				all.Go(func() {
+					if err := sendAndWait(to.Addr().String(), sent); err != nil {
+						t.Errorf("a client that sends %s: %v", name, err)
+					}
+				})
+			}
 		}
-	}
-	all.Wait()
+		all.Wait()
+	})
 }
 
 // sendAndWait sends a text and then nothing. It returns an error if the connection stays open.
 func sendAndWait(address, sent string) error {
-	conn, err := net.Dial("tcp", address)
+	conn, err := network.Dial(context.Background(), "tcp", address)
 	if err != nil {
 		return err
 	}
@@ -193,29 +203,31 @@ func sendAndWait(address, sent string) error {
 
 // Req: I-06
 func TestMetricsCollectorReadsOnlyMetrics(t *testing.T) {
-	ca := probetest.NewAuthority(t)
-	p := program(t)
-	p.Credentials = ca.Credentials(t, ca.Namespace(t, namespace))
-	s, _ := serve(t, p)
-	get := func(uri, path string) string {
-		t.Helper()
-		client := peer.HTTPClient(namespace, ca.Credentials(t, ca.Issue(t, "", uri, time.Hour)), (&net.Dialer{}).DialContext, false, 0)
-		response, err := client.Get("https://" + s.api.Addr().String() + path)
-		if err != nil {
-			return "refused"
+	synctest.Test(t, func(t *testing.T) {
+		ca := probetest.NewAuthority(t)
+		p := program(t)
+		p.Credentials = ca.Credentials(t, ca.Namespace(t, namespace))
+		s, _ := serve(t, p)
+		get := func(uri, path string) string {
+			t.Helper()
+			client := peer.HTTPClient(namespace, ca.Credentials(t, ca.Issue(t, "", uri, time.Hour)), network.Dial, false, 0)
+			response, err := client.Get("https://" + s.api.Addr().String() + path)
+			if err != nil {
+				return "refused"
+			}
+			_ = response.Body.Close()
+			return response.Status
 		}
-		_ = response.Body.Close()
-		return response.Status
-	}
-	for _, tc := range []struct{ uri, path, want string }{
-		{authority.CollectorURI(namespace), MetricsPath, "200 OK"},
-		{authority.CollectorURI(namespace), "/v1/tags", "403 Forbidden"},
-		{authority.CollectorURI(namespace), "/v1/metrics", "403 Forbidden"},
-		{authority.CollectorURI("site-b"), MetricsPath, "refused"},
-		{authority.NamespaceURI(namespace), "/v1/tags", "200 OK"},
-	} {
-		if got := get(tc.uri, tc.path); got != tc.want {
-			t.Errorf("%s with %s: have %s, want %s", tc.path, tc.uri, got, tc.want)
+		for _, tc := range []struct{ uri, path, want string }{
+			{authority.CollectorURI(namespace), MetricsPath, "200 OK"},
+			{authority.CollectorURI(namespace), "/v1/tags", "403 Forbidden"},
+			{authority.CollectorURI(namespace), "/v1/metrics", "403 Forbidden"},
+			{authority.CollectorURI("site-b"), MetricsPath, "refused"},
+			{authority.NamespaceURI(namespace), "/v1/tags", "200 OK"},
+		} {
+			if got := get(tc.uri, tc.path); got != tc.want {
+				t.Errorf("%s with %s: have %s, want %s", tc.path, tc.uri, got, tc.want)
+			}
 		}
-	}
+	})
 }

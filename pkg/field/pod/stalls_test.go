@@ -3,6 +3,7 @@ package pod
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/utils/clock"
@@ -52,25 +53,27 @@ func TestLongestStall(t *testing.T) {
 }
 
 func TestStallDetectorStopsWithItsContext(t *testing.T) {
-	p := NewStallDetector(clock.RealClock{})
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan struct{})
-	go func() { defer close(ended); p.Run(ctx) }()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
-		p.mu.Lock()
-		beats := !p.last.IsZero()
-		p.mu.Unlock()
-		if beats {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		p := NewStallDetector(clock.RealClock{})
+		ctx, cancel := context.WithCancel(t.Context())
+		ended := make(chan struct{})
+		go func() { defer close(ended); p.Run(ctx) }()
+		for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+			p.mu.Lock()
+			beats := !p.last.IsZero()
+			p.mu.Unlock()
+			if beats {
+				break
+			}
+			if time.Now().After(end) {
+				t.Fatal("have no beat, want a running detector")
+			}
 		}
-		if time.Now().After(end) {
-			t.Fatal("have no beat, want a running detector")
+		cancel()
+		<-ended
+		time.Sleep(interval + 2*minStall)
+		if d := p.LongestStall(time.Now()); d != 0 {
+			t.Errorf("have a stall of %s after the end, want 0", d)
 		}
-	}
-	cancel()
-	<-ended
-	time.Sleep(interval + 2*minStall)
-	if d := p.LongestStall(time.Now()); d != 0 {
-		t.Errorf("have a stall of %s after the end, want 0", d)
-	}
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -66,7 +65,7 @@ func TestStateHasPresentedCertificate(t *testing.T) {
 	if !state.Connected || state.Certificate == nil {
 		t.Errorf("have %+v, want Online with the certificate", state)
 	}
-	web := httptest.NewServer(p.Handler())
+	web := serveHTTP(t, p.Handler())
 	defer web.Close()
 	_, text := get(t, web.URL+api.ChannelsPath("uid-1")+"?values=true&filter=*Pressure")
 	var page api.ChannelPage

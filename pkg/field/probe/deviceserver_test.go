@@ -7,10 +7,10 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -28,7 +28,7 @@ func post(t *testing.T, url string, body any) (int, string) {
 		}
 		raw = string(marshalled)
 	}
-	response, err := http.Post(url, "application/json", strings.NewReader(raw))
+	response, err := httpClient().Post(url, "application/json", strings.NewReader(raw))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func shared(t *testing.T) (*site, *fakeDevice, string) {
 	s := newSite(t)
 	d := s.device("tcp://a")
 	s.apply(t, entry("a", "tcp://a", 1))
-	server := httptest.NewServer(s.Handler())
+	server := serveHTTP(t, s.Handler())
 	t.Cleanup(server.Close)
 	return s, d, server.URL
 }
@@ -57,112 +57,118 @@ func write(sequence uint64, value string) api.WriteRequest {
 
 // Req: P-14, P-13
 func TestClientsReadAndWriteThroughProbe(t *testing.T) {
-	_, d, url := shared(t)
-	var asked []driver.Channel
-	d.read = func(_ context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-		asked = channels
-		return []driver.Sample{
-			{Value: int16(-2), Status: 0x00300000},
-			driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register")}),
-		}, nil
-	}
-	channels := []api.Channel{{Name: "a", Address: "holding:0", DataType: driver.Int16, WordOrder: "CDAB", Count: 1, Access: driver.AccessRead}, {Address: "holding:9"}}
-	code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels})
-	const want = `{"samples":[{"value":{"type":"int16","text":"-2"},"status":3145728},{"status":2156462080,"error":{"reason":"ConfigurationError","answered":true,"message":"no such register"}}]}`
-	if code != http.StatusOK || answer != want {
-		t.Errorf("read: %d %s", code, answer)
-	}
-	if len(asked) != 2 || asked[0] != channels[0].Driver() {
-		t.Errorf("have channels %+v, want the 2 requested channels", asked)
-	}
-	d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) {
-		return nil, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
-	}
-	if code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels}); code != http.StatusOK || answer != `{"error":{"reason":"Timeout","message":"no answer"}}` {
-		t.Errorf("read over a link that is down: %d %s", code, answer)
-	}
-	d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) { panic("unexpected bytes") }
-	if code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels}); code != http.StatusOK || !strings.Contains(answer, "ProtocolError") {
-		t.Errorf("read by a driver that panics: %d %s", code, answer)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, d, url := shared(t)
+		var asked []driver.Channel
+		d.read = func(_ context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+			asked = channels
+			return []driver.Sample{
+				{Value: int16(-2), Status: 0x00300000},
+				driver.Refused(&driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: errors.New("no such register")}),
+			}, nil
+		}
+		channels := []api.Channel{{Name: "a", Address: "holding:0", DataType: driver.Int16, WordOrder: "CDAB", Count: 1, Access: driver.AccessRead}, {Address: "holding:9"}}
+		code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels})
+		const want = `{"samples":[{"value":{"type":"int16","text":"-2"},"status":3145728},{"status":2156462080,"error":{"reason":"ConfigurationError","answered":true,"message":"no such register"}}]}`
+		if code != http.StatusOK || answer != want {
+			t.Errorf("read: %d %s", code, answer)
+		}
+		if len(asked) != 2 || asked[0] != channels[0].Driver() {
+			t.Errorf("have channels %+v, want the 2 requested channels", asked)
+		}
+		d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) {
+			return nil, &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
+		}
+		if code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels}); code != http.StatusOK || answer != `{"error":{"reason":"Timeout","message":"no answer"}}` {
+			t.Errorf("read over a link that is down: %d %s", code, answer)
+		}
+		d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) { panic("unexpected bytes") }
+		if code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: channels}); code != http.StatusOK || !strings.Contains(answer, "ProtocolError") {
+			t.Errorf("read by a driver that panics: %d %s", code, answer)
+		}
 
-	wrote := map[string]any{}
-	d.write = func(_ context.Context, channel driver.Channel, value any) error {
-		wrote[channel.Address] = value
-		return nil
-	}
-	if code, answer := post(t, url+api.WritePath("uid-a"), write(1, "open")); code != http.StatusOK || answer != "{}" || wrote["holding:0"] != "open" {
-		t.Errorf("write: %d %s, wrote %v", code, answer, wrote)
-	}
-	d.write = func(context.Context, driver.Channel, any) error {
-		return &driver.Error{Reason: driver.ReasonAccessDenied, Answered: true, Err: errors.New("not you")}
-	}
-	if code, answer := post(t, url+api.WritePath("uid-a"), write(2, "open")); code != http.StatusOK || answer != `{"error":{"reason":"AccessDenied","answered":true,"message":"not you"}}` {
-		t.Errorf("refused write: %d %s", code, answer)
-	}
-	if code, answer := post(t, url+api.CheckPath("uid-a"), api.CheckRequest{}); code != http.StatusOK || answer != "{}" {
-		t.Errorf("check: %d %s", code, answer)
-	}
-	d.setCheck(refuses)
-	if code, answer := post(t, url+api.CheckPath("uid-a"), api.CheckRequest{}); code != http.StatusOK || !strings.Contains(answer, `"reason":"Refused"`) {
-		t.Errorf("failed check: %d %s", code, answer)
-	}
+		wrote := map[string]any{}
+		d.write = func(_ context.Context, channel driver.Channel, value any) error {
+			wrote[channel.Address] = value
+			return nil
+		}
+		if code, answer := post(t, url+api.WritePath("uid-a"), write(1, "open")); code != http.StatusOK || answer != "{}" || wrote["holding:0"] != "open" {
+			t.Errorf("write: %d %s, wrote %v", code, answer, wrote)
+		}
+		d.write = func(context.Context, driver.Channel, any) error {
+			return &driver.Error{Reason: driver.ReasonAccessDenied, Answered: true, Err: errors.New("not you")}
+		}
+		if code, answer := post(t, url+api.WritePath("uid-a"), write(2, "open")); code != http.StatusOK || answer != `{"error":{"reason":"AccessDenied","answered":true,"message":"not you"}}` {
+			t.Errorf("refused write: %d %s", code, answer)
+		}
+		if code, answer := post(t, url+api.CheckPath("uid-a"), api.CheckRequest{}); code != http.StatusOK || answer != "{}" {
+			t.Errorf("check: %d %s", code, answer)
+		}
+		d.setCheck(refuses)
+		if code, answer := post(t, url+api.CheckPath("uid-a"), api.CheckRequest{}); code != http.StatusOK || !strings.Contains(answer, `"reason":"Refused"`) {
+			t.Errorf("failed check: %d %s", code, answer)
+		}
+	})
 }
 
 // Req: P-15
 func TestWritesAreExecutedOnceAndInOrder(t *testing.T) {
-	_, d, url := shared(t)
-	var mu sync.Mutex
-	var wrote []any
-	began, goOn := make(chan struct{}, 9), make(chan struct{})
-	d.write = func(_ context.Context, _ driver.Channel, value any) error {
-		began <- struct{}{}
-		<-goOn
-		mu.Lock()
-		defer mu.Unlock()
-		wrote = append(wrote, value)
-		return nil
-	}
-	const notSent = `{"error":{"reason":"NotMeasured","message":"not sent: `
-	var others sync.WaitGroup
-	answers := make([]string, 3)
-	others.Go(func() { _, answers[0] = post(t, url+api.WritePath("uid-a"), write(1, "first")) })
-	<-began
-	// The second write waits for its turn while the third one arrives.
-	others.Go(func() { _, answers[1] = post(t, url+api.WritePath("uid-a"), write(2, "second")) })
-	time.Sleep(50 * time.Millisecond)
-	others.Go(func() { _, answers[2] = post(t, url+api.WritePath("uid-a"), write(3, "hold")) })
-	time.Sleep(50 * time.Millisecond)
-	close(goOn)
-	others.Wait()
-	if answers[0] != "{}" || !strings.HasPrefix(answers[1], notSent) || answers[2] != "{}" {
-		t.Errorf("answers %q", answers)
-	}
-	for _, again := range []uint64{1, 2, 3} {
-		if code, answer := post(t, url+api.WritePath("uid-a"), write(again, "again")); code != http.StatusOK || !strings.HasPrefix(answer, notSent) {
-			t.Errorf("write %d again: %d %s", again, code, answer)
+	synctest.Test(t, func(t *testing.T) {
+		_, d, url := shared(t)
+		var mu sync.Mutex
+		var wrote []any
+		began, goOn := make(chan struct{}, 9), make(chan struct{})
+		d.write = func(_ context.Context, _ driver.Channel, value any) error {
+			began <- struct{}{}
+			<-goOn
+			mu.Lock()
+			defer mu.Unlock()
+			wrote = append(wrote, value)
+			return nil
 		}
-	}
-	other := write(1, "of another")
-	other.Client = "another runtime"
-	if _, answer := post(t, url+api.WritePath("uid-a"), other); answer != "{}" {
-		t.Errorf("another client's first write: have %s, want {}", answer)
-	}
-	if len(wrote) != 3 || wrote[0] != "first" || wrote[1] != "hold" || wrote[2] != "of another" {
-		t.Errorf("wrote %v", wrote)
-	}
+		const notSent = `{"error":{"reason":"NotMeasured","message":"not sent: `
+		var others sync.WaitGroup
+		answers := make([]string, 3)
+		others.Go(func() { _, answers[0] = post(t, url+api.WritePath("uid-a"), write(1, "first")) })
+		<-began
+		// The second write waits for its turn while the third one arrives.
+		others.Go(func() { _, answers[1] = post(t, url+api.WritePath("uid-a"), write(2, "second")) })
+		time.Sleep(50 * time.Millisecond)
+		others.Go(func() { _, answers[2] = post(t, url+api.WritePath("uid-a"), write(3, "hold")) })
+		time.Sleep(50 * time.Millisecond)
+		close(goOn)
+		others.Wait()
+		if answers[0] != "{}" || !strings.HasPrefix(answers[1], notSent) || answers[2] != "{}" {
+			t.Errorf("answers %q", answers)
+		}
+		for _, again := range []uint64{1, 2, 3} {
+			if code, answer := post(t, url+api.WritePath("uid-a"), write(again, "again")); code != http.StatusOK || !strings.HasPrefix(answer, notSent) {
+				t.Errorf("write %d again: %d %s", again, code, answer)
+			}
+		}
+		other := write(1, "of another")
+		other.Client = "another runtime"
+		if _, answer := post(t, url+api.WritePath("uid-a"), other); answer != "{}" {
+			t.Errorf("another client's first write: have %s, want {}", answer)
+		}
+		if len(wrote) != 3 || wrote[0] != "first" || wrote[1] != "hold" || wrote[2] != "of another" {
+			t.Errorf("wrote %v", wrote)
+		}
+	})
 }
 
 // Req: P-15
 func TestOrderOfWritesSurvivesSpecificationChange(t *testing.T) {
-	s, d, url := shared(t)
-	writes := 0
-	d.write = func(context.Context, driver.Channel, any) error { writes++; return nil }
-	post(t, url+api.WritePath("uid-a"), write(5, "new"))
-	s.apply(t, strings.Replace(entry("a", "tcp://a", 2), `"protocol"`, `"probe":{"period":"2s"},"protocol"`, 1))
-	if _, answer := post(t, url+api.WritePath("uid-a"), write(4, "old")); !strings.Contains(answer, "not sent") || writes != 1 {
-		t.Errorf("an old write after the change: %s, %d writes", answer, writes)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s, d, url := shared(t)
+		writes := 0
+		d.write = func(context.Context, driver.Channel, any) error { writes++; return nil }
+		post(t, url+api.WritePath("uid-a"), write(5, "new"))
+		s.apply(t, strings.Replace(entry("a", "tcp://a", 2), `"protocol"`, `"probe":{"period":"2s"},"protocol"`, 1))
+		if _, answer := post(t, url+api.WritePath("uid-a"), write(4, "old")); !strings.Contains(answer, "not sent") || writes != 1 {
+			t.Errorf("an old write after the change: %s, %d writes", answer, writes)
+		}
+	})
 }
 
 // Req: P-11
@@ -209,39 +215,43 @@ func TestDeviceRequestsNeedSupervisedModule(t *testing.T) {
 
 // Req: P-11, P-13
 func TestRemovedModuleEndsUsesBeforeClosingDevice(t *testing.T) {
-	s, d, url := shared(t)
-	began := make(chan struct{})
-	closedWhileRead := false
-	d.read = func(ctx context.Context, _ []driver.Channel) ([]driver.Sample, error) {
-		close(began)
-		<-ctx.Done()
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		closedWhileRead = d.closed > 0
-		return nil, ctx.Err()
-	}
-	var answer string
-	var reading sync.WaitGroup
-	reading.Go(func() {
-		_, answer = post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}})
+	synctest.Test(t, func(t *testing.T) {
+		s, d, url := shared(t)
+		began := make(chan struct{})
+		closedWhileRead := false
+		d.read = func(ctx context.Context, _ []driver.Channel) ([]driver.Sample, error) {
+			close(began)
+			<-ctx.Done()
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			closedWhileRead = d.closed > 0
+			return nil, ctx.Err()
+		}
+		var answer string
+		var reading sync.WaitGroup
+		reading.Go(func() {
+			_, answer = post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}})
+		})
+		<-began
+		s.apply(t)
+		reading.Wait()
+		if closedWhileRead || !strings.Contains(answer, "NotMeasured") {
+			t.Errorf("closed while it was read: %v; the response was %s", closedWhileRead, answer)
+		}
 	})
-	<-began
-	s.apply(t)
-	reading.Wait()
-	if closedWhileRead || !strings.Contains(answer, "NotMeasured") {
-		t.Errorf("closed while it was read: %v; the response was %s", closedWhileRead, answer)
-	}
 }
 
 // Req: P-11
 func TestDeviceRequestEndsAtItsTimeout(t *testing.T) {
-	_, d, url := shared(t)
-	d.read = func(ctx context.Context, _ []driver.Channel) ([]driver.Sample, error) {
-		<-ctx.Done()
-		return nil, driver.LinkError(ctx.Err(), "a")
-	}
-	code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}, TimeoutMilliseconds: 50})
-	if code != http.StatusOK || !strings.Contains(answer, "Timeout") {
-		t.Errorf("%d %s", code, answer)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, d, url := shared(t)
+		d.read = func(ctx context.Context, _ []driver.Channel) ([]driver.Sample, error) {
+			<-ctx.Done()
+			return nil, driver.LinkError(ctx.Err(), "a")
+		}
+		code, answer := post(t, url+api.ReadPath("uid-a"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}, TimeoutMilliseconds: 50})
+		if code != http.StatusOK || !strings.Contains(answer, "Timeout") {
+			t.Errorf("%d %s", code, answer)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -18,11 +19,30 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
 )
+
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
+
+func serveHTTP(t *testing.T, handler http.Handler) *httptest.Server {
+	t.Helper()
+	listener, err := network.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	return server
+}
+
+func httpClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: network.Dial, DisableKeepAlives: true}}
+}
 
 func serverOf(t *testing.T, c clock.WithTicker) (*Probe, *prometheus.Registry, *httptest.Server) {
 	t.Helper()
@@ -32,14 +52,14 @@ func serverOf(t *testing.T, c clock.WithTicker) (*Probe, *prometheus.Registry, *
 		Clock: c, Seed: 1, BootID: "boot", Log: logr.Discard(), Registry: registry,
 	})
 	t.Cleanup(p.Stop)
-	server := httptest.NewServer(p.Handler())
+	server := serveHTTP(t, p.Handler())
 	t.Cleanup(server.Close)
 	return p, registry, server
 }
 
 func get(t *testing.T, url string) (*http.Response, string) {
 	t.Helper()
-	response, err := http.Get(url)
+	response, err := httpClient().Get(url)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,127 +73,135 @@ func get(t *testing.T, url string) (*http.Response, string) {
 
 // Req: P-11
 func TestWatchSendsSnapshotChangesAndHeartbeats(t *testing.T) {
-	// Only the heartbeat uses this clock, so the test controls all events.
-	fake := clocktesting.NewFakeClock(time.Unix(1000, 0))
-	p, _, server := serverOf(t, fake)
-	p.Apply(&Config{Hash: "h1"})
-	p.states.set(api.ModuleState{Name: "b", Reason: "Measuring"}, time.Second)
-	p.states.set(api.ModuleState{Name: "a", Found: true, Connected: true, MeasuredAt: fake.Now()}, time.Second)
+	synctest.Test(t, func(t *testing.T) {
+		// Only the heartbeat uses this clock, so the test controls all events.
+		fake := clocktesting.NewFakeClock(time.Unix(1000, 0))
+		p, _, server := serverOf(t, fake)
+		p.Apply(&Config{Hash: "h1"})
+		p.states.set(api.ModuleState{Name: "b", Reason: "Measuring"}, time.Second)
+		p.states.set(api.ModuleState{Name: "a", Found: true, Connected: true, MeasuredAt: fake.Now()}, time.Second)
 
-	response, err := http.Get(server.URL + api.ModulesPath + "?watch=true")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = response.Body.Close() }()
-	lines := bufio.NewScanner(response.Body)
-	read := func(want api.EventType) api.Event {
-		t.Helper()
-		if !lines.Scan() {
-			t.Fatalf("the stream ended: %v", lines.Err())
-		}
-		var e api.Event
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			t.Fatal(err)
-		}
-		if e.Type != want || e.Probe.BootID != "boot" || e.Probe.ConfigHash != "h1" || e.Probe.Time.IsZero() {
-			t.Fatalf("have event %+v, want a %s with boot id, hash and time", e, want)
-		}
-		return e
-	}
-
-	if e := read(api.Snapshot); len(e.Modules) != 2 || e.Modules[0].Name != "a" {
-		t.Errorf("have snapshot %+v, want a and b", e.Modules)
-	}
-	p.states.set(api.ModuleState{Name: "b", Found: true, Reason: "Timeout", MeasuredAt: fake.Now()}, time.Minute)
-	if e := read(api.Change); len(e.Modules) != 1 || e.Modules[0].Name != "b" || !e.Modules[0].Found {
-		t.Errorf("have change %+v, want b", e.Modules)
-	}
-	fake.Step(2 * time.Second)
-	if e := read(api.Heartbeat); len(e.Stale) != 1 || e.Stale[0] != "a" || len(e.Modules) != 0 {
-		t.Errorf("have heartbeat %+v, want a to be stale", e)
-	}
-	p.states.remove("a")
-	if e := read(api.Change); len(e.Removed) != 1 || e.Removed[0] != "a" {
-		t.Errorf("have change %+v, want a removed", e)
-	}
-}
-
-func TestInvalidRequestsAreRejected(t *testing.T) {
-	_, _, server := serverOf(t, clock.RealClock{})
-	for _, c := range []struct {
-		path string
-		code int
-	}{
-		{"/", http.StatusNotFound},
-		{"/v1/modules/../../etc/passwd", http.StatusNotFound},
-		{"/v1/modules?watch=perhaps", http.StatusBadRequest},
-		{"/v1/modules?watch=false", http.StatusOK},
-		{"/v1/modules", http.StatusOK},
-	} {
-		if response, body := get(t, server.URL+c.path); response.StatusCode != c.code {
-			t.Errorf("GET %s: have %d %s, want %d", c.path, response.StatusCode, body, c.code)
-		}
-	}
-	response, err := http.Post(server.URL+api.ModulesPath, "application/json", strings.NewReader("{}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = response.Body.Close()
-	if response.StatusCode != http.StatusMethodNotAllowed {
-		t.Errorf("POST: have %d, want 405", response.StatusCode)
-	}
-}
-
-func TestNumberOfWatchesIsLimited(t *testing.T) {
-	_, _, server := serverOf(t, clock.RealClock{})
-	for range maxWatches {
-		response, err := http.Get(server.URL + api.ModulesPath + "?watch=1")
+		response, err := httpClient().Get(server.URL + api.ModulesPath + "?watch=true")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = response.Body.Close() }()
-		if response.StatusCode != http.StatusOK {
-			t.Fatalf("watch within the limit: have %d, want 200", response.StatusCode)
+		lines := bufio.NewScanner(response.Body)
+		read := func(want api.EventType) api.Event {
+			t.Helper()
+			if !lines.Scan() {
+				t.Fatalf("the stream ended: %v", lines.Err())
+			}
+			var e api.Event
+			if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
+				t.Fatal(err)
+			}
+			if e.Type != want || e.Probe.BootID != "boot" || e.Probe.ConfigHash != "h1" || e.Probe.Time.IsZero() {
+				t.Fatalf("have event %+v, want a %s with boot id, hash and time", e, want)
+			}
+			return e
 		}
-	}
-	if response, _ := get(t, server.URL+api.ModulesPath+"?watch=1"); response.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("additional watch: have %d, want 503", response.StatusCode)
-	}
+
+		if e := read(api.Snapshot); len(e.Modules) != 2 || e.Modules[0].Name != "a" {
+			t.Errorf("have snapshot %+v, want a and b", e.Modules)
+		}
+		p.states.set(api.ModuleState{Name: "b", Found: true, Reason: "Timeout", MeasuredAt: fake.Now()}, time.Minute)
+		if e := read(api.Change); len(e.Modules) != 1 || e.Modules[0].Name != "b" || !e.Modules[0].Found {
+			t.Errorf("have change %+v, want b", e.Modules)
+		}
+		fake.Step(2 * time.Second)
+		if e := read(api.Heartbeat); len(e.Stale) != 1 || e.Stale[0] != "a" || len(e.Modules) != 0 {
+			t.Errorf("have heartbeat %+v, want a to be stale", e)
+		}
+		p.states.remove("a")
+		if e := read(api.Change); len(e.Removed) != 1 || e.Removed[0] != "a" {
+			t.Errorf("have change %+v, want a removed", e)
+		}
+	})
+}
+
+func TestInvalidRequestsAreRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, server := serverOf(t, clock.RealClock{})
+		for _, c := range []struct {
+			path string
+			code int
+		}{
+			{"/", http.StatusNotFound},
+			{"/v1/modules/../../etc/passwd", http.StatusNotFound},
+			{"/v1/modules?watch=perhaps", http.StatusBadRequest},
+			{"/v1/modules?watch=false", http.StatusOK},
+			{"/v1/modules", http.StatusOK},
+		} {
+			if response, body := get(t, server.URL+c.path); response.StatusCode != c.code {
+				t.Errorf("GET %s: have %d %s, want %d", c.path, response.StatusCode, body, c.code)
+			}
+		}
+		response, err := httpClient().Post(server.URL+api.ModulesPath, "application/json", strings.NewReader("{}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+		if response.StatusCode != http.StatusMethodNotAllowed {
+			t.Errorf("POST: have %d, want 405", response.StatusCode)
+		}
+	})
+}
+
+func TestNumberOfWatchesIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, server := serverOf(t, clock.RealClock{})
+		for range maxWatches {
+			response, err := httpClient().Get(server.URL + api.ModulesPath + "?watch=1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = response.Body.Close() }()
+			if response.StatusCode != http.StatusOK {
+				t.Fatalf("watch within the limit: have %d, want 200", response.StatusCode)
+			}
+		}
+		if response, _ := get(t, server.URL+api.ModulesPath+"?watch=1"); response.StatusCode != http.StatusServiceUnavailable {
+			t.Errorf("additional watch: have %d, want 503", response.StatusCode)
+		}
+	})
 }
 
 // Req: P-11
 func TestReadyzReportsMissingConfig(t *testing.T) {
-	p, registry, _ := serverOf(t, clock.RealClock{})
-	var missing error
-	health := httptest.NewServer(p.HealthHandler(registry, func() error { return missing }))
-	defer health.Close()
-	want := func(path string, code int, text string) {
-		t.Helper()
-		if response, body := get(t, health.URL+path); response.StatusCode != code || !strings.Contains(body, text) {
-			t.Errorf("GET %s: have %d %q, want %d %q", path, response.StatusCode, body, code, text)
+	synctest.Test(t, func(t *testing.T) {
+		p, registry, _ := serverOf(t, clock.RealClock{})
+		var missing error
+		health := serveHTTP(t, p.HealthHandler(registry, func() error { return missing }))
+		defer health.Close()
+		want := func(path string, code int, text string) {
+			t.Helper()
+			if response, body := get(t, health.URL+path); response.StatusCode != code || !strings.Contains(body, text) {
+				t.Errorf("GET %s: have %d %q, want %d %q", path, response.StatusCode, body, code, text)
+			}
 		}
-	}
-	want("/livez", 200, "ok")
-	want("/readyz", 503, "no valid config file")
-	want("/metrics", 200, "fieldplane_probe_config_valid 0")
-	p.Refuse(io.ErrUnexpectedEOF)
-	want("/readyz", 503, "no valid config file")
-	config, err := ParseConfig([]byte(`{"modules":[` + goodEntry + `]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.Apply(config)
-	want("/readyz", 200, "ok")
-	want("/metrics", 200, `fieldplane_probe_modules{state="Unknown"} 1`)
-	want("/metrics", 200, "fieldplane_probe_config_valid 1")
-	// An invalid file later does not make the probe unready: it continues to measure.
-	p.Refuse(io.ErrUnexpectedEOF)
-	want("/readyz", 200, "ok")
-	want("/metrics", 200, "fieldplane_probe_config_errors_total 2")
-	want("/metrics", 200, "fieldplane_probe_config_valid 0")
-	missing = io.EOF
-	want("/readyz", 503, "EOF")
-	want("/livez", 200, "ok")
+		want("/livez", 200, "ok")
+		want("/readyz", 503, "no valid config file")
+		want("/metrics", 200, "fieldplane_probe_config_valid 0")
+		p.Refuse(io.ErrUnexpectedEOF)
+		want("/readyz", 503, "no valid config file")
+		config, err := ParseConfig([]byte(`{"modules":[` + goodEntry + `]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Apply(config)
+		want("/readyz", 200, "ok")
+		want("/metrics", 200, `fieldplane_probe_modules{state="Unknown"} 1`)
+		want("/metrics", 200, "fieldplane_probe_config_valid 1")
+		// An invalid file later does not make the probe unready: it continues to measure.
+		p.Refuse(io.ErrUnexpectedEOF)
+		want("/readyz", 200, "ok")
+		want("/metrics", 200, "fieldplane_probe_config_errors_total 2")
+		want("/metrics", 200, "fieldplane_probe_config_valid 0")
+		missing = io.EOF
+		want("/readyz", 503, "EOF")
+		want("/livez", 200, "ok")
+	})
 }
 
 // Req: P-06
@@ -218,40 +246,42 @@ func TestProbeServesChannelsInPages(t *testing.T) {
 
 // Req: P-12
 func TestModuleMetricsNeedCertificateAndEndWithModule(t *testing.T) {
-	p, registry, server := serverOf(t, clock.RealClock{})
-	health := httptest.NewServer(p.HealthHandler(registry, func() error { return nil }))
-	defer health.Close()
-	c, err := ParseConfig([]byte(`{"modules":[` + entry("mixer", "tcp://a", 1) + `]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.Apply(c)
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		_, body := get(t, server.URL+pod.MetricsPath)
-		_, others := get(t, health.URL+pod.MetricsPath)
-		if strings.Contains(body, `fieldplane_probe_module_connects_total{module="mixer"} 1`) && strings.Contains(others, `fieldplane_probe_discoveries_total{reason="Discovered"} 1`) {
-			if !strings.Contains(body, `fieldplane_probe_module_check_duration_seconds_count{module="mixer"}`) {
-				t.Error(body)
+	synctest.Test(t, func(t *testing.T) {
+		p, registry, server := serverOf(t, clock.RealClock{})
+		health := serveHTTP(t, p.HealthHandler(registry, func() error { return nil }))
+		defer health.Close()
+		c, err := ParseConfig([]byte(`{"modules":[` + entry("mixer", "tcp://a", 1) + `]}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Apply(c)
+		deadline := time.Now().Add(10 * time.Second)
+		for {
+			_, body := get(t, server.URL+pod.MetricsPath)
+			_, others := get(t, health.URL+pod.MetricsPath)
+			if strings.Contains(body, `fieldplane_probe_module_connects_total{module="mixer"} 1`) && strings.Contains(others, `fieldplane_probe_discoveries_total{reason="Discovered"} 1`) {
+				if !strings.Contains(body, `fieldplane_probe_module_check_duration_seconds_count{module="mixer"}`) {
+					t.Error(body)
+				}
+				break
 			}
-			break
+			if time.Now().After(deadline) {
+				t.Fatal(body)
+			}
+			time.Sleep(20 * time.Millisecond)
 		}
-		if time.Now().After(deadline) {
-			t.Fatal(body)
+		p.modules.modules["mixer"].observe(&driver.Error{Reason: driver.ReasonTimeout}, time.Second)
+		if _, body := get(t, server.URL+pod.MetricsPath); !strings.Contains(body, `fieldplane_probe_module_check_failures_total{module="mixer",reason="Timeout"} 1`) {
+			t.Error(body)
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	p.modules.modules["mixer"].observe(&driver.Error{Reason: driver.ReasonTimeout}, time.Second)
-	if _, body := get(t, server.URL+pod.MetricsPath); !strings.Contains(body, `fieldplane_probe_module_check_failures_total{module="mixer",reason="Timeout"} 1`) {
-		t.Error(body)
-	}
-	if _, body := get(t, health.URL+pod.MetricsPath); strings.Contains(body, "mixer") || !strings.Contains(body, "fieldplane_probe_checks_total") {
-		t.Errorf("without a certificate: %s", body)
-	}
-	p.Apply(&Config{Hash: "h2"})
-	if _, body := get(t, server.URL+pod.MetricsPath); strings.Contains(body, "mixer") {
-		t.Errorf("removed module: have its metrics, want none: %s", body)
-	}
+		if _, body := get(t, health.URL+pod.MetricsPath); strings.Contains(body, "mixer") || !strings.Contains(body, "fieldplane_probe_checks_total") {
+			t.Errorf("without a certificate: %s", body)
+		}
+		p.Apply(&Config{Hash: "h2"})
+		if _, body := get(t, server.URL+pod.MetricsPath); strings.Contains(body, "mixer") {
+			t.Errorf("removed module: have its metrics, want none: %s", body)
+		}
+	})
 }
 
 func TestModuleSeriesAreLimited(t *testing.T) {

@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -28,18 +26,19 @@ import (
 
 // Req: F-07
 func TestPageHasValuesOfDeclaredChannels(t *testing.T) {
-	meter := modbustest.New("127.0.0.1:0")
-	if err := meter.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = meter.Close() }()
-	heat := math.Float32bits(21.5)
-	meter.Unit(1).SetHolding(0, 2345, 0xFFFF, 0x8000, 4, uint16(heat), uint16(heat>>16))
+	synctest.Test(t, func(t *testing.T) {
+		meter := modbustest.New("127.0.0.1:0")
+		if err := meter.StartIn(&network); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = meter.Close() }()
+		heat := math.Float32bits(21.5)
+		meter.Unit(1).SetHolding(0, 2345, 0xFFFF, 0x8000, 4, uint16(heat), uint16(heat>>16))
 
-	drivers := device.Drivers{Modbus: modbus.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20))}
-	p := New(Options{Open: drivers.Open, Clock: clock.RealClock{}, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry()})
-	defer p.Stop()
-	config, err := ParseConfig(fmt.Appendf(nil, `{"modules":[{"name":"meter","uid":"uid-1","spec":{"protocol":"modbus","modbus":{"endpoint":%q,"unitID":1},"channels":[
+		drivers := device.Drivers{Modbus: modbus.New(network.Dial, driver.NewConnectLimit(20))}
+		p := New(Options{Open: drivers.Open, Clock: clock.RealClock{}, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry()})
+		defer p.Stop()
+		config, err := ParseConfig(fmt.Appendf(nil, `{"modules":[{"name":"meter","uid":"uid-1","spec":{"protocol":"modbus","modbus":{"endpoint":%q,"unitID":1},"channels":[
 		{"name":"Pump/power","address":"holding:0","dataType":"int16","scaleFrom":"exponent"},
 		{"name":"exponent","address":"holding:1","dataType":"int16"},
 		{"name":"Pump/level","address":"holding:2","dataType":"int16","noValue":["0x8000"]},
@@ -48,48 +47,49 @@ func TestPageHasValuesOfDeclaredChannels(t *testing.T) {
 		{"name":"Pump/valve","address":"coil:1","access":"Write"},
 		{"name":"Pump/missing","address":"holding:900"}
 	]}}]}`, meter.Endpoint()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.Apply(config)
-	server := httptest.NewServer(p.Handler())
-	defer server.Close()
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Apply(config)
+		server := serveHTTP(t, p.Handler())
+		defer server.Close()
 
-	query := url.Values{"values": {"true"}, "filter": {"Pump/*"}}
-	var page api.ChannelPage
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		response, text := get(t, server.URL+api.ChannelsPath("uid-1")+"?"+query.Encode())
-		if response.StatusCode == http.StatusOK {
-			if err := json.Unmarshal([]byte(text), &page); err != nil {
-				t.Fatal(err)
+		query := url.Values{"values": {"true"}, "filter": {"Pump/*"}}
+		var page api.ChannelPage
+		for end := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+			response, text := get(t, server.URL+api.ChannelsPath("uid-1")+"?"+query.Encode())
+			if response.StatusCode == http.StatusOK {
+				if err := json.Unmarshal([]byte(text), &page); err != nil {
+					t.Fatal(err)
+				}
+				break
 			}
-			break
+			if time.Now().After(end) {
+				t.Fatal(text)
+			}
 		}
-		if time.Now().After(end) {
-			t.Fatal(text)
+		var have []string
+		for i, value := range page.Values {
+			text := "-"
+			if value.Value != nil {
+				text = *value.Value
+			}
+			have = append(have, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", page.Items[i].Name, text, value.Status, value.Text)))
+			if value.Value == nil && value.Message == "" {
+				t.Errorf("%s has no value and no message", page.Items[i].Name)
+			}
 		}
-	}
-	var have []string
-	for i, value := range page.Values {
-		text := "-"
-		if value.Value != nil {
-			text = *value.Value
+		want := []string{
+			"Pump/power 234.5 Good", "Pump/level - Bad_NoData", "Pump/state 4 Good Running", "Pump/heat 43 Good", "Pump/valve - Bad_NotReadable",
+			"Pump/missing - Bad_ConfigurationError",
 		}
-		have = append(have, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", page.Items[i].Name, text, value.Status, value.Text)))
-		if value.Value == nil && value.Message == "" {
-			t.Errorf("%s has no value and no message", page.Items[i].Name)
+		if !slices.Equal(have, want) {
+			t.Errorf("have %q\nwant %q", have, want)
 		}
-	}
-	want := []string{
-		"Pump/power 234.5 Good", "Pump/level - Bad_NoData", "Pump/state 4 Good Running", "Pump/heat 43 Good", "Pump/valve - Bad_NotReadable",
-		"Pump/missing - Bad_ConfigurationError",
-	}
-	if !slices.Equal(have, want) {
-		t.Errorf("have %q\nwant %q", have, want)
-	}
-	if page.Total != 7 || page.Continue != "" {
-		t.Errorf("have %d channels and continue %q, want 7 and none", page.Total, page.Continue)
-	}
+		if page.Total != 7 || page.Continue != "" {
+			t.Errorf("have %d channels and continue %q, want 7 and none", page.Total, page.Continue)
+		}
+	})
 }
 
 // Req: F-07, P-16

@@ -5,45 +5,48 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 )
 
 // Req: F-06. Equal devices share the settings of their tags, and a list that is too long is refused with a way out.
 func TestHundredThousandTagsOfOneProfile(t *testing.T) {
-	var modules, sources []string
-	var channels []string
-	for i := range 1000 {
-		channels = append(channels, strings.ReplaceAll(`{"name":"c#","address":"holding:#","dataType":"uint16"}`, "#", strconv.Itoa(i)))
-	}
-	for i := range 100 {
-		modules = append(modules, strings.ReplaceAll(`{"name":"m#","uid":"m#","generation":1,"spec":{"protocol":"modbus","profileRef":{"name":"p"},"modbus":{"endpoint":"tcp://127.0.0.1:#1"}}}`, "#", strconv.Itoa(i)))
-		sources = append(sources, strings.ReplaceAll(`{"controlModule":"m#","ioModule":"m#","channels":["*"]}`, "#", strconv.Itoa(i)))
-	}
-	c, err := ParseConfig([]byte(`{"unit":{"name":"u","uid":"u"},"tags":[],"profiles":{"p":{"protocol":"modbus","channels":[` + strings.Join(channels, ",") +
-		`]}},"modules":[` + strings.Join(modules, ",") + `],"tagsFrom":[` + strings.Join(sources, ",") + `]}`))
-	if err != nil || len(c.Tags) != 100_000 || c.Unnamed > 0 {
-		t.Fatalf("have %d tags, error %v", len(c.Tags), err)
-	}
-	first, other := c.tag(api.TagKey{ControlModule: "m0", Name: "c7"}), c.tag(api.TagKey{ControlModule: "m99", Name: "c7"})
-	if first.settings != other.settings || first.IOModule != "m0" || other.IOModule != "m99" || first.Address != "holding:7" {
-		t.Errorf("have %+v and %+v", first, other)
-	}
-	if c.tag(api.TagKey{ControlModule: "m0", Name: "c"}) != nil {
-		t.Error("found a tag that does not exist")
-	}
-
-	s := serve(t)
-	s.mu.Lock()
-	s.config = c
-	s.mu.Unlock()
-	s.values.apply(c.Tags, nil, nil)
-	if code, body := s.do(t, s.controllers, http.MethodGet, api.TagsPath+"?tags=m7/c10*&tags=*/c5", nil); code != http.StatusOK || strings.Count(body, `"name"`) != 11+100 {
-		t.Errorf("a part of the tags: have %d %.200s, want m7/c10, m7/c100 to m7/c109 and the c5 of each module", code, body)
-	}
-	for _, path := range []string{api.TagsPath, api.TagsPath + "?tags=*", api.TagsPath + "?watch=true"} {
-		if code, body := s.do(t, s.controllers, http.MethodGet, path, nil); code != http.StatusRequestEntityTooLarge || !strings.Contains(body, "has 100000 tags, but only 30000 can be listed") {
-			t.Errorf("%s: %d %s", path, code, body)
+	synctest.Test(t, func(t *testing.T) {
+		var modules, sources []string
+		var channels []string
+		for i := range 1000 {
+			channels = append(channels, strings.ReplaceAll(`{"name":"c#","address":"holding:#","dataType":"uint16"}`, "#", strconv.Itoa(i)))
 		}
-	}
+		for i := range 100 {
+			modules = append(modules, strings.ReplaceAll(`{"name":"m#","uid":"m#","generation":1,"spec":{"protocol":"modbus","profileRef":{"name":"p"},"modbus":{"endpoint":"tcp://127.0.0.1:#1"}}}`, "#", strconv.Itoa(i)))
+			sources = append(sources, strings.ReplaceAll(`{"controlModule":"m#","ioModule":"m#","channels":["*"]}`, "#", strconv.Itoa(i)))
+		}
+		c, err := ParseConfig([]byte(`{"unit":{"name":"u","uid":"u"},"tags":[],"profiles":{"p":{"protocol":"modbus","channels":[` + strings.Join(channels, ",") +
+			`]}},"modules":[` + strings.Join(modules, ",") + `],"tagsFrom":[` + strings.Join(sources, ",") + `]}`))
+		if err != nil || len(c.Tags) != 100_000 || c.Unnamed > 0 {
+			t.Fatalf("have %d tags, error %v", len(c.Tags), err)
+		}
+		first, other := c.tag(api.TagKey{ControlModule: "m0", Name: "c7"}), c.tag(api.TagKey{ControlModule: "m99", Name: "c7"})
+		if first.settings != other.settings || first.IOModule != "m0" || other.IOModule != "m99" || first.Address != "holding:7" {
+			t.Errorf("have %+v and %+v", first, other)
+		}
+		if c.tag(api.TagKey{ControlModule: "m0", Name: "c"}) != nil {
+			t.Error("found a tag that does not exist")
+		}
+
+		s := serve(t)
+		s.mu.Lock()
+		s.config = c
+		s.mu.Unlock()
+		s.values.apply(c.Tags, nil, nil)
+		if code, body := s.do(t, s.controllers, http.MethodGet, api.TagsPath+"?tags=m7/c10*&tags=*/c5", nil); code != http.StatusOK || strings.Count(body, `"name"`) != 11+100 {
+			t.Errorf("a part of the tags: have %d %.200s, want m7/c10, m7/c100 to m7/c109 and the c5 of each module", code, body)
+		}
+		for _, path := range []string{api.TagsPath, api.TagsPath + "?tags=*", api.TagsPath + "?watch=true"} {
+			if code, body := s.do(t, s.controllers, http.MethodGet, path, nil); code != http.StatusRequestEntityTooLarge || !strings.Contains(body, "has 100000 tags, but only 30000 can be listed") {
+				t.Errorf("%s: %d %s", path, code, body)
+			}
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -63,6 +64,8 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 					{TagKey: api.TagKey{ControlModule: "m", Name: name}, Value: "1"},
 					{TagKey: api.TagKey{ControlModule: "m", Name: "d0"}, Value: "2"},
 				}})
+				// A refused write does not block. Without this, each order would wait for the time slices of all writers.
+				runtime.Gosched()
 			}
 		})
 	}
@@ -76,6 +79,9 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 		users.Store(true)
 		order(isa88.Running, "")
 		holds.Store(false)
+		for userWrites.Load() == 0 {
+			time.Sleep(time.Millisecond)
+		}
 		time.Sleep(time.Duration(i%5) * time.Millisecond)
 		holds.Store(true)
 		order(isa88.Holding, fmt.Sprint("e", i))

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -274,23 +275,25 @@ func TestValuesOfShippedProfiles(t *testing.T) {
 	for name, profile := range shippedProfiles(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulated := modbustest.New("127.0.0.1:0")
-			profileTests[name].device(simulated.Unit(1))
-			if err := simulated.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer func() { _ = simulated.Close() }()
-
-			values := valuesOf(t, profile, simulated.Endpoint())
-			for channel, want := range profileTests[name].values {
-				if values[channel] != want {
-					t.Errorf("%s is %q, want %q", channel, values[channel], want)
+			synctest.Test(t, func(t *testing.T) {
+				simulated := modbustest.New("127.0.0.1:0")
+				profileTests[name].device(simulated.Unit(1))
+				if err := simulated.StartIn(&network); err != nil {
+					t.Fatal(err)
 				}
-				delete(values, channel)
-			}
-			if len(values) > 0 {
-				t.Errorf("the test does not expect %v", values)
-			}
+				defer func() { _ = simulated.Close() }()
+
+				values := valuesOf(t, profile, simulated.Endpoint())
+				for channel, want := range profileTests[name].values {
+					if values[channel] != want {
+						t.Errorf("%s is %q, want %q", channel, values[channel], want)
+					}
+					delete(values, channel)
+				}
+				if len(values) > 0 {
+					t.Errorf("the test does not expect %v", values)
+				}
+			})
 		})
 	}
 }
@@ -314,7 +317,7 @@ func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string) ma
 		t.Fatal(err)
 	}
 	drivers := device.NewDrivers(func(v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext
+		return network.Dial
 	},
 		driver.NewConnectLimit(1), t.TempDir(), 1)
 	r := New(Options{

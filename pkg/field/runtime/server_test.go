@@ -8,20 +8,24 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// testServer is a runtime behind its server, in real time.
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
+
+// testServer is a runtime behind its server.
 type testServer struct {
 	*site
 	address                string
@@ -33,7 +37,7 @@ func serve(t *testing.T) *testServer {
 	t.Helper()
 	s := &testServer{site: newSite(t), ca: probetest.NewAuthority(t)}
 	pair := s.ca.Namespace(t, "site-a")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := network.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,10 +50,12 @@ func serve(t *testing.T) *testServer {
 		_ = server.Close()
 		<-ended
 		s.stop()
+		// After an unread body, net/http sleeps before it closes the connection.
+		time.Sleep(time.Second)
 	})
 	s.address = "https://" + l.Addr().String()
-	s.controllers = peer.HTTPClient("site-a", s.ca.Controllers(t), (&net.Dialer{}).DialContext, false, 0)
-	s.namespace = peer.HTTPClient("site-a", s.ca.Credentials(t, pair), (&net.Dialer{}).DialContext, false, 0)
+	s.controllers = peer.HTTPClient("site-a", s.ca.Controllers(t), network.Dial, false, 0)
+	s.namespace = peer.HTTPClient("site-a", s.ca.Credentials(t, pair), network.Dial, false, 0)
 	return s
 }
 
@@ -73,88 +79,92 @@ func (s *testServer) do(t *testing.T, client *http.Client, method, path string, 
 
 // Req: P-15, P-16b
 func TestAccessToAPI(t *testing.T) {
-	s := serve(t)
-	s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", "")))
-	order := inJSON(api.Order{UID: "unit-1", Revision: 1, State: isa88.Running})
-	writes := inJSON(api.WriteRequest{UID: "unit-1", Writes: []api.TagWrite{{TagKey: api.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}}})
-	for _, c := range []struct {
-		name         string
-		client       *http.Client
-		method, path string
-		body         string
-		code         int
-	}{
-		{"the namespace reads the report", s.namespace, "GET", api.UnitPath, "", 200},
-		{"the namespace reads the tags", s.namespace, "GET", api.TagsPath, "", 200},
-		{"the namespace gives no orders", s.namespace, "PUT", api.UnitPath, order, 403},
-		{"the namespace does not write", s.namespace, "PUT", api.TagsPath, writes, 403},
-		{"writes before an order", s.controllers, "PUT", api.TagsPath, writes, 409},
-		{"the controllers give orders", s.controllers, "PUT", api.UnitPath, order, 200},
-		{"the controllers write", s.controllers, "PUT", api.TagsPath, writes, 200},
-		{"the controllers read", s.controllers, "GET", api.TagsPath, "", 200},
-		{"invalid order", s.controllers, "PUT", api.UnitPath, `{"uid":`, 400},
-		{"an order of a newer protocol", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "{", `{"more":1,`, 1), 400},
-		{"two orders", s.controllers, "PUT", api.UnitPath, order + order, 400},
-		{"an order for another Unit", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "unit-1", "unit-2", 1), 409},
-		{"a very long body", s.controllers, "PUT", api.UnitPath, `{"uid":"` + strings.Repeat("x", maxBody) + `"}`, 413},
-		{"too many writes", s.controllers, "PUT", api.TagsPath, `{"uid":"unit-1","writes":[` + strings.Repeat(`{},`, maxWrites) + `{}]}`, 400},
-		{"invalid watch", s.namespace, "GET", api.TagsPath + "?watch=perhaps", "", 400},
-		{"invalid method", s.namespace, "DELETE", api.TagsPath, "", 405},
-		{"invalid path", s.namespace, "GET", "/v1/secrets", "", 404},
-	} {
-		if code, answer := s.do(t, c.client, c.method, c.path, strings.NewReader(c.body)); code != c.code {
-			t.Errorf("%s: have %d %.200s, want %d", c.name, code, answer, c.code)
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", "")))
+		order := inJSON(api.Order{UID: "unit-1", Revision: 1, State: isa88.Running})
+		writes := inJSON(api.WriteRequest{UID: "unit-1", Writes: []api.TagWrite{{TagKey: api.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}}})
+		for _, c := range []struct {
+			name         string
+			client       *http.Client
+			method, path string
+			body         string
+			code         int
+		}{
+			{"the namespace reads the report", s.namespace, "GET", api.UnitPath, "", 200},
+			{"the namespace reads the tags", s.namespace, "GET", api.TagsPath, "", 200},
+			{"the namespace gives no orders", s.namespace, "PUT", api.UnitPath, order, 403},
+			{"the namespace does not write", s.namespace, "PUT", api.TagsPath, writes, 403},
+			{"writes before an order", s.controllers, "PUT", api.TagsPath, writes, 409},
+			{"the controllers give orders", s.controllers, "PUT", api.UnitPath, order, 200},
+			{"the controllers write", s.controllers, "PUT", api.TagsPath, writes, 200},
+			{"the controllers read", s.controllers, "GET", api.TagsPath, "", 200},
+			{"invalid order", s.controllers, "PUT", api.UnitPath, `{"uid":`, 400},
+			{"an order of a newer protocol", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "{", `{"more":1,`, 1), 400},
+			{"two orders", s.controllers, "PUT", api.UnitPath, order + order, 400},
+			{"an order for another Unit", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "unit-1", "unit-2", 1), 409},
+			{"a very long body", s.controllers, "PUT", api.UnitPath, `{"uid":"` + strings.Repeat("x", maxBody) + `"}`, 413},
+			{"too many writes", s.controllers, "PUT", api.TagsPath, `{"uid":"unit-1","writes":[` + strings.Repeat(`{},`, maxWrites) + `{}]}`, 400},
+			{"invalid watch", s.namespace, "GET", api.TagsPath + "?watch=perhaps", "", 400},
+			{"invalid method", s.namespace, "DELETE", api.TagsPath, "", 405},
+			{"invalid path", s.namespace, "GET", "/v1/secrets", "", 404},
+		} {
+			if code, answer := s.do(t, c.client, c.method, c.path, strings.NewReader(c.body)); code != c.code {
+				t.Errorf("%s: have %d %.200s, want %d", c.name, code, answer, c.code)
+			}
 		}
-	}
-	stranger := peer.HTTPClient("site-a", s.ca.Credentials(t, s.ca.Namespace(t, "site-b")), (&net.Dialer{}).DialContext, false, 0)
-	request, _ := http.NewRequestWithContext(t.Context(), "GET", s.address+api.TagsPath, nil)
-	if response, err := stranger.Do(request); err == nil {
-		_ = response.Body.Close()
-		t.Errorf("have %d for another namespace, want an error", response.StatusCode)
-	}
-	plain := httptest.NewRecorder()
-	s.Handler().ServeHTTP(plain, httptest.NewRequest("PUT", api.UnitPath, strings.NewReader(order)))
-	if plain.Code != http.StatusForbidden {
-		t.Errorf("order without a certificate: have %d, want 403", plain.Code)
-	}
+		stranger := peer.HTTPClient("site-a", s.ca.Credentials(t, s.ca.Namespace(t, "site-b")), network.Dial, false, 0)
+		request, _ := http.NewRequestWithContext(t.Context(), "GET", s.address+api.TagsPath, nil)
+		if response, err := stranger.Do(request); err == nil {
+			_ = response.Body.Close()
+			t.Errorf("have %d for another namespace, want an error", response.StatusCode)
+		}
+		plain := httptest.NewRecorder()
+		s.Handler().ServeHTTP(plain, httptest.NewRequest("PUT", api.UnitPath, strings.NewReader(order)))
+		if plain.Code != http.StatusForbidden {
+			t.Errorf("order without a certificate: have %d, want 403", plain.Code)
+		}
+	})
 }
 
 // Req: P-15
 func TestTagQueryRefusals(t *testing.T) {
-	s := serve(t)
-	var tags []string
-	for i := range api.MaxPatterns + 1 {
-		tags = append(tags, tagEntry(fmt.Sprintf("m/t%d", i), "io", ""))
-	}
-	s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
-	for _, c := range []struct {
-		query string
-		code  int
-		// text is a part of the error, or the number of tags.
-		text string
-	}{
-		{"", 200, "65"},
-		{"tags=m/t1*", 200, "11"},
-		{"tags=m/t1&tags=m/t2&tags=m/t2", 200, "2"},
-		{"tags=other/*", 200, "0"},
-		{"since=1h&tags=m/t1*", 200, "11"},
-		{"since=1h&tags=m/t?", 200, "0"},
-		{"since=2h", 400, "since=2h: must be at most 1h"},
-		{"since=10", 400, "since=10: must be a time such as 10m"},
-		{"since=-5m", 400, "since=-5m: must be a time such as 10m"},
-		{"since=10m", 400, "at most 64 tags, but this one would have 65; select tags with the parameter tags"},
-		{strings.Repeat("tags=a&", 65), 400, "tags: has 65 patterns, but the maximum is 64; use *"},
-		{"tags=" + strings.Repeat("a", 508), 400, "must have at most 507 characters"},
-		{"tags=m/**t", 400, "tags=m/**t: must not have two * in a row; one * matches any text"},
-	} {
-		code, answer := s.do(t, s.controllers, "GET", api.TagsPath+"?"+c.query, nil)
-		if code == http.StatusOK {
-			answer = fmt.Sprint(strings.Count(answer, `"name"`))
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		var tags []string
+		for i := range api.MaxPatterns + 1 {
+			tags = append(tags, tagEntry(fmt.Sprintf("m/t%d", i), "io", ""))
 		}
-		if code != c.code || !strings.Contains(answer, c.text) {
-			t.Errorf("%.60s: have %d %.200s, want %d %s", c.query, code, answer, c.code, c.text)
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
+		for _, c := range []struct {
+			query string
+			code  int
+			// text is a part of the error, or the number of tags.
+			text string
+		}{
+			{"", 200, "65"},
+			{"tags=m/t1*", 200, "11"},
+			{"tags=m/t1&tags=m/t2&tags=m/t2", 200, "2"},
+			{"tags=other/*", 200, "0"},
+			{"since=1h&tags=m/t1*", 200, "11"},
+			{"since=1h&tags=m/t?", 200, "0"},
+			{"since=2h", 400, "since=2h: must be at most 1h"},
+			{"since=10", 400, "since=10: must be a time such as 10m"},
+			{"since=-5m", 400, "since=-5m: must be a time such as 10m"},
+			{"since=10m", 400, "at most 64 tags, but this one would have 65; select tags with the parameter tags"},
+			{strings.Repeat("tags=a&", 65), 400, "tags: has 65 patterns, but the maximum is 64; use *"},
+			{"tags=" + strings.Repeat("a", 508), 400, "must have at most 507 characters"},
+			{"tags=m/**t", 400, "tags=m/**t: must not have two * in a row; one * matches any text"},
+		} {
+			code, answer := s.do(t, s.controllers, "GET", api.TagsPath+"?"+c.query, nil)
+			if code == http.StatusOK {
+				answer = fmt.Sprint(strings.Count(answer, `"name"`))
+			}
+			if code != c.code || !strings.Contains(answer, c.text) {
+				t.Errorf("%.60s: have %d %.200s, want %d %s", c.query, code, answer, c.code, c.text)
+			}
 		}
-	}
+	})
 }
 
 func (s *testServer) watch(t *testing.T, path string) *bufio.Scanner {
@@ -178,101 +188,106 @@ func (s *testServer) watch(t *testing.T, path string) *bufio.Scanner {
 
 // Req: P-16b
 func TestWatchUnitReportsChanges(t *testing.T) {
-	s := serve(t)
-	s.apply(configFile(nil))
-	lines := s.watch(t, api.UnitPath)
-	next := func(condition func(api.Report) bool) {
-		t.Helper()
-		for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && lines.Scan(); {
-			var report api.Report
-			if err := json.Unmarshal(lines.Bytes(), &report); err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.apply(configFile(nil))
+		lines := s.watch(t, api.UnitPath)
+		next := func(condition func(api.Report) bool) {
+			t.Helper()
+			for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && lines.Scan(); {
+				var report api.Report
+				if err := json.Unmarshal(lines.Bytes(), &report); err != nil {
+					t.Fatal(err)
+				}
+				if condition(report) {
+					return
+				}
 			}
-			if condition(report) {
-				return
-			}
+			t.Fatalf("not reported: %v", lines.Err())
 		}
-		t.Fatalf("not reported: %v", lines.Err())
-	}
-	next(func(r api.Report) bool { return r.Order == nil && r.Runtime.UID == "unit-1" })
-	next(func(api.Report) bool { return true })
-	// A busy machine may delay some of them.
-	fastest := time.Hour
-	for revision := range int64(5) {
-		s.order(3+revision, isa88.Holding, "e")
-		began := time.Now()
-		next(func(r api.Report) bool { return r.Order != nil && r.Order.Revision == 3+revision && r.Applied })
-		fastest = min(fastest, time.Since(began))
-	}
-	if fastest > api.Heartbeat/2 {
-		t.Errorf("have %s for the fastest change, want at most half a heartbeat", fastest)
-	}
+		next(func(r api.Report) bool { return r.Order == nil && r.Runtime.UID == "unit-1" })
+		next(func(api.Report) bool { return true })
+		var slowest time.Duration
+		for revision := range int64(5) {
+			s.order(3+revision, isa88.Holding, "e")
+			began := time.Now()
+			next(func(r api.Report) bool { return r.Order != nil && r.Order.Revision == 3+revision && r.Applied })
+			slowest = max(slowest, time.Since(began))
+		}
+		if slowest > api.Heartbeat/2 {
+			t.Errorf("have %s for the slowest change, want at most half a heartbeat", slowest)
+		}
+	})
 }
 
 // Req: P-15 (a slow client gets fewer events with the newest values, and does not delay others)
 func TestSlowClientGetsNewestValues(t *testing.T) {
-	s := serve(t)
-	var tags []string
-	d := s.device("uid-io")
-	for i := range 3000 {
-		name := fmt.Sprint("t", i)
-		d.values[name] = int16(0)
-		tags = append(tags, tagEntry("m/"+name, "io", `"period":"20ms"`))
-	}
-	s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
-	lines := s.watch(t, api.TagsPath)
-	if !lines.Scan() {
-		t.Fatal(lines.Err())
-	}
-	time.Sleep(time.Second)
-	d.with(func(d *fakeDevice) {
-		for name := range d.values {
-			d.values[name] = int16(7)
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		var tags []string
+		d := s.device("uid-io")
+		for i := range 3000 {
+			name := fmt.Sprint("t", i)
+			d.values[name] = int16(0)
+			tags = append(tags, tagEntry("m/"+name, "io", `"period":"20ms"`))
+		}
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
+		lines := s.watch(t, api.TagsPath)
+		if !lines.Scan() {
+			t.Fatal(lines.Err())
+		}
+		time.Sleep(time.Second)
+		d.with(func(d *fakeDevice) {
+			for name := range d.values {
+				d.values[name] = int16(7)
+			}
+		})
+		began, events, newest := time.Now(), 0, map[string]string{}
+		for lines.Scan() {
+			events++
+			var event api.TagEvent
+			if err := json.Unmarshal(lines.Bytes(), &event); err != nil {
+				t.Fatal(err)
+			}
+			done := len(event.Tags) > 0
+			for _, v := range event.Tags {
+				if v.Value != nil {
+					newest[v.Name] = *v.Value
+				}
+				done = done && v.Value != nil && *v.Value == "7"
+			}
+			if done && len(event.Tags) == 3000 {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("have no newest values after %d events, want them within a minute", events)
+			}
+		}
+		if events > 30 {
+			t.Errorf("have %d events queued for a client that slept for a second, want at most 30", events)
 		}
 	})
-	began, events, newest := time.Now(), 0, map[string]string{}
-	for lines.Scan() {
-		events++
-		var event api.TagEvent
-		if err := json.Unmarshal(lines.Bytes(), &event); err != nil {
-			t.Fatal(err)
-		}
-		done := len(event.Tags) > 0
-		for _, v := range event.Tags {
-			if v.Value != nil {
-				newest[v.Name] = *v.Value
-			}
-			done = done && v.Value != nil && *v.Value == "7"
-		}
-		if done && len(event.Tags) == 3000 {
-			break
-		}
-		if time.Since(began) > time.Minute {
-			t.Fatalf("have no newest values after %d events, want them within a minute", events)
-		}
-	}
-	if events > 30 {
-		t.Errorf("have %d events queued for a client that slept for a second, want at most 30", events)
-	}
 }
 
 // Req: P-15
 func TestNumberOfWatchesIsLimited(t *testing.T) {
-	s := serve(t)
-	s.apply(configFile(nil))
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	for i := range maxWatches + 1 {
-		request, _ := http.NewRequestWithContext(ctx, "GET", s.address+api.UnitPath+"?watch=true", nil)
-		response, err := s.namespace.Do(request)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.apply(configFile(nil))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for i := range maxWatches + 1 {
+			request, _ := http.NewRequestWithContext(ctx, "GET", s.address+api.UnitPath+"?watch=true", nil)
+			response, err := s.namespace.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer func() { _ = response.Body.Close() }()
+			if want := map[bool]int{false: 200, true: 503}[i == maxWatches]; response.StatusCode != want {
+				t.Fatalf("watch %d: have %d, want %d", i, response.StatusCode, want)
+			}
 		}
-		defer func() { _ = response.Body.Close() }()
-		if want := map[bool]int{false: 200, true: 503}[i == maxWatches]; response.StatusCode != want {
-			t.Fatalf("watch %d: have %d, want %d", i, response.StatusCode, want)
-		}
-	}
+	})
 }
 
 // Req: P-16b (no body makes the runtime panic or execute an invalid order)

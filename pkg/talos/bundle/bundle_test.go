@@ -7,11 +7,12 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 // Req: T-16
 func TestNewStoreRefusesEmptyNamespace(t *testing.T) {
-	if _, err := NewStore(fake.NewClientset().CoreV1(), ""); err == nil || !strings.Contains(err.Error(), "POD_NAMESPACE") {
+	if _, err := NewStore(fake.NewSimpleClientset().CoreV1(), ""); err == nil || !strings.Contains(err.Error(), "POD_NAMESPACE") {
 		t.Errorf("err %v", err)
 	}
 }
@@ -34,12 +35,12 @@ func TestHashDependsOnlyOnContent(t *testing.T) {
 		return sum
 	}
 
-	one, err := render.GenerateBundle("v1.13")
+	one, err := rendertest.GenerateBundle()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	two, err := render.GenerateBundle("v1.13")
+	two, err := rendertest.GenerateBundle()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 const (
@@ -34,10 +35,10 @@ const (
 	static   = "198.51.100.7"
 )
 
-// made are the bundles of two clusters. They are shared because creating one takes seconds.
+// made are the bundles of two clusters.
 var made = sync.OnceValues(func() (both [2][]byte, err error) {
 	for i := range both {
-		if both[i], err = render.GenerateBundle("v1.13"); err != nil {
+		if both[i], err = rendertest.GenerateBundle(); err != nil {
 			return both, err
 		}
 	}
@@ -100,8 +101,8 @@ func newPlant(t *testing.T) *plant {
 
 func (p *plant) reader(t *testing.T) *Reader {
 	t.Helper()
-	client := fake.NewClientset(p.cluster, p.machine)
-	host := kubefake.NewClientset(p.secret)
+	client := fake.NewSimpleClientset(p.cluster, p.machine)
+	host := kubefake.NewSimpleClientset(p.secret)
 	for resource, err := range p.fails {
 		react := func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err }
 		client.PrependReactor("get", resource, react)

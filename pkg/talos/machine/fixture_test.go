@@ -37,7 +37,8 @@ const address = "192.0.2.1"
 
 // bundles are the bundles of two clusters. They are shared because creating one takes a second.
 var bundles = sync.OnceValue(func() (made [2]*secrets.Bundle) {
-	contract, err := config.ParseContractFromVersion("v1.13")
+	// Later versions add an RSA key, which takes seconds and which the API of Talos does not use.
+	contract, err := config.ParseContractFromVersion("v1.6")
 	if err != nil {
 		panic(err)
 	}

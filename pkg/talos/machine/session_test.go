@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	cosiv1alpha1 "github.com/cosi-project/runtime/api/v1alpha1"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
@@ -444,7 +443,9 @@ func TestCallEndsWithContext(t *testing.T) {
 	bundle := theCluster()
 	n := newNode(t, bundle)
 	release := make(chan struct{})
+	ctx, cancel := context.WithCancel(t.Context())
 	n.change = func() error {
+		cancel()
 		<-release
 
 		return nil
@@ -453,9 +454,6 @@ func TestCallEndsWithContext(t *testing.T) {
 	defer close(release)
 
 	client := n.session(t, Access{Bundle: bundle, Role: RoleAdmin})
-
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(50*time.Millisecond, cancel)
 
 	if err := client.Reboot(ctx); ClassOf(err) != ClassOutcomeUnknown || !errors.Is(err, context.Canceled) {
 		t.Errorf("have %v", err)

@@ -67,7 +67,8 @@ func TestNormaliseIgnoresFormatting(t *testing.T) {
 
 // Req: T-15
 func TestDifferenceContainsNoSecrets(t *testing.T) {
-	bundle, other := newBundle(t), newBundle(t)
+	bundle := newBundle(t)
+	other := parsedBundle(t, generateBundle)
 	controlPlane := func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) { m.Role = v1alpha1.RoleControlPlane }
 	base := renderedBytes(t, bundle, controlPlane)
 

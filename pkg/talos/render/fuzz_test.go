@@ -31,7 +31,7 @@ func FuzzRender(f *testing.F) {
 		f.Add(s.role, s.talos, s.kubernetes, s.endpoint, s.disk, s.hostname, s.mac, s.address, s.gateway, s.label, s.value, s.size, []byte(s.patch))
 	}
 
-	data, err := GenerateBundle("v1.13")
+	data, err := sharedBundle()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,10 +24,21 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+func generateBundle() ([]byte, error) { return GenerateBundle("v1.13") }
+
+// sharedBundle is created only once, because its RSA key takes seconds.
+var sharedBundle = sync.OnceValues(generateBundle)
+
 func newBundle(t testing.TB) *secrets.Bundle {
 	t.Helper()
 
-	data, err := GenerateBundle("v1.13")
+	return parsedBundle(t, sharedBundle)
+}
+
+func parsedBundle(t testing.TB, source func() ([]byte, error)) *secrets.Bundle {
+	t.Helper()
+
+	data, err := source()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -604,7 +616,7 @@ func TestRedactedConfigContainsNoKeys(t *testing.T) {
 
 // Req: T-15, T-16
 func TestParseBundle(t *testing.T) {
-	good, err := GenerateBundle("v1.13")
+	good, err := sharedBundle()
 	if err != nil {
 		t.Fatal(err)
 	}

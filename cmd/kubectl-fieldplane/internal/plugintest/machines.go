@@ -13,7 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 )
 
 func ApproveAs(m *v1alpha1.TalosMachine, role v1alpha1.MachineRole) {
@@ -35,7 +35,7 @@ func Sweep(began, ended int) *v1alpha1.DiscoveryStatus {
 }
 
 // Bundle returns the same secrets each time, because new ones take a second.
-var Bundle = sync.OnceValues(func() ([]byte, error) { return render.GenerateBundle("v1.13") })
+var Bundle = sync.OnceValues(rendertest.GenerateBundle)
 
 func BundleForTests(t *testing.T) []byte {
 	t.Helper()

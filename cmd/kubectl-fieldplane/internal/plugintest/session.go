@@ -81,7 +81,7 @@ func Root(commands func(connection.Environment) []*cobra.Command) func(connectio
 
 // NewSession returns a session with a root command and these objects on the server.
 func NewSession(root func(connection.Environment) *cobra.Command, objects ...runtime.Object) *Session {
-	s := &Session{root: root, Client: fake.NewSimpleClientset(objects...), Core: kubefake.NewClientset(), Namespace: "site-a", GenerateSecrets: func(string) ([]byte, error) { return Bundle() }}
+	s := &Session{root: root, Client: fake.NewSimpleClientset(objects...), Core: kubefake.NewSimpleClientset(), Namespace: "site-a", GenerateSecrets: func(string) ([]byte, error) { return Bundle() }}
 	scheme := runtime.NewScheme()
 	utilruntime.Must(metav1.AddMetaToScheme(scheme))
 	s.Objects = metadatafake.NewSimpleMetadataClient(scheme)

@@ -39,7 +39,7 @@ func (b *buffer) String() string {
 	return b.text.String()
 }
 
-// Start runs the plugin in the background.
+// Start runs the plugin in the background. Call it inside synctest.Test, because Running has short time limits.
 func Start(t *testing.T, s *Session, args ...string) *Running {
 	w := &Running{Session: s, t: t, ended: make(chan int, 1)}
 	go func() { w.ended <- s.execute(&w.Out, &w.ErrOut, args) }()

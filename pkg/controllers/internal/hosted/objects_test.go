@@ -32,7 +32,7 @@ func TestLostStoreChangesNothing(t *testing.T) {
 		"remove a ConfigMap": func(ctx context.Context, o Objects) error { return o.DeleteConfigMap(ctx, configMap) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			host := fake.NewClientset()
+			host := fake.NewSimpleClientset()
 			err := change(t.Context(), Objects{
 				Host: host, Ours: probepod.IsProbe, Installation: func(context.Context) (string, error) { return "", lost },
 			})
@@ -46,7 +46,7 @@ func TestLostStoreChangesNothing(t *testing.T) {
 // Req: S-01
 func TestObjectsHaveTheirInstallation(t *testing.T) {
 	pod := probepod.Build(probepod.Pod{Namespace: "site", Name: "probe", Kind: probepod.Network})
-	host := fake.NewClientset()
+	host := fake.NewSimpleClientset()
 	as := func(id string) Objects {
 		return Objects{Host: host, Ours: probepod.IsProbe, Installation: func(context.Context) (string, error) { return id, nil }}
 	}

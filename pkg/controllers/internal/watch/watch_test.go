@@ -37,7 +37,7 @@ func TestOnChangePassesBothVersions(t *testing.T) {
 func TestFollowReturnsAfterInitialEvents(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	client := fake.NewClientset(node("a"), node("b"))
+	client := fake.NewSimpleClientset(node("a"), node("b"))
 	factory := informers.NewSharedInformerFactory(client, 0)
 	informer := factory.Core().V1().Nodes().Informer()
 	heard := make(chan string, 10)
@@ -74,7 +74,7 @@ func TestFollowEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	// An informer that is not started never syncs.
-	informer := informers.NewSharedInformerFactory(fake.NewClientset(), 0).Core().V1().Nodes().Informer()
+	informer := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Core().V1().Nodes().Informer()
 	stop, synced, err := Follow(ctx, Source{Informer: informer, Handler: cache.ResourceEventHandlerFuncs{}})
 	defer stop()
 	if synced || err != nil {

@@ -23,7 +23,7 @@ func TestProbeTextsAreShortAndPrintable(t *testing.T) {
 	bad := "\x1b[2Jowned\u202e\x00" + strings.Repeat("x", 1<<20)
 	var page *api.ChannelPage
 	var failure error
-	reader := NewReader(fake.NewClientset(pod()).CoreV1(), nil, func(context.Context, string, string, string, api.ChannelQuery) (*api.ChannelPage, error) {
+	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, func(context.Context, string, string, string, api.ChannelQuery) (*api.ChannelPage, error) {
 		return page, failure
 	})
 	page = &api.ChannelPage{Items: []driver.ChannelInfo{{
@@ -63,7 +63,7 @@ func TestHangingProbeDoesNotBlockOtherNamespaces(t *testing.T) {
 	theirs, theirPod := in("site-b")
 	ours, ourPod := in("site-a")
 	var asked sync.WaitGroup
-	reader := NewReader(fake.NewClientset(theirPod, ourPod).CoreV1(), nil, func(_ context.Context, namespace, _, _ string, _ api.ChannelQuery) (*api.ChannelPage, error) {
+	reader := NewReader(fake.NewSimpleClientset(theirPod, ourPod).CoreV1(), nil, func(_ context.Context, namespace, _, _ string, _ api.ChannelQuery) (*api.ChannelPage, error) {
 		if namespace == "site-b" {
 			asked.Done()
 			<-hanging

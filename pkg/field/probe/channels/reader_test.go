@@ -51,7 +51,7 @@ func pod(edits ...func(*corev1.Pod)) *corev1.Pod {
 func TestPageComesFromProbeOfModule(t *testing.T) {
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	var asked []any
-	reader := NewReader(fake.NewClientset(pod()).CoreV1(), nil, func(_ context.Context, namespace, address, uid string, query api.ChannelQuery) (*api.ChannelPage, error) {
+	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, func(_ context.Context, namespace, address, uid string, query api.ChannelQuery) (*api.ChannelPage, error) {
 		asked = []any{namespace, address, uid, query}
 		return &api.ChannelPage{
 			DiscoveredAt: at, Truncated: true, Continue: "next", Remaining: 5,
@@ -126,7 +126,7 @@ func TestPageErrorsOfUnavailableProbes(t *testing.T) {
 		{name: "probe of another namespace", module: module(), pods: []runtime.Object{pod()}, answer: errors.New("x509: bad"), matches: unavailable, text: "x509: bad"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			reader := NewReader(fake.NewClientset(test.pods...).CoreV1(), nil, func(context.Context, string, string, string, api.ChannelQuery) (*api.ChannelPage, error) {
+			reader := NewReader(fake.NewSimpleClientset(test.pods...).CoreV1(), nil, func(context.Context, string, string, string, api.ChannelQuery) (*api.ChannelPage, error) {
 				if test.answer == nil {
 					t.Error("have a request to a probe, want none")
 				}
@@ -145,7 +145,7 @@ func TestSimulationHasDeclaredChannels(t *testing.T) {
 		m.Spec.Protocol, m.Status.ProbePodName = physical.ProtocolSimulation, ""
 		m.Spec.Channels = []physical.Channel{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	})
-	reader := NewReader(fake.NewClientset().CoreV1(), nil, nil)
+	reader := NewReader(fake.NewSimpleClientset().CoreV1(), nil, nil)
 	var names []string
 	token := ""
 	for range 3 {
@@ -175,7 +175,7 @@ func TestSimulationHasDeclaredChannels(t *testing.T) {
 
 // Req: F-07, P-12
 func TestPageHasValuesOfProbe(t *testing.T) {
-	reader := NewReader(fake.NewClientset(pod()).CoreV1(), nil, func(_ context.Context, _, _, _ string, query api.ChannelQuery) (*api.ChannelPage, error) {
+	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil, func(_ context.Context, _, _, _ string, query api.ChannelQuery) (*api.ChannelPage, error) {
 		if !query.Values || query.Filter != "P*" {
 			t.Errorf("have %+v, want values of P*", query)
 		}
@@ -215,7 +215,7 @@ func TestSimulationHasValues(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"},
 		Spec:       v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolSimulation, Channels: []v1alpha1.Channel{{Name: "spare", Address: "c"}}},
 	})
-	reader := NewReader(fake.NewClientset().CoreV1(), profiles.PhysicalV1alpha1(), nil)
+	reader := NewReader(fake.NewSimpleClientset().CoreV1(), profiles.PhysicalV1alpha1(), nil)
 	page, err := reader.Page(t.Context(), simulated, api.ChannelQuery{Limit: 1, Values: true, Filter: "sp*d"})
 	if err != nil || len(page.Items) != 1 {
 		t.Fatalf("have %+v, %v, want one channel", page, err)

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe"
@@ -28,11 +29,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 )
 
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
+
 // startProbe starts a probe of site-a with one module, uid-a, for plc. open returns the device through the probe.
 func startProbe(t *testing.T, plc *modbustest.Device, wrap func(http.Handler) http.Handler) (open func(pair probetest.Pair) driver.Device, ca *probetest.Authority, stop func()) {
 	t.Helper()
 	p := probe.New(probe.Options{
-		Open:  device.Drivers{Modbus: modbus.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(4))}.Open,
+		Open:  device.Drivers{Modbus: modbus.New(network.Dial, driver.NewConnectLimit(4))}.Open,
 		Clock: clock.RealClock{}, Seed: 1, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	t.Cleanup(p.Stop)
@@ -42,13 +46,17 @@ func startProbe(t *testing.T, plc *modbustest.Device, wrap func(http.Handler) ht
 	}
 	p.Apply(config)
 	ca = probetest.NewAuthority(t)
-	server := httptest.NewUnstartedServer(wrap(p.Handler()))
-	server.Listener = tls.NewListener(server.Listener, peer.ServerConfig("site-a", ca.Credentials(t, ca.Namespace(t, "site-a"))))
+	listener, err := network.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Config: &http.Server{Handler: wrap(p.Handler())}}
+	server.Listener = tls.NewListener(listener, peer.ServerConfig("site-a", ca.Credentials(t, ca.Namespace(t, "site-a"))))
 	server.Start()
 	t.Cleanup(server.Close)
 	return func(pair probetest.Pair) driver.Device {
 		address := server.Listener.Addr().String()
-		client := probeclient.New(address, "site-a", ca.Credentials(t, pair), (&net.Dialer{}).DialContext, clock.RealClock{})
+		client := probeclient.New(address, "site-a", ca.Credentials(t, pair), network.Dial, clock.RealClock{})
 		r := remote.New(address, client, t.Name())
 		t.Cleanup(r.Close)
 		d := r.Open("uid-a")
@@ -61,7 +69,7 @@ func startProbe(t *testing.T, plc *modbustest.Device, wrap func(http.Handler) ht
 func newDevice(t *testing.T) *modbustest.Device {
 	t.Helper()
 	d := modbustest.New("127.0.0.1:0")
-	if err := d.Start(); err != nil {
+	if err := d.StartIn(&network); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
@@ -72,60 +80,64 @@ func unchanged(h http.Handler) http.Handler { return h }
 
 // Req: P-13, P-14
 func TestRemoteDeviceUsesConnectionOfProbe(t *testing.T) {
-	plc := newDevice(t)
-	plc.MaxClients(1)
-	plc.Unit(1).SetHolding(0, 7, 0x41CC, 0x0000)
-	open, ca, _ := startProbe(t, plc, unchanged)
-	d := open(ca.Namespace(t, "site-a"))
-	samples, err := d.Read(t.Context(), []driver.Channel{
-		{Name: "n", Address: "holding:0"},
-		{Name: "f", Address: "holding:1", DataType: driver.Float32},
-		{Name: "x", Address: "holding:500"},
-		{Name: "y", Address: "nowhere"},
-	})
-	if err != nil || len(samples) != 4 {
-		t.Fatalf("%+v, %v", samples, err)
-	}
-	if samples[0].Value != uint16(7) || samples[1].Value != float32(25.5) || samples[0].Err != nil {
-		t.Errorf("values %+v", samples[:2])
-	}
-	for i, answered := range map[int]bool{2: true, 3: false} {
-		if s := samples[i]; s.Err == nil || s.Err.Answered != answered || s.Err.Reason != driver.ReasonConfigurationError || s.Status != driver.StatusBadConfigurationError {
-			t.Errorf("sample %d: %+v", i, s)
+	synctest.Test(t, func(t *testing.T) {
+		plc := newDevice(t)
+		plc.MaxClients(1)
+		plc.Unit(1).SetHolding(0, 7, 0x41CC, 0x0000)
+		open, ca, _ := startProbe(t, plc, unchanged)
+		d := open(ca.Namespace(t, "site-a"))
+		samples, err := d.Read(t.Context(), []driver.Channel{
+			{Name: "n", Address: "holding:0"},
+			{Name: "f", Address: "holding:1", DataType: driver.Float32},
+			{Name: "x", Address: "holding:500"},
+			{Name: "y", Address: "nowhere"},
+		})
+		if err != nil || len(samples) != 4 {
+			t.Fatalf("%+v, %v", samples, err)
 		}
-	}
-	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(9)); err != nil || plc.Unit(1).Holding(0) != 9 {
-		t.Errorf("have error %v and register value %d, want no error and 9", err, plc.Unit(1).Holding(0))
-	}
-	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, -1); driver.ReasonOf(err) != driver.ReasonConfigurationError || driver.MaybeDone(err) {
-		t.Errorf("a value that does not fit: %v", err)
-	}
-	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, []int{1}); driver.ReasonOf(err) != driver.ReasonConfigurationError {
-		t.Errorf("an unsupported value: %v", err)
-	}
-	if _, err := d.Check(t.Context()); err != nil {
-		t.Errorf("check: %v", err)
-	}
-	if n := plc.Accepted(); n != 1 {
-		t.Errorf("have %d connections, want the probe's one", n)
-	}
-	if samples, err := d.Read(t.Context(), nil); err != nil || len(samples) != 0 {
-		t.Errorf("no channels: %v, %v", samples, err)
-	}
+		if samples[0].Value != uint16(7) || samples[1].Value != float32(25.5) || samples[0].Err != nil {
+			t.Errorf("values %+v", samples[:2])
+		}
+		for i, answered := range map[int]bool{2: true, 3: false} {
+			if s := samples[i]; s.Err == nil || s.Err.Answered != answered || s.Err.Reason != driver.ReasonConfigurationError || s.Status != driver.StatusBadConfigurationError {
+				t.Errorf("sample %d: %+v", i, s)
+			}
+		}
+		if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(9)); err != nil || plc.Unit(1).Holding(0) != 9 {
+			t.Errorf("have error %v and register value %d, want no error and 9", err, plc.Unit(1).Holding(0))
+		}
+		if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, -1); driver.ReasonOf(err) != driver.ReasonConfigurationError || driver.MaybeDone(err) {
+			t.Errorf("a value that does not fit: %v", err)
+		}
+		if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, []int{1}); driver.ReasonOf(err) != driver.ReasonConfigurationError {
+			t.Errorf("an unsupported value: %v", err)
+		}
+		if _, err := d.Check(t.Context()); err != nil {
+			t.Errorf("check: %v", err)
+		}
+		if n := plc.Accepted(); n != 1 {
+			t.Errorf("have %d connections, want the probe's one", n)
+		}
+		if samples, err := d.Read(t.Context(), nil); err != nil || len(samples) != 0 {
+			t.Errorf("no channels: %v, %v", samples, err)
+		}
+	})
 }
 
 // Req: P-11, P-12
 func TestProbeRejectsOtherNamespaces(t *testing.T) {
-	plc := newDevice(t)
-	plc.Unit(1).SetHolding(0, 7)
-	open, ca, _ := startProbe(t, plc, unchanged)
-	d := open(ca.Namespace(t, "site-b"))
-	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(9)); err == nil {
-		t.Error("have a write of another namespace without an error, want an error")
-	}
-	if plc.Unit(1).Holding(0) != 7 {
-		t.Error("have another value after a write of another namespace, want 7")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		plc := newDevice(t)
+		plc.Unit(1).SetHolding(0, 7)
+		open, ca, _ := startProbe(t, plc, unchanged)
+		d := open(ca.Namespace(t, "site-b"))
+		if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(9)); err == nil {
+			t.Error("have a write of another namespace without an error, want an error")
+		}
+		if plc.Unit(1).Holding(0) != 7 {
+			t.Error("have another value after a write of another namespace, want 7")
+		}
+	})
 }
 
 // Req: P-15
@@ -164,82 +176,88 @@ func TestErrorsBetweenClientAndProbe(t *testing.T) {
 		}, driver.ReasonTimeout, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			open, ca, _ := startProbe(t, newDevice(t), c.wrap)
-			d := open(ca.Namespace(t, "site-a"))
-			limit := 30 * time.Second
-			if c.want == driver.ReasonTimeout {
-				limit = 500 * time.Millisecond
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			defer cancel()
-			_, err := d.Read(ctx, []driver.Channel{{Address: "holding:0"}})
-			if e, ok := errors.AsType[*driver.Error](err); !ok || e.Reason != c.want || e.Answered || !strings.Contains(e.Error(), "the probe at") {
-				t.Errorf("read: have %v, want %s", err, c.want)
-			}
-			ctx, cancel = context.WithTimeout(t.Context(), limit)
-			defer cancel()
-			if err := d.Write(ctx, driver.Channel{Address: "holding:0"}, uint16(1)); driver.ReasonOf(err) != c.want || driver.MaybeDone(err) != c.maybeDone {
-				t.Errorf("write: have %v, want %s", err, c.want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				open, ca, _ := startProbe(t, newDevice(t), c.wrap)
+				d := open(ca.Namespace(t, "site-a"))
+				limit := 30 * time.Second
+				if c.want == driver.ReasonTimeout {
+					limit = 500 * time.Millisecond
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				_, err := d.Read(ctx, []driver.Channel{{Address: "holding:0"}})
+				if e, ok := errors.AsType[*driver.Error](err); !ok || e.Reason != c.want || e.Answered || !strings.Contains(e.Error(), "the probe at") {
+					t.Errorf("read: have %v, want %s", err, c.want)
+				}
+				ctx, cancel = context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				if err := d.Write(ctx, driver.Channel{Address: "holding:0"}, uint16(1)); driver.ReasonOf(err) != c.want || driver.MaybeDone(err) != c.maybeDone {
+					t.Errorf("write: have %v, want %s", err, c.want)
+				}
+			})
 		})
 	}
 }
 
 // Req: P-15
 func TestStoppedProbeIsUnavailable(t *testing.T) {
-	open, ca, stop := startProbe(t, newDevice(t), unchanged)
-	d := open(ca.Namespace(t, "site-a"))
-	stop()
-	err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(1))
-	if driver.ReasonOf(err) != driver.ReasonProbeUnavailable || driver.MaybeDone(err) || !strings.Contains(err.Error(), "connection refused") {
-		t.Errorf("write: %v", err)
-	}
-	_ = d.Close()
-	if _, err := d.Read(t.Context(), []driver.Channel{{Address: "holding:0"}}); err == nil {
-		t.Error("have a read from a closed device, want an error")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		open, ca, stop := startProbe(t, newDevice(t), unchanged)
+		d := open(ca.Namespace(t, "site-a"))
+		stop()
+		err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(1))
+		if driver.ReasonOf(err) != driver.ReasonProbeUnavailable || driver.MaybeDone(err) || !strings.Contains(err.Error(), "connection refused") {
+			t.Errorf("write: %v", err)
+		}
+		_ = d.Close()
+		if _, err := d.Read(t.Context(), []driver.Channel{{Address: "holding:0"}}); err == nil {
+			t.Error("have a read from a closed device, want an error")
+		}
+	})
 }
 
 // Req: P-15, P-16 (a hold value must be the last value)
 func TestAbandonedWriteIsNotExecutedAfterNextOne(t *testing.T) {
-	plc := newDevice(t)
-	plc.Unit(1).SetHolding(0, 0)
-	arrived := make(chan struct{})
-	first := true
-	open, ca, _ := startProbe(t, plc, func(h http.Handler) http.Handler {
-		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasSuffix(r.URL.Path, "/write") && first {
-				// Delay the first write.
-				first = false
-				close(arrived)
-				time.Sleep(300 * time.Millisecond)
-				r = r.WithContext(context.WithoutCancel(r.Context()))
-			}
-			h.ServeHTTP(w, r)
+	synctest.Test(t, func(t *testing.T) {
+		plc := newDevice(t)
+		plc.Unit(1).SetHolding(0, 0)
+		arrived := make(chan struct{})
+		first := true
+		open, ca, _ := startProbe(t, plc, func(h http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if strings.HasSuffix(r.URL.Path, "/write") && first {
+					// Delay the first write.
+					first = false
+					close(arrived)
+					time.Sleep(300 * time.Millisecond)
+					r = r.WithContext(context.WithoutCancel(r.Context()))
+				}
+				h.ServeHTTP(w, r)
+			})
 		})
+		d := open(ca.Namespace(t, "site-a"))
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			<-arrived
+			cancel()
+		}()
+		if err := d.Write(ctx, driver.Channel{Address: "holding:0"}, uint16(1)); !driver.MaybeDone(err) {
+			t.Errorf("abandoned write: have %v, want an uncertain result", err)
+		}
+		if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(2)); err != nil {
+			t.Errorf("next write: have %v, want no error", err)
+		}
+		time.Sleep(600 * time.Millisecond)
+		if got := plc.Unit(1).Holding(0); got != 2 {
+			t.Errorf("the register holds %d, want that of the later write", got)
+		}
 	})
-	d := open(ca.Namespace(t, "site-a"))
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		<-arrived
-		cancel()
-	}()
-	if err := d.Write(ctx, driver.Channel{Address: "holding:0"}, uint16(1)); !driver.MaybeDone(err) {
-		t.Errorf("abandoned write: have %v, want an uncertain result", err)
-	}
-	if err := d.Write(t.Context(), driver.Channel{Address: "holding:0"}, uint16(2)); err != nil {
-		t.Errorf("next write: have %v, want no error", err)
-	}
-	time.Sleep(600 * time.Millisecond)
-	if got := plc.Unit(1).Holding(0); got != 2 {
-		t.Errorf("the register holds %d, want that of the later write", got)
-	}
 }
 
 // Req: S-04
 func TestDeviceOfUnknownProbeIsNotMeasured(t *testing.T) {
 	ca := probetest.NewAuthority(t)
-	client := probeclient.New("", "site-a", ca.Credentials(t, ca.Namespace(t, "site-a")), (&net.Dialer{}).DialContext, clock.RealClock{})
+	client := probeclient.New("", "site-a", ca.Credentials(t, ca.Namespace(t, "site-a")), network.Dial, clock.RealClock{})
 	r := remote.New("", client, t.Name())
 	defer r.Close()
 	d := r.Open("uid-a")

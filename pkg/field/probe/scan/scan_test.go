@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"k8s.io/utils/ptr"
@@ -21,9 +22,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
 )
+
+// network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
+var network testnet.Network
 
 // start starts a device and returns its port.
 func start(t *testing.T, device interface {
@@ -36,7 +41,22 @@ func start(t *testing.T, device interface {
 		t.Fatal(err)
 	}
 	t.Cleanup(device.Stop)
-	_, text, _ := net.SplitHostPort(device.Addr())
+	return portOf(t, device.Addr())
+}
+
+// startGateway starts a Modbus device in memory and returns its port.
+func startGateway(t *testing.T, device *modbustest.Device) *int32 {
+	t.Helper()
+	if err := device.StartIn(&network); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(device.Stop)
+	return portOf(t, device.Addr())
+}
+
+func portOf(t *testing.T, address string) *int32 {
+	t.Helper()
+	_, text, _ := net.SplitHostPort(address)
 	port, err := strconv.Atoi(text)
 	if err != nil {
 		t.Fatal(err)
@@ -112,40 +132,34 @@ func TestDevicesOfAllProtocolsAreFound(t *testing.T) {
 
 // Req: F-08
 func TestMissingUnitsCostLittleTime(t *testing.T) {
-	gateway := modbustest.New("127.0.0.1:0")
-	gateway.Unit(1).SetHolding(0, 7)
-	port := start(t, gateway)
-	isQuick := func() bool {
+	synctest.Test(t, func(t *testing.T) {
+		gateway := modbustest.New("127.0.0.1:0")
+		gateway.Unit(1).SetHolding(0, 7)
+		port := startGateway(t, gateway)
 		began := time.Now()
 		result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
 			{Protocol: v1alpha1.ProtocolModbus, Port: port, UnitIDs: "1-5"},
-		}}, driver.Dial)
+		}}, network.Dial)
 		if have := texts(result.Devices); !slices.Equal(have, []string{"modbus 1"}) {
 			t.Errorf("have %q", have)
 		}
-		return time.Since(began) < 4*gatewayWait
-	}
-	// After one late answer, which a busy machine can cause, the search waits as for a slow gateway.
-	quick := false
-	for tries := 0; tries < 3 && !quick; tries++ {
-		quick = isQuick()
-	}
-	if !quick {
-		t.Errorf("4 silent units after a known one took %s, want %s each", 4*gatewayWait, timeout)
-	}
+		if time.Since(began) >= 4*gatewayWait {
+			t.Errorf("4 silent units after a known one took %s, want %s each", 4*gatewayWait, timeout)
+		}
 
-	gateway.Absent(modbustest.AnswerTargetFailed)
-	before := gateway.Accepted()
-	began := time.Now()
-	result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
-		{Protocol: v1alpha1.ProtocolModbus, Port: port, UnitIDs: "0-255"},
-	}}, driver.Dial)
-	if took := time.Since(began); took >= 255*timeout || len(result.Devices) != 1 {
-		t.Errorf("255 units that the gateway reports as missing took %s; have %q", took, texts(result.Devices))
-	}
-	if have := gateway.Accepted() - before; have != 1 {
-		t.Errorf("have %d connections, want 1 for all unit ids", have)
-	}
+		gateway.Absent(modbustest.AnswerTargetFailed)
+		before := gateway.Accepted()
+		began = time.Now()
+		result = run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
+			{Protocol: v1alpha1.ProtocolModbus, Port: port, UnitIDs: "0-255"},
+		}}, network.Dial)
+		if took := time.Since(began); took >= 255*timeout || len(result.Devices) != 1 {
+			t.Errorf("255 units that the gateway reports as missing took %s; have %q", took, texts(result.Devices))
+		}
+		if have := gateway.Accepted() - before; have != 1 {
+			t.Errorf("have %d connections, want 1 for all unit ids", have)
+		}
+	})
 }
 
 // Req: F-08 (a gateway cannot ask the next unit while it waits for a missing one)
@@ -161,97 +175,103 @@ func TestSlowGatewayHidesNoDevice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			gateway := modbustest.New("127.0.0.1:0")
-			gateway.Absent(c.absent)
-			gateway.Bus(c.answer, c.missing)
-			gateway.WarmUp(c.warmUp)
-			for _, id := range []byte{2, 5} {
-				gateway.Unit(id).SetHolding(0, 7).SetIdentity(map[byte]string{0: "Example"})
-			}
-			result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
-				{Protocol: v1alpha1.ProtocolModbus, Port: start(t, gateway), UnitIDs: "1-5"},
-			}}, driver.Dial)
-			if have, want := texts(result.Devices), []string{"modbus 2 Example|||", "modbus 5 Example|||"}; !slices.Equal(have, want) {
-				t.Errorf("have %q, want %q", have, want)
-			}
-			if c.missing > timeout && !strings.Contains(result.Message, gateway.Addr()) {
-				t.Errorf("have message %q, want the address of the slow gateway", result.Message)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				gateway := modbustest.New("127.0.0.1:0")
+				gateway.Absent(c.absent)
+				gateway.Bus(c.answer, c.missing)
+				gateway.WarmUp(c.warmUp)
+				for _, id := range []byte{2, 5} {
+					gateway.Unit(id).SetHolding(0, 7).SetIdentity(map[byte]string{0: "Example"})
+				}
+				result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
+					{Protocol: v1alpha1.ProtocolModbus, Port: startGateway(t, gateway), UnitIDs: "1-5"},
+				}}, network.Dial)
+				if have, want := texts(result.Devices), []string{"modbus 2 Example|||", "modbus 5 Example|||"}; !slices.Equal(have, want) {
+					t.Errorf("have %q, want %q", have, want)
+				}
+				if c.missing > timeout && !strings.Contains(result.Message, gateway.Addr()) {
+					t.Errorf("have message %q, want the address of the slow gateway", result.Message)
+				}
+			})
 		})
 	}
 }
 
 // Req: F-08, I-07
 func TestOnlyDeclaredAddressesAndPortsAreTried(t *testing.T) {
-	var mu sync.Mutex
-	var dialled []string
-	open, most := 0, 0
-	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
-		mu.Lock()
-		dialled = append(dialled, address)
-		open++
-		most = max(most, open)
-		mu.Unlock()
-		time.Sleep(5 * time.Millisecond)
-		mu.Lock()
-		open--
-		mu.Unlock()
-		return nil, syscall.ECONNREFUSED
-	}
-	result := run(t, v1alpha1.DeviceScanSpec{
-		Addresses: []string{"192.0.2.9"}, Cidrs: []string{"198.51.100.0/28"}, Parallelism: ptr.To[int32](3),
-		Protocols: []v1alpha1.ScanProtocol{
-			{Protocol: v1alpha1.ProtocolModbus, UnitIDs: "1-100"}, {Protocol: v1alpha1.ProtocolOPCUA}, {Protocol: v1alpha1.ProtocolEtherNetIP, Port: ptr.To[int32](2222)},
-		},
-	}, dial)
-	var want []string
-	for i := range 17 {
-		address := fmt.Sprintf("198.51.100.%d", i)
-		if i == 16 {
-			address = "192.0.2.9"
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var dialled []string
+		open, most := 0, 0
+		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
+			mu.Lock()
+			dialled = append(dialled, address)
+			open++
+			most = max(most, open)
+			mu.Unlock()
+			time.Sleep(5 * time.Millisecond)
+			mu.Lock()
+			open--
+			mu.Unlock()
+			return nil, syscall.ECONNREFUSED
 		}
-		want = append(want, address+":502", address+":4840", address+":2222")
-	}
-	slices.Sort(want)
-	slices.Sort(dialled)
-	if !slices.Equal(dialled, want) {
-		t.Errorf("have connections to\n%q\nwant\n%q", dialled, want)
-	}
-	if most != 3 || result.Tried != 17 || !result.Done || len(result.Devices) != 0 {
-		t.Errorf("have %d connections at the same time and %+v", most, result)
-	}
+		result := run(t, v1alpha1.DeviceScanSpec{
+			Addresses: []string{"192.0.2.9"}, Cidrs: []string{"198.51.100.0/28"}, Parallelism: ptr.To[int32](3),
+			Protocols: []v1alpha1.ScanProtocol{
+				{Protocol: v1alpha1.ProtocolModbus, UnitIDs: "1-100"}, {Protocol: v1alpha1.ProtocolOPCUA}, {Protocol: v1alpha1.ProtocolEtherNetIP, Port: ptr.To[int32](2222)},
+			},
+		}, dial)
+		var want []string
+		for i := range 17 {
+			address := fmt.Sprintf("198.51.100.%d", i)
+			if i == 16 {
+				address = "192.0.2.9"
+			}
+			want = append(want, address+":502", address+":4840", address+":2222")
+		}
+		slices.Sort(want)
+		slices.Sort(dialled)
+		if !slices.Equal(dialled, want) {
+			t.Errorf("have connections to\n%q\nwant\n%q", dialled, want)
+		}
+		if most != 3 || result.Tried != 17 || !result.Done || len(result.Devices) != 0 {
+			t.Errorf("have %d connections at the same time and %+v", most, result)
+		}
+	})
 }
 
 // Req: F-08 (a search for new devices must not disturb those that a Unit needs)
 func TestDevicesInUseAreNotConnected(t *testing.T) {
-	used, free := modbustest.New("127.0.0.1:0"), modbustest.New("127.0.0.1:0")
-	used.Unit(1)
-	free.Unit(1)
-	protocols := []v1alpha1.ScanProtocol{{Protocol: v1alpha1.ProtocolModbus, Port: start(t, used)}, {Protocol: v1alpha1.ProtocolModbus, Port: start(t, free)}}
-	for _, tc := range []struct {
-		name      string
-		protocols []v1alpha1.ScanProtocol
-		tried     int32
-		found     string
-	}{
-		{"one of two endpoints", protocols, 1, free.Endpoint()},
-		{"the only endpoint", protocols[:1], 0, ""},
-	} {
-		result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: tc.protocols}, driver.Dial, used.Addr())
-		found := ""
-		for _, device := range result.Devices {
-			found += device.Endpoint
+	synctest.Test(t, func(t *testing.T) {
+		used, free := modbustest.New("127.0.0.1:0"), modbustest.New("127.0.0.1:0")
+		used.Unit(1)
+		free.Unit(1)
+		protocols := []v1alpha1.ScanProtocol{{Protocol: v1alpha1.ProtocolModbus, Port: startGateway(t, used)}, {Protocol: v1alpha1.ProtocolModbus, Port: startGateway(t, free)}}
+		for _, tc := range []struct {
+			name      string
+			protocols []v1alpha1.ScanProtocol
+			tried     int32
+			found     string
+		}{
+			{"one of two endpoints", protocols, 1, free.Endpoint()},
+			{"the only endpoint", protocols[:1], 0, ""},
+		} {
+			result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: tc.protocols}, network.Dial, used.Addr())
+			found := ""
+			for _, device := range result.Devices {
+				found += device.Endpoint
+			}
+			if found != tc.found || result.Tried != tc.tried || !result.Done {
+				t.Errorf("%s is in use: have %+v, want device %q and %d tried addresses", tc.name, result, tc.found, tc.tried)
+			}
 		}
-		if found != tc.found || result.Tried != tc.tried || !result.Done {
-			t.Errorf("%s is in use: have %+v, want device %q and %d tried addresses", tc.name, result, tc.found, tc.tried)
+		if n := used.Accepted(); n != 0 {
+			t.Errorf("the device in use has accepted %d connections", n)
 		}
-	}
-	if n := used.Accepted(); n != 0 {
-		t.Errorf("the device in use has accepted %d connections", n)
-	}
-	if run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: protocols[:1]}, driver.Dial); used.Accepted() == 0 {
-		t.Error("the device has no connection although it is free")
-	}
+		if run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: protocols[:1]}, network.Dial); used.Accepted() == 0 {
+			t.Error("the device has no connection although it is free")
+		}
+	})
 }
 
 // An io-probe without inUse has the spec of a DeviceScan as its config.

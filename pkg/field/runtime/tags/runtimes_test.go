@@ -86,7 +86,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 		{name: "host cluster unavailable", podName: "unit-runtime-mixer", pod: pod(), fail: errors.New("host is away"), text: "host is away"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			host := fake.NewClientset(test.pod)
+			host := fake.NewSimpleClientset(test.pod)
 			if test.fail != nil {
 				host.PrependReactor("get", "pods", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, test.fail })
 			}
@@ -122,14 +122,14 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 // Req: P-15
 func TestTagsOfAnotherUnitAreRejected(t *testing.T) {
 	for uid, text := range map[string]string{"": "no configuration yet", "u-0": "another Unit"} {
-		runtimes := NewRuntimes(fake.NewClientset(pod()).CoreV1(), func(string, string) Client {
+		runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client {
 			return &fakeClient{uid: uid, err: context.Canceled, events: []api.TagEvent{{Type: api.TagSnapshot, Runtime: api.RuntimeInfo{UID: uid}}, {Type: api.TagChange, Runtime: api.RuntimeInfo{UID: "u-1"}}}}
 		})
 		handled := 0
 		if err := runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), func(api.TagEvent) { handled++ }); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), text) || handled > 0 {
 			t.Errorf("followed: %v, handled %d", err, handled)
 		}
-		runtimes = NewRuntimes(fake.NewClientset(pod()).CoreV1(), func(string, string) Client { return &fakeClient{uid: uid} })
+		runtimes = NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client { return &fakeClient{uid: uid} })
 		if _, err := runtimes.Tags(t.Context(), unit("unit-runtime-mixer"), api.TagQuery{}); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), text) {
 			t.Errorf("read: %v", err)
 		}
@@ -153,7 +153,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		"an unknown response":  {&peer.StatusError{Peer: "the runtime", Code: 502}, true, apierrors.IsServiceUnavailable},
 	} {
 		client := &fakeClient{uid: "u-1", err: test.err}
-		runtimes := NewRuntimes(fake.NewClientset(pod()).CoreV1(), func(string, string) Client { return client })
+		runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client { return client })
 		results := runtimes.WriteTags(t.Context(), unit("unit-runtime-mixer"), []api.TagWrite{{TagKey: api.TagKey{Name: "a"}}, {TagKey: api.TagKey{Name: "b"}}})
 		if len(results) != 2 || results[1].Name != "b" || results[0].Uncertain != test.uncertain || results[0].Done || results[0].Message == "" {
 			t.Errorf("%s: %+v", name, results)
@@ -168,7 +168,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	gone := NewRuntimes(fake.NewClientset(pod()).CoreV1(), func(string, string) Client { return &fakeClient{err: context.Canceled} })
+	gone := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client { return &fakeClient{err: context.Canceled} })
 	if _, err := gone.Tags(ended, unit("unit-runtime-mixer"), api.TagQuery{}); !apierrors.IsTimeout(err) {
 		t.Errorf("disconnected client: have %v, want a timeout", err)
 	}

@@ -1,5 +1,7 @@
 # make lint
 version: "2"
+run:
+  build-tags: [extended]
 linters:
   default: none
   enable: [errcheck, govet, ineffassign, nolintlint, staticcheck, unconvert, unused]

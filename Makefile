@@ -1,86 +1,123 @@
-# fieldplane. `make run` shows it, `make test` proves it; each does all the set-up it needs.
+# make help lists the targets. Each target does all the set-up that it needs.
 
 LOCAL := $(CURDIR)/_local
 BIN := $(LOCAL)/bin
-TOOLS := $(LOCAL)/tools
-# Without symbol table and debug information. Stack traces do not need them.
-STRIP := -ldflags "-s -w"
+# Runs a command with the compiler settings of development builds.
+DEV := . hack/env.sh &&
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
-PROGRAMS := ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime ./cmd/kubectl-fieldplane
 
-# For images and release.
 VERSION ?=
 PLATFORMS ?= linux/amd64,linux/arm64
+FUZZTIME ?= 2000x
 
-.PHONY: build build-test run up down test test-unit test-integration test-node test-losses test-upgrade test-fresh bench images push release verify lint vulnerabilities codegen reference clean
+# No target is a file. Targets share _local/bin, and each uses all processors.
+MAKEFLAGS += --always-make --no-print-directory
+.NOTPARALLEL:
 
-build: ## Build the programs into _local/bin.
-	@mkdir -p $(BIN)
-	@echo "Building into $(BIN). The first time takes 10 to 20 minutes on 2 cores."
-	@hack/build.sh $(BIN)/ $(STRIP) $(PROGRAMS)
+##@ Try it
 
-build-test: ## Build the local control plane and the simulated plant too.
-	@. hack/env.sh && test/build.sh
+help: ## List these targets.
+	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' Makefile
 
-run: build-test ## Run everything in the foreground.
+run: build-test ## Run a cluster with fieldplane and a simulated plant. Ctrl-C ends it.
 	@$(BIN)/fieldplane-local run
 
-up: build-test ## Run everything in the background; returns when it is ready.
+up: build-test ## Run the same in the background.
 	@$(BIN)/fieldplane-local up
 
-down: ## Stop what `make up` has started.
+down: ## Stop what make up has started.
 	@if [ -x $(BIN)/fieldplane-local ]; then $(BIN)/fieldplane-local down; fi
 
-test: verify test-unit test-integration ## All tests on virtual nodes. CI runs test-node, too.
+clean: down ## Delete _local, with the programs and the objects of the cluster.
+	rm -rf $(LOCAL)
 
-test-unit: ## Tests that need no cluster.
-	@hack/run-tests.sh unit
+##@ Develop
 
-test-integration: build-test ## Tests against the real server in a real cluster.
-	@hack/run-tests.sh integration
+build: ## Build the four programs into _local/bin.
+	@$(DEV) hack/build.sh $(BIN)/ -ldflags "-s -w" ./cmd/...
 
-test-node: PLATFORMS = linux/$$(go env GOARCH)
-test-node: build-test images ## Install and use fieldplane on real nodes, with kubelet, containerd and our images. Needs root. Every release needs it with its bundle: make test-node BUNDLE=FILE
-	@BUNDLE=$(abspath $(BUNDLE)) hack/run-tests.sh node
-
-test-losses: build-test ## Lose everything that a plant can lose, two at a time, and write docs/reference/losses.md. A release needs it.
-	@cd test && FIELDPLANE_LOSSES=pairs go test -count=1 -timeout 60m -run TestOutputsAreHeldWhateverIsLost -v ./e2e/units
-
-test-upgrade: build-test ## Upgrade from another release with a running Unit, and go back: make test-upgrade FORMER=v0.1.0. Every release needs it.
-	@hack/test-upgrade.sh $(FORMER)
-
-test-fresh: ## make run and make test on a fresh Debian, as a user and as root. Every release needs it. Needs root.
-	@hack/test-fresh.sh
-
-bench: build-test ## Measure what has a budget, beside its rival, in one run; FIELDPLANE_BENCH_OBJECTS=10000 for long lists.
-	@go run ./hack/bench
-
-images: ## Build the container images into _local/images. PLATFORMS=linux/amd64 builds only one platform.
-	@cd hack/release && go run . images -version "$(VERSION)" -platforms "$(PLATFORMS)"
-
-push: ## Push the images of _local/images: make push REGISTRY=registry.example.com/fieldplane
-	@cd hack/release && go run . push $(REGISTRY) $(LOCAL)/images
-
-release: ## Build a release into _local/release: make release VERSION=v0.2.0 SIGN_KEY=key.pem
-	@cd hack/release && go run . all -version "$(VERSION)" -key "$(abspath $(SIGN_KEY))"
-
-verify: ## Format, vet, staticcheck, imports, module versions, generated code, requirements, documents.
-	@hack/verify.sh
-
-lint: ## Run golangci-lint. The first time it is compiled, which takes 2 minutes.
-	go run $(GOLANGCI) run ./...
-	cd test && go run $(GOLANGCI) run $$(go list -f '{{.Dir}}' ./... | grep -vE '/(controlplane|nodecomponents)$$')
-	cd hack/release && go run $(GOLANGCI) run ./...
-
-vulnerabilities: ## List known vulnerabilities that the programs can reach. Every release needs it.
-	@hack/vulnerabilities.sh
+build-test: ## Also build the local cluster and the simulated plant.
+	@$(DEV) test/build.sh
 
 codegen: ## Generate everything that is derived from the types.
-	hack/update-codegen.sh
+	@hack/update-codegen.sh
 	@$(MAKE) reference
 
 reference: ## Generate the pages of docs/reference that come from the code.
-	go run ./hack/reference
+	@$(DEV) go run ./hack/reference
 
-clean: down ## Forget everything local.
-	rm -rf $(LOCAL)
+##@ Test with only Go, git and make
+
+test: build-test ## Run the unit, integration and end-to-end tests.
+	@hack/run-tests.sh unit integration
+	@echo "make test-all adds verify, lint, the race detector, fuzzing, foreign device stacks, the browser, lost networks,"
+	@echo "release files, Kubernetes 1.30 and real nodes. It needs root."
+
+test-unit: ## Run only the tests that need no cluster.
+	@hack/run-tests.sh unit
+
+test-integration: build-test ## Run only the tests in the folder test.
+	@hack/run-tests.sh integration
+
+test-fuzz: ## Run each fuzz target briefly. For a long run: FUZZTIME=5m
+	@hack/fuzz.sh $(FUZZTIME)
+
+lint: ## Run vet, staticcheck and other linters.
+	@$(DEV) go run $(GOLANGCI) run ./...
+	@$(DEV) cd test && go run $(GOLANGCI) run $$(go list -tags extended -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$$')
+	@$(DEV) cd hack/release && go run $(GOLANGCI) run ./...
+
+##@ Test with other programs (as root on Debian, these targets install them)
+
+test-all: verify lint test test-extended test-node test-race test-fuzz ## Run test, test-fuzz, lint and the next four targets.
+
+verify: ## Check format, imports, module versions, requirements, workflows and generated files.
+	@hack/verify.sh
+
+test-extended: build-test ## Test foreign device stacks, the browser, lost networks, release files and Kubernetes 1.30. Needs root.
+	@hack/prerequisites.sh extended
+	@$(DEV) cd hack/release && go run . demo -development -platforms linux/$$(go env GOARCH)
+	@hack/run-tests.sh extended
+
+test-node: ## Install and use fieldplane on real nodes. BUNDLE=FILE also tests a release. Needs root.
+	@hack/prerequisites.sh node
+	@$(DEV) test/node/build.sh
+	@$(DEV) cd hack/release && go run . images -development -platforms linux/$$(go env GOARCH)
+	@BUNDLE=$(abspath $(BUNDLE)) hack/run-tests.sh node
+
+test-race: ## Run the tests of concurrent packages with the race detector.
+	@hack/prerequisites.sh race
+	@hack/run-tests.sh race
+
+##@ Long runs
+
+test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
+	@hack/prerequisites.sh extended
+	@$(DEV) cd test && FIELDPLANE_LOSSES=pairs go test -tags extended -count=1 -timeout 60m -run TestOutputsAreHeldWhateverIsLost -v ./e2e/units
+
+test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
+	@$(DEV) hack/test-upgrade.sh $(FORMER)
+
+test-fresh: ## Run make run and make test on a fresh Debian. Needs root.
+	@hack/test-fresh.sh
+
+bench: ## Measure fully optimized programs against their budgets. For long lists: FIELDPLANE_BENCH_OBJECTS=10000
+	@hack/prerequisites.sh bench
+	@export GOFLAGS=-buildvcs=false CGO_ENABLED=0 && test/build.sh && go run ./hack/bench
+
+vulnerabilities: ## List known vulnerabilities that the programs can reach.
+	@hack/vulnerabilities.sh
+
+##@ Release
+
+images: ## Build the container images into _local/images. For one platform: PLATFORMS=linux/amd64
+	@$(DEV) cd hack/release && go run . images -version "$(VERSION)" -platforms "$(PLATFORMS)"
+
+push: ## Push the images of _local/images: REGISTRY=registry.example.com/fieldplane
+	@$(DEV) cd hack/release && go run . push $(REGISTRY) $(LOCAL)/images
+
+release: ## Build a release into _local/release: VERSION=v0.2.0 SIGN_KEY=key.pem
+	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -key "$(abspath $(SIGN_KEY))"
+
+publish: ## Push the images and the chart of a built release, and draft its page with gh: VERSION=v0.2.0
+	@hack/publish.sh $(VERSION)

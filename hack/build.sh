@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs go build and shows how many packages are compiled. The first build takes 10 to 20 minutes.
+# Runs go build and shows how many packages are compiled.
 # On a terminal one line is updated; elsewhere a line is added each minute. If all packages are
 # already compiled, nothing is printed.
 #

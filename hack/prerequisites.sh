@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # Installs the programs that tests and checks need and that are not Go modules.
 # That takes root and apt; otherwise it prints the packages that are missing.
-# README.md has the complete list.
 #
-#   hack/prerequisites.sh [node]   node adds what make test-node needs
+#   hack/prerequisites.sh verify|race|bench|extended|node|fresh
 set -euo pipefail
 
 missing=()
@@ -12,27 +11,45 @@ need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
 	shift
 	"$@" >/dev/null 2>&1 || missing+=($packages)
 }
-need git git --version
-# The race detector needs cgo.
-need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null
-# Generated code.
-need protobuf-compiler protoc --version
-# The test that the store syncs a write before it acknowledges it.
-need strace strace --version
-# Tests with networks of their own.
-need iproute2 ip -V
-# Devices that are not ours (test/interop). Debian's packages belong to Debian's python3.
-need nodejs node --version
-need npm npm --version
-# Tests of the console.
-need chromium chromium --version
-need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'
-need libmodbus-dev test -e /usr/include/modbus/modbus.h
-if [ "${1:-}" = node ]; then
+need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: make test-$1 creates namespaces, so it needs root." >&2 && exit 1; }; }
+need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
+need_npm() { need "nodejs npm" npm --version; }
+
+case $1 in
+verify)
+	need_npm
+	need protobuf-compiler protoc --version
+	;;
+race) need_gcc ;;
+bench)
+	need_npm
+	need chromium chromium --version
+	;;
+extended)
+	need_root extended
+	need_gcc
+	need_npm
+	need chromium chromium --version
+	need iproute2 ip -V
+	need openssl openssl version
+	need strace strace --version
+	# Debian's packages belong to Debian's python3.
+	need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'
+	need libmodbus-dev test -e /usr/include/modbus/modbus.h
+	;;
+node)
+	need_root node
+	need_gcc
+	need iproute2 ip -V
 	need runc runc --version
 	need iptables iptables --version
 	need containernetworking-plugins test -x /usr/lib/cni/bridge
-fi
+	;;
+fresh)
+	need_root fresh
+	need debootstrap debootstrap --version
+	;;
+esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 
 if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then

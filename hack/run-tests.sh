@@ -1,40 +1,67 @@
 #!/usr/bin/env bash
-# Runs Go tests and ends with what they covered.
+# Runs suites of tests side by side. It prints a line for each package, and then the failures and the counts. The time
+# of each test is in _local/log/SUITE.json.
 #
-#   hack/run-tests.sh unit|integration|node
+#   hack/run-tests.sh unit|integration|extended|race|node...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-hack/prerequisites.sh "$@"
-case ${1:-} in
-unit)
-	# The race detector, where it does not mean to compile an API server twice. It makes a test many times slower: those
-	# that try everything try less under it, and all of it without.
-	raced=$(go list ./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/talos/... ./cmd/io-probe/... ./cmd/unit-runtime/...)
-	exhaustive=$(grep -rl --include='*_test.go' 'testing\.Short()' pkg cmd | xargs -r -n1 dirname | sort -u | sed 's|^|./|')
-	go test -race -short -cover -timeout 15m $raced
-	go test -cover -timeout 15m $exhaustive $(go list ./... | grep -vxF "$raced" | grep -v /generated/)
-	cd hack/release
-	go test -cover ./...
-	;;
-integration)
-	# One package with a cluster at a time, on two cores. They mostly wait, so foreign device stacks are tested beside them.
+suite_unit() {
+	# Compiler and linker get only the processor time that running tests leave.
+	go test -json -toolexec 'nice -n 19 env GOGC=400' -p 4 -parallel 16 ./apis/... ./cmd/... ./hack/... ./pkg/...
+}
+
+# These tests mostly wait. Go cannot cache their results, because it does not know the programs that they start.
+suite_integration() {
 	cd test
-	interop=$(mktemp)
-	trap 'cat "$interop"; rm "$interop"' EXIT
-	go test -p 1 -count=1 -timeout 30m ./interop/... >"$interop" 2>&1 &
-	failed=0
-	go test -p 1 -count=1 -timeout 30m $(go list ./... | grep -vE '/interop/|/test/node$') || failed=1
-	wait $! || failed=1
+	go test -json -count=1 -timeout 30m -p 6 -parallel 16 ./e2e/... $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/node$')
+}
+
+# Tests in files with the build tag "extended" need root, or programs other than Go.
+suite_extended() {
+	local module names failed=0
+	for module in . test; do
+		(
+			cd $module
+			names=$(files_with '^//go:build extended' | xargs grep -ohP '^func \KTest\w+' | paste -sd'|')
+			go test -json -count=1 -timeout 30m -p 3 -parallel 4 -tags extended -run "^($names)\$" $(packages_with '^//go:build extended')
+		) || failed=1
+	done
+	go -C hack/release test -json ./... || failed=1
+	return $failed
+}
+
+# The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
+suite_race() {
+	CGO_ENABLED=1 go test -json -race -short -timeout 20m -parallel 8 \
+		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/talos/... ./cmd/io-probe/... ./cmd/unit-runtime/...
+}
+
+suite_node() {
+	cd test
+	go test -json -count=1 -timeout 20m -exec "$PWD/node/isolate.sh" ./node
+}
+
+# files_with prints the test files of the current module that have a matching line.
+files_with() { grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} "$1" .; }
+packages_with() { files_with "$1" | xargs dirname | sort -u; }
+
+if [ "${1:-}" = --json ]; then
+	shift
+	suites=() failed=0
+	for suite; do
+		# A job in the background ignores Ctrl-C unless it resets that.
+		(trap - INT && "suite_$suite") &
+		suites+=($!)
+	done
+	for pid in "${suites[@]}"; do wait "$pid" || failed=1; done
 	exit $failed
-	;;
-node)
-	test/node/build.sh
-	cd test
-	go test -count=1 -timeout 20m -v -exec "$PWD/node/isolate.sh" ./node
-	;;
-*)
-	echo "usage: hack/run-tests.sh unit|integration|node" >&2
-	exit 2
-	;;
-esac
+fi
+
+for suite in "${@:-}"; do
+	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node..." >&2 && exit 2; }
+done
+. hack/env.sh
+mkdir -p _local/log
+exec "$(go -C hack/tools tool -n gotestsum)" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$(IFS=- && echo "$*").json" \
+	--raw-command -- hack/run-tests.sh --json "$@"

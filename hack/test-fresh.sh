@@ -1,13 +1,11 @@
 #!/usr/bin/env bash
 # Runs `make run` and `make test` on a fresh machine: a minimal Debian root with
-# Go and nothing else. First as a user, after the apt-get line of the README;
-# then as root, with a compiler and make only, because make test installs the
-# rest. It tests the last commit. Every release needs it.
+# only Go, git and make, as a user without privileges. It tests the last commit.
 #
 #   hack/test-fresh.sh [COMMAND...]   COMMAND instead of make run and make test
 #
-#   FRESH_AS=user, FRESH_AS=root      only one of them
-#   FRESH_SHARE_GO=1                  start with this machine's Go caches, which saves an hour of compiling
+#   FRESH_AS=root                     as root, for commands that install packages
+#   FRESH_SHARE_GO=1                  start with this machine's Go caches, to save the compiling
 #   FRESH_MIRROR=URL FRESH_SUITE=NAME another Debian than the one that this machine's apt uses
 #
 # Shared caches hide one thing: a module that can no longer be downloaded. Go
@@ -47,11 +45,10 @@ until [ -e _local/ready ]; do kill -0 $!; sleep 1; done
 kill -INT -- -$!
 wait $! || true
 [ ! -e _local/ready ]
-# All failures are worth an hour.
-make --keep-going test'
+make test'
 
 test_as() { # USER COMMAND...
-	local user=$1 root=$fresh/root home packages directory go_env=()
+	local user=$1 root=$fresh/root home directory go_env=()
 	shift
 	layer "$fresh/debian" "$root"
 	mount -t proc proc "$root/proc"
@@ -62,13 +59,8 @@ test_as() { # USER COMMAND...
 	mkdir -p "$root/usr/local/go"
 	mount --bind "$(go env GOROOT)" "$root/usr/local/go"
 
-	# Without gcc, Go would compile everything for make run, and again for make test.
-	packages="ca-certificates gcc libc6-dev make"
-	if [ "$user" != root ]; then
-		in_root root useradd --create-home --shell /bin/bash "$user"
-		packages=$(sed -n 's/^ *apt-get install --no-install-recommends //p' README.md)
-	fi
-	in_root root sh -c "apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $packages >/dev/null"
+	[ "$user" = root ] || in_root root useradd --create-home --shell /bin/bash "$user"
+	in_root root sh -c "apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ca-certificates git make >/dev/null"
 
 	home=$(in_root "$user" pwd)
 	git clone -q --depth 1 "file://$repo" "$root$home/fieldplane"
@@ -91,21 +83,12 @@ test_as() { # USER COMMAND...
 
 if [ "${1:-}" = --in-namespace ]; then
 	shift
-	for user in ${FRESH_AS:-user root}; do
-		test_as "$user" "$@"
-	done
+	test_as "${FRESH_AS:-user}" "$@"
 	echo "test-fresh: passed"
 	exit
 fi
 
-if [ "$(id -u)" != 0 ]; then
-	echo "test-fresh: it mounts and calls chroot, which needs root. Run it with sudo." >&2
-	exit 1
-fi
-for program in debootstrap git go unshare; do
-	command -v $program >/dev/null || { echo "test-fresh: $program is missing. Install it." >&2; exit 1; }
-done
-
+hack/prerequisites.sh fresh
 mkdir -p "$fresh/root"
 exec 9>"$fresh/lock"
 flock --nonblock 9 || { echo "test-fresh: it runs already in this checkout." >&2; exit 1; }

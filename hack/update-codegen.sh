@@ -7,6 +7,7 @@ set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 cd "$root"
+. hack/env.sh
 module=github.com/fieldplane/fieldplane
 tools=$root/_local/tools
 boilerplate=$root/hack/boilerplate.go.txt

@@ -4,6 +4,7 @@
 #   hack/update-console.sh [OUTPUT]
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. hack/env.sh
 
 console=cmd/kubectl-fieldplane/console
 output=$(realpath -m "${1:-$console/page}")

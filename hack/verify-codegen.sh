@@ -4,9 +4,12 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-copy=$(mktemp -d)
+# Go reuses compiled packages only if their folder is the same.
+copy=$PWD/_local/verify-codegen
+rm -rf "$copy"
+mkdir -p "$copy"
 trap 'rm -rf "$copy"' EXIT
-tar -c --exclude=./_local --exclude=./.git . | tar -x -C "$copy"
+tar -c --exclude=./_local --exclude=./.git --exclude=node_modules . | tar -x -C "$copy"
 mkdir -p _local/tools "$copy/_local"
 ln -s "$PWD/_local/tools" "$copy/_local/tools"
 "$copy/hack/update-codegen.sh" >/dev/null

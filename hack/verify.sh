@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Checks that need no test to run: format, vet, staticcheck, the direction of
-# imports, the versions of modules, generated code, requirements and documents.
+# Checks that need no test to run: format, the direction of imports, the versions
+# of modules, requirements, workflows and generated files.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-hack/prerequisites.sh
+. hack/env.sh
+hack/prerequisites.sh verify
 step() { printf 'verify: %s\n' "$1"; }
 
 step format
@@ -29,22 +30,8 @@ trap 'rm -rf "$page"' EXIT
 hack/update-console.sh "$page"
 diff -r "$page" cmd/kubectl-fieldplane/console/page || { echo "verify: run hack/update-console.sh" >&2; exit 1; }
 
-step vet
-go vet ./...
-(cd test && go vet $(go list ./... | grep -vE '/(controlplane|nodecomponents)$'))
-(cd hack/release && go vet ./...)
-
-step staticcheck
-mkdir -p _local/tools
-(cd hack/tools && go build -o ../../_local/tools/ tool)
-_local/tools/staticcheck ./...
-# These programs are twenty lines over all of Kubernetes, which staticcheck would
-# read whole.
-(cd test && ../_local/tools/staticcheck $(go list ./... | grep -vE '/(controlplane|nodecomponents)$'))
-(cd hack/release && ../../_local/tools/staticcheck ./...)
-
-step "links, commands and examples in documents"
-go test ./hack/docs
+step workflows
+go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 step "generated reference pages"
 go run ./hack/reference -check

@@ -61,14 +61,25 @@ func compile(ctx context.Context, s source, module string, p platform, packages 
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
 	}
-	args := []string{out + "/", "-trimpath", "-buildvcs=false", "-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v")}
+	kubernetesVersion, err := read(s.root, "test/localcluster/version.ldflags")
+	if err != nil {
+		return nil, err
+	}
+	args := []string{
+		out + "/",
+		"-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v"),
+		"-ldflags=" + repository + "/test/localcluster/...=-s -w " + string(kubernetesVersion),
+	}
 	for _, path := range packages {
 		args = append(args, repository+"/"+path)
 	}
 	fmt.Println("Building for", p)
 	command := exec.CommandContext(ctx, filepath.Join(s.root, "hack", "build.sh"), args...)
 	command.Dir, command.Stdout, command.Stderr = filepath.Join(s.root, module), os.Stdout, os.Stderr
-	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFLAGS=", "GOEXPERIMENT=", "GOWORK=off")
+	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOWORK=off")
+	if !s.development {
+		command.Env = append(command.Env, "GOAMD64=v1", "GOARM64=v8.0", "GOFLAGS=-trimpath -buildvcs=false", "GOEXPERIMENT=")
+	}
 	if s.toolchain != "" {
 		command.Env = append(command.Env, "GOTOOLCHAIN="+s.toolchain)
 	}

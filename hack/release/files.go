@@ -22,6 +22,11 @@ type file struct {
 	data []byte
 }
 
+// symlinkMode marks a symbolic link, as in stat(2). The data of such a file is its target.
+const symlinkMode = 0o120777
+
+func symlink(path, target string) file { return file{path, symlinkMode, []byte(target)} }
+
 func read(elements ...string) ([]byte, error) { return os.ReadFile(filepath.Join(elements...)) }
 
 // writeTar writes files and their folders in the order of their names. Everything belongs to root and has the same time.
@@ -44,10 +49,13 @@ func writeTar(out io.Writer, files []file, modified time.Time) error {
 		if strings.HasSuffix(name, "/") {
 			header.Typeflag = tar.TypeDir
 		}
+		if header.Mode == symlinkMode {
+			header = &tar.Header{Name: name, Mode: 0o777, ModTime: modified, Typeflag: tar.TypeSymlink, Linkname: string(all[name].data)}
+		}
 		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}
-		if _, err := io.Copy(archive, bytes.NewReader(all[name].data)); err != nil {
+		if _, err := archive.Write(all[name].data[:header.Size]); err != nil {
 			return err
 		}
 	}

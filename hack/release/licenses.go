@@ -67,6 +67,9 @@ func modulesOf(ctx context.Context, dir, path string) ([]module, error) {
 	dirs := map[string]string{"std": goroot}
 	args := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
 	for _, dependency := range info.Deps {
+		if dependency.Path == repository {
+			continue
+		}
 		modules = append(modules, module{path: dependency.Path, version: dependency.Version, sum: dependency.Sum})
 		args = append(args, dependency.Path)
 	}

@@ -2,6 +2,7 @@
 // with one version of Go are equal, bit for bit.
 //
 //	release images [-version v0.2.0] [-platforms linux/amd64,linux/arm64]   write the images to _local/images
+//	release demo [-version v0.2.0] [-platforms linux/amd64,linux/arm64]     write the demo archives to _local
 //	release all -version v0.2.0 [-key FILE]                                 write a release to _local/release/v0.2.0
 //	release push REGISTRY LAYOUT...                                         copy the images of OCI layouts to a registry
 package main
@@ -31,11 +32,12 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("the commands are images, all and push")
+		return errors.New("the commands are images, demo, all and push")
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	version := flags.String("version", "", "`version` of the programs, such as v0.2.0. Default: the one in pkg/version")
-	platforms := flags.String("platforms", "linux/amd64,linux/arm64", "platforms of the images")
+	platforms := flags.String("platforms", "linux/amd64,linux/arm64", "platforms of the images or demo archives")
+	development := flags.Bool("development", false, "compile images or demo archives with the settings in GOFLAGS, for tests")
 	keyFile := flags.String("key", "", "`file` with the private key that signs a release: ECDSA or RSA, in PEM, without password")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
@@ -56,7 +58,11 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	switch args[0] {
+	case "demo":
+		s.development = *development
+		return writeDemos(ctx, s, parsePlatforms(*platforms))
 	case "images":
+		s.development = *development
 		_, _, err := writeImages(ctx, s, filepath.Join(root, "_local", "images"), parsePlatforms(*platforms))
 		return err
 	case "all":
@@ -76,5 +82,5 @@ func run(ctx context.Context, args []string) error {
 		}
 		return err
 	}
-	return fmt.Errorf("unknown command %q: the commands are images, all and push", args[0])
+	return fmt.Errorf("unknown command %q: the commands are images, demo, all and push", args[0])
 }

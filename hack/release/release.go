@@ -70,6 +70,13 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, imagePlatfor
 		return "", err
 	}
 	files = append(files, bundle, file{"krew.yaml", 0o644, krew})
+	for _, p := range imagePlatforms {
+		demo, err := demoArchive(ctx, s, p)
+		if err != nil {
+			return "", err
+		}
+		files = append(files, demo)
+	}
 	for _, b := range binaries {
 		files = append(files, file{fmt.Sprintf("%s_%s_%s_%s.cdx.json", b.program, s.version, b.platform.os, b.platform.arch), 0o644, b.sbom})
 	}

@@ -59,7 +59,7 @@ func newRepository(t *testing.T) source {
 			t.Fatal(err)
 		}
 	}
-	for _, path := range []string{"LICENSE", "hack/build.sh", "pkg/version/version.go"} {
+	for _, path := range []string{"LICENSE", "hack/build.sh", "pkg/version/version.go", "test/localcluster/version.ldflags"} {
 		data, err := read("../..", path)
 		if err != nil {
 			t.Fatal(err)
@@ -77,6 +77,9 @@ func newRepository(t *testing.T) source {
 	write("go.mod", "module "+repository+"\n\ngo 1.26\n")
 	for _, program := range []string{server, probe, runtime, plugin} {
 		write("cmd/"+program+"/main.go", "package main\n\nimport \""+repository+"/pkg/version\"\n\nfunc main() { println(version.Version) }\n")
+	}
+	for _, program := range []string{"cmd/fieldplane-local", "plant/cmd/plant", "localcluster/controlplane", "localcluster/etcd", "localcluster/kubectl"} {
+		write("test/"+program+"/main.go", "package main\n\nfunc main() {}\n")
 	}
 	write("hack/release/go.mod", "module "+repository+"/hack/release\n\ngo 1.26\n")
 	write("hack/release/main.go", "package main\n\nfunc main() {}\n")
@@ -235,6 +238,15 @@ func TestRelease(t *testing.T) {
 		}
 		if values := string(files["fieldplane/values.yaml"]); !strings.HasPrefix(values, "# A comment.\n") || !strings.Contains(values, `io-probe: "`+digestOf(t, images, probe)+`"`) {
 			t.Errorf("values.yaml: %s", values)
+		}
+	})
+
+	t.Run("the demo archive has programs that run", func(t *testing.T) {
+		archive := filepath.Join(out, "fieldplane-demo_linux_"+host.arch+".tar.gz")
+		shell := exec.Command("sh", "-ec", `tar -xf "$0"; cd fieldplane-demo; ./fieldplane-local; _local/bin/kube-scheduler; _local/bin/io-probe`, archive)
+		shell.Dir = t.TempDir()
+		if text, err := shell.CombinedOutput(); err != nil || string(text) != "0.2.0\n" {
+			t.Errorf("output %q, error %v", text, err)
 		}
 	})
 

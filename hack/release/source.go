@@ -23,6 +23,8 @@ type source struct {
 	time time.Time
 	// toolchain is the version of Go that go.mod names, such as go1.26.10. It is "" for the one that runs.
 	toolchain string
+	// development selects the caller's compiler settings instead of those of a release. Tests use it to save compiling.
+	development bool
 }
 
 var (

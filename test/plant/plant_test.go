@@ -292,7 +292,7 @@ func TestModbusDeviceSimulatesFaults(t *testing.T) {
 
 // Req: P-13, P-16
 func TestOPCUAAndEtherNetIPDevicesSimulateFaults(t *testing.T) {
-	p := start(t, plant.ExampleAt(72))
+	p := start(t, plant.ExampleAt(56))
 
 	var dialer net.Dialer
 
@@ -426,14 +426,14 @@ func TestStartRefusesInvalidSpecs(t *testing.T) {
 	for name, spec := range map[string]plant.Spec{
 		"not loopback":        {Talos: []plant.TalosSpec{{Name: "a", Address: "192.0.2.1"}}},
 		"a host name":         {Modbus: []plant.ModbusSpec{{Name: "a", Address: "localhost:5020"}}},
-		"two of one name":     {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.70.1"}, {Name: "a", Address: "127.0.70.2"}}},
-		"no name":             {Talos: []plant.TalosSpec{{Address: "127.0.70.1"}}},
-		"no version":          {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.70.1", Talos: "new"}}},
-		"an unknown table":    {Modbus: []plant.ModbusSpec{{Name: "a", Address: "127.0.70.1:5020", Units: []plant.ModbusUnit{{Registers: []plant.ModbusRegisters{{Table: "x"}}}}}}},
-		"no variable":         {OPCUA: []plant.OPCUASpec{{Name: "a", Address: "127.0.70.1:4840", Variables: []plant.OPCUAVariable{{}}}}},
-		"an unknown type":     {EtherNetIP: []plant.EtherNetIPSpec{{Name: "a", Address: "127.0.70.1:44818", Tags: []plant.EtherNetIPTag{{Name: "a", Type: "x"}}}}},
-		"one name for two":    {OPCUA: []plant.OPCUASpec{{Name: "a", Address: "127.0.70.1:4840"}}, EtherNetIP: []plant.EtherNetIPSpec{{Name: "a", Address: "127.0.70.1:44818"}}},
-		"one address for two": {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.70.1"}, {Name: "b", Address: "127.0.70.1"}}},
+		"two of one name":     {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.59.1"}, {Name: "a", Address: "127.0.59.2"}}},
+		"no name":             {Talos: []plant.TalosSpec{{Address: "127.0.59.1"}}},
+		"no version":          {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.59.1", Talos: "new"}}},
+		"an unknown table":    {Modbus: []plant.ModbusSpec{{Name: "a", Address: "127.0.59.1:5020", Units: []plant.ModbusUnit{{Registers: []plant.ModbusRegisters{{Table: "x"}}}}}}},
+		"no variable":         {OPCUA: []plant.OPCUASpec{{Name: "a", Address: "127.0.59.1:4840", Variables: []plant.OPCUAVariable{{}}}}},
+		"an unknown type":     {EtherNetIP: []plant.EtherNetIPSpec{{Name: "a", Address: "127.0.59.1:44818", Tags: []plant.EtherNetIPTag{{Name: "a", Type: "x"}}}}},
+		"one name for two":    {OPCUA: []plant.OPCUASpec{{Name: "a", Address: "127.0.59.1:4840"}}, EtherNetIP: []plant.EtherNetIPSpec{{Name: "a", Address: "127.0.59.1:44818"}}},
+		"one address for two": {Talos: []plant.TalosSpec{{Name: "a", Address: "127.0.59.1"}, {Name: "b", Address: "127.0.59.1"}}},
 	} {
 		if p, err := plant.Start(spec, nil); err == nil {
 			p.Close()

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
@@ -16,13 +15,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/localcluster"
 )
 
-const usage = `usage: fieldplane-local run|up|down [--repo DIR]
+const usage = `usage: fieldplane-local run|up|down
 
   run   start everything in the foreground and stop it on Ctrl-C
   up    start everything in the background and return when it is ready
   down  stop what up has started
 
-What the cluster holds stays in _local/data; make clean forgets it.
+The objects of the cluster stay in _local/data. Delete that folder to start from nothing.
 `
 
 func main() {
@@ -33,20 +32,16 @@ func main() {
 }
 
 func command(args []string) error {
-	if len(args) == 0 {
+	if len(args) != 1 {
 		fmt.Fprint(os.Stderr, usage)
-		return errors.New("no command given")
+		return errors.New("give one command")
 	}
-	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
-	repo := flags.String("repo", ".", "root of the repository")
-	if err := flags.Parse(args[1:]); err != nil {
-		return err
-	}
-	root, err := filepath.Abs(*repo)
+	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	paths := newPlace(root)
+	// This program is in _local/bin of a checkout or of the demo archive.
+	paths := newPlace(filepath.Join(filepath.Dir(self), "..", ".."))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	switch args[0] {
@@ -60,7 +55,7 @@ func command(args []string) error {
 		if err := localcluster.Down(ctx, paths.cluster); err != nil {
 			return err
 		}
-		fmt.Println("Stopped. What the cluster holds stays in _local/data for the next start; make clean forgets it.")
+		fmt.Println("Stopped. The objects of the cluster stay in _local/data. Delete that folder to start from nothing.")
 		return nil
 	}
 	fmt.Fprint(os.Stderr, usage)

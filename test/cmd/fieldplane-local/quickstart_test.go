@@ -1,7 +1,7 @@
 package main
 
 import (
-	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,81 +9,138 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
-// readersPause is the shortest time that a reader needs between two blocks of commands. The server reads tags in the
-// meantime.
-const readersPause = 2 * time.Second
+const repo = "../../.."
 
-// TestQuickstartWorks runs the commands of docs/quickstart.md. The output must contain the first two words of each
-// documented line.
-func TestQuickstartWorks(t *testing.T) {
-	repo, err := filepath.Abs("../../..")
+func TestQuickstartWorks(t *testing.T) { followQuickstart(t, copyCheckout(t)) }
+
+// followQuickstart starts a plant and runs the commands of docs/quickstart.md. Like a reader, it repeats commands that
+// only show something until their output is as documented.
+func followQuickstart(t *testing.T, paths place) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(paths.repo, "docs", "quickstart.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(repo, "docs", "quickstart.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	paths := startLocal(t, repo)
-	output := ""
+	startLocal(t, paths)
+	showing := regexp.MustCompile(`(?m)^kubectl (get|fieldplane tags) .*`)
+	var commands, output string
 	for _, block := range regexp.MustCompile("(?s)\n```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		switch kind, content := block[1], block[2]; {
 		case kind == "text":
-			for line := range strings.Lines(content) {
-				if words := strings.Fields(line); len(words) > 1 && !strings.Contains(output, words[0]+" "+words[1]) {
-					t.Errorf("docs/quickstart.md promises %q; the output is:\n%s", strings.TrimSpace(line), output)
+			harness.Eventually(t, 10*time.Second, func() string {
+				problem := missingLine(content, output)
+				if repeatable := showing.FindAllString(commands, -1); problem != "" && repeatable != nil {
+					output = shell(t, paths, strings.Join(repeatable, "\n"))
 				}
-			}
+				return problem
+			})
 		case !strings.Contains(content, "make "):
-			time.Sleep(readersPause)
-			command := exec.CommandContext(t.Context(), "sh", "-ec", content)
-			command.Env = append(os.Environ(), "KUBECONFIG="+paths.kubeconfig, "PATH="+paths.bin+":"+os.Getenv("PATH"))
-			result, err := command.CombinedOutput()
-			if err != nil {
-				t.Fatalf("%v:\n%s\n%s", err, content, result)
-			}
-			output = regexp.MustCompile(` +`).ReplaceAllString(string(result), " ")
+			commands = content
+			output = shell(t, paths, commands)
 		}
 	}
 }
 
-// startLocal starts the same system as make run, with separate data, and stops it when the test ends.
-func startLocal(t *testing.T, repo string) place {
-	t.Helper()
-	paths := newPlace(repo)
-	if _, err := os.Stat(paths.ready); err == nil {
-		t.Skip("a local cluster runs: stop it with make down")
+// missingLine describes the first documented line whose first two words are not in the output, or returns "".
+func missingLine(documented, output string) string {
+	compact := strings.Join(strings.Fields(output), " ")
+	for line := range strings.Lines(documented) {
+		if words := strings.Fields(line); len(words) > 1 && !strings.Contains(compact, words[0]+" "+words[1]) {
+			return fmt.Sprintf("docs/quickstart.md promises %q; the output is:\n%s", strings.TrimSpace(line), output)
+		}
 	}
-	dir, err := os.MkdirTemp("", "fp") // short, because paths of unix sockets are limited
+	return ""
+}
+
+// startLocal starts the same system as make run, and stops it when the test ends.
+func startLocal(t *testing.T, paths place) {
+	t.Helper()
+	if _, err := os.Stat(newPlace(repo).ready); err == nil {
+		t.Skip("the plant of make run uses the addresses of the quickstart: stop it with make down")
+	}
+	log, err := os.Create(filepath.Join(paths.repo, "run.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	testPaths := newPlace(dir)
-	testPaths.repo, testPaths.bin, testPaths.plantSocket = paths.repo, paths.bin, paths.plantSocket
-
-	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, testPaths) }()
+	defer log.Close()
+	process, err := child.Start(child.Spec{
+		Name: "fieldplane-local", Path: filepath.Join(paths.bin, "fieldplane-local"), Args: []string{"run"},
+		Env: environment(paths), Output: log,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-		if !t.Failed() {
-			_ = os.RemoveAll(dir)
+		shell(t, paths, "fieldplane-local down")
+		<-process.Done()
+		if process.ExitCode() != 0 {
+			t.Errorf("fieldplane-local failed:\n%s", child.Tail(log.Name(), 30))
 		}
 	})
 	for {
 		select {
-		case err := <-ended:
-			ended <- nil
-			t.Fatalf("the local cluster ended: %v; the logs are in %s", err, testPaths.logs)
+		case <-process.Done():
+			t.Fatal("fieldplane-local ended")
 		case <-time.After(200 * time.Millisecond):
-			if _, err := os.Stat(testPaths.ready); err == nil {
-				return testPaths
+			if _, err := os.Stat(paths.ready); err == nil {
+				return
 			}
 		}
 	}
+}
+
+// copyCheckout copies the files that make run needs, so that the test does not change the user's cluster.
+func copyCheckout(t *testing.T) place {
+	t.Helper()
+	paths := newPlace(shortTempDir(t))
+	command := exec.Command("cp", "-a", "--parents", "artifacts", "docs", "_local/bin", paths.repo)
+	command.Dir = repo
+	mustRun(t, command)
+	return paths
+}
+
+// shortTempDir returns a folder whose path is short enough for unix sockets. A failed test keeps it.
+func shortTempDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "fp")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log("the logs are below", dir)
+			return
+		}
+		_ = os.RemoveAll(dir)
+	})
+	return dir
+}
+
+// environment finds only the built programs.
+func environment(paths place) []string {
+	return []string{"KUBECONFIG=" + paths.kubeconfig, "PATH=" + paths.bin, "HOME=" + paths.repo}
+}
+
+// shell runs commands as a reader of the quickstart does, and returns all that they print.
+func shell(t *testing.T, paths place, commands string) string {
+	t.Helper()
+	command := exec.Command("sh", "-ec", "exec 2>&1\n"+commands)
+	command.Env = environment(paths)
+	return mustRun(t, command)
+}
+
+// mustRun returns the standard output of a command.
+func mustRun(t *testing.T, command *exec.Cmd) string {
+	t.Helper()
+	command.Stderr = t.Output()
+	output, err := command.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, output)
+	}
+	return string(output)
 }

@@ -85,7 +85,7 @@ func run(ctx context.Context, paths place) error {
 	if kept {
 		fmt.Print(`
 The cluster holds what it held before. The plant is new: machines that were configured are back in maintenance mode.
-make clean forgets everything.
+To start from nothing, stop it and delete _local/data.
 `)
 	}
 	if err := os.WriteFile(paths.ready, nil, 0o600); err != nil {

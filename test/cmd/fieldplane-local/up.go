@@ -28,7 +28,7 @@ func up(ctx context.Context, paths place) error {
 		return err
 	}
 	defer output.Close()
-	command := exec.Command(self, "run", "--repo", paths.repo)
+	command := exec.Command(self, "run")
 	command.Stdout, command.Stderr = output, output
 	// Use a new session, so that the process continues when the terminal
 	// closes.
@@ -60,7 +60,7 @@ func up(ctx context.Context, paths place) error {
 		show()
 		if _, err := os.Stat(paths.ready); err == nil {
 			show()
-			fmt.Println("\nmake down stops it.")
+			fmt.Println("\nTo stop it: fieldplane-local down")
 			return nil
 		}
 		select {

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package console tests the page of the operator console in a real browser, with a plant that is not a cluster. test/e2e/units tests it with one.
 package console
 

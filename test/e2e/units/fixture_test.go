@@ -65,16 +65,6 @@ func newDevice(t *testing.T, units ...uint8) device {
 	return device{Device: p.Modbus("device"), plant: p}
 }
 
-// newDeviceAt starts a device with one Modbus unit at an address that nodes in network namespaces can reach.
-func newDeviceAt(t *testing.T, address string) device {
-	t.Helper()
-	d := modbustest.New(address)
-	d.Unit(1).SetHolding(0, 215, 1480, 0, 0)
-	must(t, d.Start())
-	t.Cleanup(func() { _ = d.Close() })
-	return device{Device: d}
-}
-
 // cut causes a fault of the device and returns the time.
 func (d device) cut(t *testing.T, mode string) time.Time {
 	t.Helper()

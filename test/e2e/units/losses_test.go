@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster"
 )
@@ -181,9 +184,6 @@ func rounds(pairs bool) map[string][][]loss {
 //
 // Req: S-01, S-02, S-03, S-04, S-11
 func TestOutputsAreHeldWhateverIsLost(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make network namespaces")
-	}
 	// "pairs" also tests every pair, "single" only single losses. Both update the table in docs/.
 	mode := os.Getenv("FIELDPLANE_LOSSES")
 	cells := rounds(mode == "pairs")
@@ -269,4 +269,69 @@ func writeLosses(t *testing.T, cells []*cell) {
 		text += fmt.Sprintf("| %s | %s |\n", c.name(), c.result)
 	}
 	must(t, os.WriteFile(file, []byte(text), 0o644))
+}
+
+// Req: S-11. The node of a runtime loses the server, and its kubelet. A successor takes over. Then the former runtime loses a device, and
+// holds by itself.
+func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
+	network, err := harness.NewNetwork(100)
+	t.Cleanup(network.Remove)
+	must(t, err)
+	devices := map[string]device{}
+	for _, wire := range []string{"pump", "valve"} {
+		prefix, err := network.Connect(wire)
+		must(t, err)
+		devices[wire] = newDeviceAt(t, prefix+"1:5020")
+	}
+	pool := map[string]string{"pool": "doubled"}
+	must(t, env.Cluster.JoinNode(t.Context(), localcluster.Node{Name: "doubled-1", Labels: pool, Network: &network.Network}))
+	s := newSite(t)
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{NodeSelector: pool}, outputTag("speed", "pump", speed, "5"), outputTag("valve", "valve", valve, "7"))
+	s.waitForConditions(t, contactLimit, "mixing", "RuntimeReady True RuntimeInContact")
+	// The probe must run on another node.
+	env.MustKubectl(t, "", "taint", "node", "doubled-1", "test.fieldplane.dev/full=:NoSchedule")
+	must(t, env.Cluster.AddNode(t.Context(), "doubled-2", pool))
+	for wire, device := range devices {
+		s.addModule(t, wire, device, 1)
+	}
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+	s.set(t, "mixing", "valve", "50")
+	t.Parallel()
+
+	former := s.runtimePod(t, "mixing")
+	must(t, env.Cluster.LoseNode("doubled-1"))
+	must(t, network.Cut("office"))
+	if unit := s.waitForSuccessor(t, "mixing", former); unit.Status.State != v1alpha1.UnitRunning {
+		t.Fatalf("replaced, the Unit is %s: %+v", unit.Status.State, unit.Status.Hold)
+	}
+	s.set(t, "mixing", "valve", "60")
+	s.ready(t, "mixing")
+
+	must(t, network.Cut("pump"))
+	unit := s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseOutputOverwritten)
+	t.Logf("held: %+v", unit.Status.Hold)
+	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
+
+	// The former runtime learns of its successor and disconnects from its devices.
+	must(t, network.Mend("pump"))
+	must(t, network.Mend("office"))
+	valves := devices["valve"]
+	harness.Eventually(t, replaceLimit, func() string {
+		// One connection of the successor, one of the probe.
+		if open := valves.Open(); open > 2 {
+			return fmt.Sprintf("%d connections to the device are open", open)
+		}
+		return ""
+	})
+}
+
+// newDeviceAt starts a device with one Modbus unit at an address that nodes in network namespaces can reach.
+func newDeviceAt(t *testing.T, address string) device {
+	t.Helper()
+	d := modbustest.New(address)
+	d.Unit(1).SetHolding(0, 215, 1480, 0, 0)
+	must(t, d.Start())
+	t.Cleanup(func() { _ = d.Close() })
+	return device{Device: d}
 }

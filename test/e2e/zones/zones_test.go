@@ -1,10 +1,11 @@
+//go:build extended
+
 // Package zones tests that an IOModule is measured from nodes that can reach its device. The nodes are in two network namespaces without a
 // route between them. Only root can create these. For other users the test is skipped.
 package zones
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,17 +33,13 @@ const (
 )
 
 var (
-	// env is the cluster of this package. It is nil for users other than root.
+	// env is the cluster of this package.
 	env *harness.Env
 	// zones has the network of each node by its label zone.
 	zones = map[string]*localcluster.Network{}
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if os.Geteuid() != 0 || testing.Short() {
-		os.Exit(m.Run())
-	}
 	os.Exit(run(m))
 }
 
@@ -92,12 +89,6 @@ func startDevice(t *testing.T, zone string) {
 
 // Req: P-06, P-09
 func TestModuleIsMeasuredFromZoneOfDevice(t *testing.T) {
-	if env == nil {
-		if os.Geteuid() == 0 && !testing.Short() {
-			t.Fatal("root has no network namespaces")
-		}
-		t.Skip("root alone can make network namespaces")
-	}
 	namespace := env.Namespace(t)
 	modules := env.Admin(t).PhysicalV1alpha1().IOModules(namespace)
 	startDevice(t, "b")

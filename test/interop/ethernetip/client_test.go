@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package ethernetip tests our EtherNet/IP driver against independent software. It compares the driver with the client
 // st-ethernet-ip, connects it to the server of gologix, and checks that it recovers from network faults.
 package ethernetip

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package modbus tests our Modbus driver and the probe against independent Modbus TCP servers (modbus-serial, pymodbus
 // and libmodbus), also with network faults.
 package modbus

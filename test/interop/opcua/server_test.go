@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package opcua tests our OPC UA driver against the independent servers node-opcua and gopcua.
 package opcua
 

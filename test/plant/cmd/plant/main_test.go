@@ -16,7 +16,7 @@ func TestVerbsControlPlant(t *testing.T) {
 	socket := filepath.Join(dir, "plant.sock")
 	file := filepath.Join(dir, "plant.yaml")
 
-	if err := os.WriteFile(file, []byte("talos: [{name: board, address: 127.0.71.1, uuid: x}]\nmodbus: [{name: pump, address: '127.0.71.2:5020', units: [{id: 1}]}]\nopcua: [{name: press, address: '127.0.71.3:4840'}]\nethernetip: [{name: packer, address: '127.0.71.4:44818'}]\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("talos: [{name: board, address: 127.0.58.1, uuid: x}]\nmodbus: [{name: pump, address: '127.0.58.2:5020', units: [{id: 1}]}]\nopcua: [{name: press, address: '127.0.58.3:4840'}]\nethernetip: [{name: packer, address: '127.0.58.4:44818'}]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
@@ -79,7 +79,7 @@ func TestVerbsControlPlant(t *testing.T) {
 		{"configs", "board"},
 		{"configs board", "board"},
 		{"--json configs", "\"board\""},
-		{"--json list", "\"127.0.71.1:50000\""},
+		{"--json list", "\"127.0.58.1:50000\""},
 		{"fault board", "!"},
 		{"fault nobody silent", "!"},
 		{"heal", "!"},

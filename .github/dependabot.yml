@@ -1,0 +1,23 @@
+version: 2
+updates:
+  # The modules must have equal versions of their dependencies, so one pull request changes all of them.
+  - package-ecosystem: gomod
+    directories: [/, /test, /hack/release, /hack/tools]
+    schedule:
+      interval: weekly
+    groups:
+      kubernetes:
+        patterns: ["k8s.io/*", "sigs.k8s.io/*", "go.etcd.io/*"]
+      go:
+        patterns: ["*"]
+  - package-ecosystem: npm
+    directories: [/cmd/kubectl-fieldplane/console/web, /test/browser, "/test/interop/*/*"]
+    schedule:
+      interval: monthly
+    groups:
+      npm:
+        patterns: ["*"]
+  - package-ecosystem: github-actions
+    directories: [/, /.github/actions/setup]
+    schedule:
+      interval: monthly

@@ -1,0 +1,50 @@
+name: Release
+on:
+  push:
+    tags: ["v*"]
+permissions:
+  contents: read
+env:
+  TAG: ${{ github.ref_name }}
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    # The tests need packages of Debian. Real nodes need privileges, and a /tmp that is not an overlay.
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init --cgroupns host --volume /tmp
+    timeout-minutes: 300
+    environment: release
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: make test-all vulnerabilities
+      - run: printenv KEY | make release VERSION="$TAG" SIGN_KEY=/dev/stdin
+        env:
+          KEY: ${{ secrets.SIGN_KEY }}
+      - run: make test-node BUNDLE="_local/release/$TAG/fieldplane_${TAG}_bundle.tar"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: _local/release
+  publish:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: _local/release
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - run: make publish VERSION="$TAG"
+        env:
+          GH_TOKEN: ${{ github.token }}

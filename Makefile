@@ -48,6 +48,9 @@ reference: ## Generate the pages of docs/reference that come from the code.
 
 ##@ Test with only Go, git and make
 
+# The tests use features of the Kubernetes version in test/go.mod.
+test test-integration test-extended test-node: export override KUBEBUILDER_ASSETS =
+
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
 	@echo "make test-all adds verify, lint, the race detector, fuzzing, foreign device stacks, the browser, lost networks,"

@@ -11,10 +11,14 @@ suite_unit() {
 	go test -json -toolexec 'nice -n 19 env GOGC=400' -p 4 -parallel 16 ./apis/... ./cmd/... ./hack/... ./pkg/...
 }
 
-# These tests mostly wait. Go cannot cache their results, because it does not know the programs that they start.
+# Go cannot cache these results, because it does not know the programs that the tests start.
 suite_integration() {
 	cd test
-	go test -json -count=1 -timeout 30m -p 6 -parallel 16 ./e2e/... $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/node$')
+	# Both settings save processor time in the host clusters.
+	export GOGC=300 ETCD_UNSAFE_NO_FSYNC=true
+	# The longest packages start first. More than four clusters overload two cores.
+	go test -json -count=1 -timeout 30m -p 4 -parallel 4 ./e2e/... ./integration/... \
+		$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vE '/(bench|node)$')
 }
 
 # Tests in files with the build tag "extended" need root, or programs other than Go.

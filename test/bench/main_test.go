@@ -52,15 +52,15 @@ func must(b *testing.B, err error) {
 // deletion does not disturb the next benchmark.
 func namespace(b *testing.B) string {
 	b.Helper()
-	var name string
+	name := env.Namespace(b)
 	b.Cleanup(func() {
+		_ = env.DeleteNamespace(name)
 		for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			if _, err := env.Host().CoreV1().Namespaces().Get(context.Background(), name, metav1.GetOptions{}); apierrors.IsNotFound(err) {
 				return
 			}
 		}
 	})
-	name = env.Namespace(b)
 	return name
 }
 

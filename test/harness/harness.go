@@ -13,15 +13,10 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/controllers/activeunits"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster"
 )
@@ -120,38 +115,6 @@ func repoDir() string {
 	return filepath.Dir(filepath.Dir(filepath.Dir(file)))
 }
 
-// Namespace creates a namespace for one test. It is deleted after the test, in the background.
-func (e *Env) Namespace(t testing.TB) string {
-	t.Helper()
-	name := fmt.Sprintf("site-%d", e.namespaces.Add(1))
-	if _, err := e.Host().CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{}); err != nil {
-		t.Fatalf("create namespace %s: %v", name, err)
-	}
-	t.Cleanup(func() {
-		_ = e.DeleteNamespace(name)
-	})
-	return name
-}
-
-// DeleteNamespace deletes a namespace even if it has active Units. It does not wait until the deletion is complete.
-func (e *Env) DeleteNamespace(name string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	host := e.Host().CoreV1()
-	for {
-		err := host.Namespaces().Delete(ctx, name, metav1.DeleteOptions{})
-		if !apierrors.IsForbidden(err) {
-			return err
-		}
-		// The server adds the namespace again whenever a Unit changes.
-		forget := fmt.Appendf(nil, `{"data":{%q:null}}`, name)
-		if _, err := host.ConfigMaps(installation.Namespace).Patch(ctx, activeunits.ConfigMapName, types.MergePatchType, forget, metav1.PatchOptions{}); err != nil {
-			return err
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // Admin returns a fieldplane client of the cluster administrator, through the aggregator.
 func (e *Env) Admin(t testing.TB) versioned.Interface {
 	t.Helper()
@@ -221,7 +184,8 @@ const Loaded = 15 * time.Second
 func Eventually(t testing.TB, limit time.Duration, check func() string) {
 	t.Helper()
 	deadline := time.Now().Add(limit + Loaded)
-	for {
+	// The pause grows, so that waiting tests do not keep the cluster busy.
+	for pause := 50 * time.Millisecond; ; pause = min(pause*5/4, 500*time.Millisecond) {
 		problem := check()
 		if problem == "" {
 			return
@@ -232,7 +196,7 @@ func Eventually(t testing.TB, limit time.Duration, check func() string) {
 		select {
 		case <-t.Context().Done():
 			t.Fatalf("test ended: %s", problem)
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(pause):
 		}
 	}
 }

@@ -200,7 +200,7 @@ func (i *Installation) StartServer(ctx context.Context, args ...string) error {
 
 // waitReady asks the server itself, and believes it by the CA that it has made.
 func (i *Installation) waitReady(ctx context.Context, server *child.Process) error {
-	err := wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		select {
 		case <-server.Done():
 			return false, fmt.Errorf("the server ended: %w", server.Err())
@@ -249,7 +249,7 @@ func (i *Installation) WaitAvailable(ctx context.Context) error {
 		return err
 	}
 	var why string
-	err = wait.PollUntilContextTimeout(ctx, 50*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
+	err = wait.PollUntilContextTimeout(ctx, 200*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		for _, name := range apiServices {
 			service, err := client.ApiregistrationV1().APIServices().Get(ctx, name, metav1.GetOptions{})
 			if err != nil {

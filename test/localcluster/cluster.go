@@ -401,7 +401,7 @@ func (c *Cluster) startProcess(name string, args []string) error {
 	defer log.Close()
 	process, err := child.Start(child.Spec{
 		Name:    name,
-		Path:    c.program(name),
+		Path:    filepath.Join(c.options.BinDir, name),
 		Args:    args,
 		Dir:     c.options.Dir,
 		Output:  log,
@@ -432,7 +432,7 @@ func (c *Cluster) startProcess(name string, args []string) error {
 func (c *Cluster) waitHealthy(ctx context.Context, component string, client *http.Client, url string) error {
 	defer client.CloseIdleConnections()
 	var last error
-	err := wait.PollUntilContextCancel(ctx, 50*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextCancel(ctx, 200*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		select {
 		case <-c.failed:
 			return false, c.failure
@@ -461,7 +461,7 @@ func (c *Cluster) waitHealthy(ctx context.Context, component string, client *htt
 // exists.
 func (c *Cluster) waitDefaultServiceAccount(ctx context.Context) error {
 	var last error
-	err := wait.PollUntilContextCancel(ctx, 50*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextCancel(ctx, 200*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		if err := c.Err(); err != nil {
 			return false, err
 		}
@@ -510,11 +510,4 @@ func lockDir(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("localcluster: a cluster already runs on %s (pid %d)", dir, child.Alive(pidFile))
 	}
 	return lock, child.WritePidFile(pidFile, os.Getpid())
-}
-
-func (c *Cluster) program(name string) string {
-	if assets := os.Getenv("KUBEBUILDER_ASSETS"); assets != "" && name != "etcd" {
-		return filepath.Join(assets, name)
-	}
-	return filepath.Join(c.options.BinDir, name)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -83,7 +84,7 @@ func (c *Cluster) apiserverArgs() []string {
 // apiserverIsAtLeast reports whether the program kube-apiserver has this version or a later one.
 func (c *Cluster) apiserverIsAtLeast(major, minor uint) bool {
 	// If the program cannot run, its start reports the error.
-	output, _ := exec.Command(c.program("kube-apiserver"), "--version").Output()
+	output, _ := exec.Command(filepath.Join(c.options.BinDir, "kube-apiserver"), "--version").Output()
 	actual, err := version.ParseGeneric(strings.TrimPrefix(string(output), "Kubernetes "))
 	return err == nil && actual.AtLeast(version.MajorMinor(major, minor))
 }

@@ -22,12 +22,10 @@ import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
+	"github.com/fieldplane/fieldplane/test/harness/traces"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/plant"
 )
-
-// ourObjects selects the pods and ConfigMaps of probes and runtimes.
-var ourObjects = metav1.ListOptions{LabelSelector: probepod.ManagedByLabel + "=" + probepod.ManagedBy}
 
 // forgetInstallation removes all traces of an installation from the host cluster, now and when the test ends. Call it before a server
 // starts with its own store.
@@ -37,27 +35,7 @@ func forgetInstallation(t *testing.T) {
 	t.Cleanup(func() { must(t, removeTraces(context.Background())) })
 }
 
-// removeTraces removes the record of the installation, and all probes and runtimes.
-func removeTraces(ctx context.Context) error {
-	core, now := env.Host().CoreV1(), metav1.DeleteOptions{GracePeriodSeconds: new(int64)}
-	err := core.ConfigMaps(installation.Namespace).Delete(ctx, apiserver.InstallationRecord, now)
-	if err != nil && !apierrors.IsNotFound(err) {
-		return err
-	}
-	namespaces, err := core.Namespaces().List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return err
-	}
-	for _, namespace := range namespaces.Items {
-		if err := core.Pods(namespace.Name).DeleteCollection(ctx, now, ourObjects); err != nil {
-			return err
-		}
-		if err := core.ConfigMaps(namespace.Name).DeleteCollection(ctx, now, ourObjects); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func removeTraces(ctx context.Context) error { return traces.Remove(ctx, env.Host()) }
 
 // emptyStore returns a data directory for a server of another installation.
 func emptyStore(t *testing.T) string {

@@ -31,8 +31,8 @@ import (
 // env is the cluster that all tests of this package share.
 var env *harness.Env
 
-// maxParallel is the number of parallel tests. It is high because the tests mostly wait.
-const maxParallel = "24"
+// maxParallel is the number of parallel tests. They mostly wait, but more would overload two cores.
+const maxParallel = "10"
 
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -54,9 +54,6 @@ spec: {policyName: label}
 //
 // Req: I-10, I-11
 func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
-	if os.Getenv("KUBEBUILDER_ASSETS") != "" {
-		t.Skip("needs the version of Kubernetes in go.mod, which can emulate an older one: unset KUBEBUILDER_ASSETS")
-	}
 	bin, err := filepath.Abs(repo + "/_local/bin")
 	must(t, err)
 	env := &harness.Env{Dir: t.TempDir(), BinDir: bin}

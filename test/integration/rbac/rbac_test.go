@@ -24,10 +24,9 @@ import (
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	fieldplane "github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/apiserver"
-	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/pki"
+	"github.com/fieldplane/fieldplane/test/harness/traces"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
@@ -167,18 +166,7 @@ func (s *site) invalidateState(t *testing.T) {
 // forgetInstallation removes all traces of an installation, so that the next start can use another store.
 func (s *site) forgetInstallation(t *testing.T) {
 	t.Helper()
-	ctx, now := t.Context(), metav1.DeleteOptions{GracePeriodSeconds: new(int64)}
-	err := s.client.CoreV1().ConfigMaps(installation.Namespace).Delete(ctx, apiserver.InstallationRecord, now)
-	if !apierrors.IsNotFound(err) {
-		must(t, err)
-	}
-	namespaces, err := s.client.CoreV1().Namespaces().List(ctx, metav1.ListOptions{})
-	must(t, err)
-	ours := metav1.ListOptions{LabelSelector: probepod.ManagedByLabel + "=" + probepod.ManagedBy}
-	for _, namespace := range namespaces.Items {
-		must(t, s.client.CoreV1().Pods(namespace.Name).DeleteCollection(ctx, now, ours))
-		must(t, s.client.CoreV1().ConfigMaps(namespace.Name).DeleteCollection(ctx, now, ours))
-	}
+	must(t, traces.Remove(t.Context(), s.client))
 }
 
 // startServer starts the server without waiting for it. The server is killed when the test ends.

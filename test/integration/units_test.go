@@ -83,14 +83,10 @@ func (e equipment) command(t testing.TB, user string, spec v1alpha1.UnitCommandS
 		client = env.As(t, user)
 	}
 	units := client.PhysicalV1alpha1().Units(e.namespace)
-	for began := time.Now(); ; {
-		answer, err := units.Command(t.Context(), "mixer", &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{DryRun: dryRun})
-		if err != nil || dryRun != nil || answer.Status.Record.Outcome != v1alpha1.CommandAccepted || time.Since(began) > harness.Loaded {
-			return answer, err
-		}
-		// A busy server answers before the command is done. The same ID asks for its outcome.
-		spec.ID = answer.Status.Record.ID
+	if dryRun != nil {
+		return units.Command(t.Context(), "mixer", &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{DryRun: dryRun})
 	}
+	return harness.Command(t.Context(), units, "mixer", spec)
 }
 
 // waitForState waits until the Unit is in the state.

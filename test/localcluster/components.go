@@ -85,7 +85,7 @@ func (c *Cluster) apiserverArgs() []string {
 func (c *Cluster) apiserverIsAtLeast(major, minor uint) bool {
 	// If the program cannot run, its start reports the error.
 	output, _ := exec.Command(filepath.Join(c.options.BinDir, "kube-apiserver"), "--version").Output()
-	actual, err := version.ParseGeneric(strings.TrimPrefix(string(output), "Kubernetes "))
+	actual, err := version.ParseGeneric(strings.TrimPrefix(strings.TrimSpace(string(output)), "Kubernetes "))
 	return err == nil && actual.AtLeast(version.MajorMinor(major, minor))
 }
 

@@ -257,7 +257,7 @@ func TestChangedRangeIsSweptImmediately(t *testing.T) {
 	c.waitForSweep(t)
 	c.declare(t, addresses(host(p.Node("first")), host(p.Node("second"))))
 	// This is less than the minute between two periodic sweeps.
-	until(t, sweepLimit, p.Node("second").Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	until(t, 40*time.Second, p.Node("second").Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if m.Status.Phase != v1alpha1.MachinePending {
 			return fmt.Sprintf("phase is %q", m.Status.Phase)
 		}

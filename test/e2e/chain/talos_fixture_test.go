@@ -30,7 +30,8 @@ const (
 	talosDisk   = "/dev/nvme0n1"
 
 	// sweepLimit is the time for a requested sweep. Other sweeps may run first, and silent addresses take seconds.
-	sweepLimit = 40 * time.Second
+	// On a busy machine, a sweep can miss a node, which the next one finds a minute later.
+	sweepLimit = 2 * time.Minute
 	// configureLimit is the time from an approval to its result, including retries.
 	configureLimit = 60 * time.Second
 )

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -37,11 +38,14 @@ func TestMigratedStoreKeepsObjectsAndClients(t *testing.T) {
 		eventually(t, time.Minute, func() error { _, err := lister.Get(name); return err })
 	}
 	seen("before")
-	// Each Unit takes several revisions in the old etcd, and one in the new one.
-	for i := range 50 {
-		create(fmt.Sprintf("more-%d", i))
+	// Each change takes a revision in the old etcd, and none in the new one.
+	for i := range 200 {
+		patch := fmt.Appendf(nil, `{"metadata":{"annotations":{"change":"%d"}}}`, i)
+		_, err := units.Patch(t.Context(), "before", types.MergePatchType, patch, metav1.PatchOptions{})
+		must(t, err)
 	}
-	seen("more-49")
+	create("last")
+	seen("last")
 	version := newestVersion(t, env.Admin(t))
 
 	endpoint := startEtcd(t)

@@ -238,16 +238,14 @@ func (s site) waitForConditions(t *testing.T, limit time.Duration, name string, 
 
 func (s site) command(t *testing.T, unit string, name v1alpha1.UnitCommandName) error {
 	t.Helper()
-	_, err := s.units().Command(t.Context(), unit, &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: name}}, metav1.CreateOptions{})
+	_, err := harness.Command(t.Context(), s.units(), unit, v1alpha1.UnitCommandSpec{Command: name})
 	return err
 }
 
 // override sends a command that ignores the reasons against it.
 func (s site) override(t *testing.T, unit string, name v1alpha1.UnitCommandName) error {
 	t.Helper()
-	_, err := s.units().Command(t.Context(), unit, &v1alpha1.UnitCommand{
-		Spec: v1alpha1.UnitCommandSpec{Command: name, Override: true, Reason: "a test"},
-	}, metav1.CreateOptions{})
+	_, err := harness.Command(t.Context(), s.units(), unit, v1alpha1.UnitCommandSpec{Command: name, Override: true, Reason: "a test"})
 	return err
 }
 

@@ -285,9 +285,9 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 						time.Sleep(rand.N(2 * early))
 						ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), settleLimit)
 						defer cancel()
-						_, err := s.units().Command(ctx, r.unit, &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{
+						_, err := harness.Command(ctx, s.units(), r.unit, v1alpha1.UnitCommandSpec{
 							ID: "round-" + strconv.Itoa(round), Command: v1alpha1.CommandRestart,
-						}}, metav1.CreateOptions{})
+						})
 						answered <- err
 					}()
 					time.Sleep(early)

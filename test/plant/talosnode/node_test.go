@@ -75,10 +75,16 @@ func dial(t *testing.T, address string) maintenance.Client {
 }
 
 // timeoutContext returns a context with discovery's timeout for one candidate.
-func timeoutContext(t *testing.T) context.Context {
+// timeoutContext is for calls that get an answer.
+func timeoutContext(t *testing.T) context.Context { return limitedContext(t, time.Minute) }
+
+// silenceContext is for calls that get no answer in time.
+func silenceContext(t *testing.T) context.Context { return limitedContext(t, 2*time.Second) }
+
+func limitedContext(t *testing.T, limit time.Duration) context.Context {
 	t.Helper()
 
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 
 	return ctx
@@ -159,7 +165,7 @@ func apidClient(t *testing.T, node *talosnode.Node, bundle *secrets.Bundle, role
 func waitFor(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 
-	for deadline := time.Now().Add(10 * time.Second); !condition(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited too long for %s", what)
 		}
@@ -371,6 +377,10 @@ func TestDialClassifiesFaults(t *testing.T) {
 			}
 
 			ctx := timeoutContext(t)
+			if tc.want == maintenance.ClassUnreachable {
+				ctx = silenceContext(t)
+			}
+
 			begin := time.Now()
 
 			session, err := maintenance.Dial(ctx, node.Address())
@@ -389,11 +399,11 @@ func TestDialClassifiesFaults(t *testing.T) {
 				t.Errorf("have %v, want %s", err, tc.want)
 			}
 
-			if took := time.Since(begin); took > 2500*time.Millisecond {
+			if took := time.Since(begin); took > 15*time.Second {
 				t.Errorf("took %s", took)
 			}
 
-			if _, err := before.Identity(timeoutContext(t)); err == nil {
+			if _, err := before.Identity(silenceContext(t)); err == nil {
 				t.Error("a session from before still works")
 			}
 

@@ -1,0 +1,23 @@
+package harness
+
+import (
+	"context"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+)
+
+// Command sends a command to a Unit and waits for its outcome. A busy server first answers only that it has accepted
+// the command. Command then asks again with the same ID, until Loaded has passed.
+func Command(ctx context.Context, units typed.UnitInterface, unit string, spec v1alpha1.UnitCommandSpec) (*v1alpha1.UnitCommand, error) {
+	for began := time.Now(); ; {
+		answer, err := units.Command(ctx, unit, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
+		if err != nil || answer.Status.Record.Outcome != v1alpha1.CommandAccepted || time.Since(began) > Loaded {
+			return answer, err
+		}
+		spec.ID = answer.Status.Record.ID
+	}
+}

@@ -37,7 +37,7 @@ const (
 	// cannot own them.
 	ownerRole = "fieldplane-apiserver"
 
-	// confirmTimeout is the time in which a new APIService must become available. Then the server deletes it.
+	// confirmTimeout is the time in which a new APIService must become available. Otherwise the server deletes it.
 	confirmTimeout = time.Minute
 	// registerAgainAfter is the time until the server creates that APIService again.
 	registerAgainAfter = 5 * time.Minute
@@ -120,7 +120,7 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	unconfirmed := missing || marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
 	switch {
 	case !unconfirmed:
-		// It stays if it becomes unavailable later. Without it, the host cluster would delete namespaces and leave their objects in our store.
+		// The APIService stays if it becomes unavailable later. Without it, the host cluster would delete namespaces and leave their objects in our store.
 		state.unconfirmedSince = time.Time{}
 	case missing || state.unconfirmedSince.IsZero():
 		state.unconfirmedSince = now

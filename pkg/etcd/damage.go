@@ -47,7 +47,7 @@ func checkStore(dir string) error {
 }
 
 // findDamage reads the database and the write-ahead log, and checks that the log continues where the database ends. That is also
-// true after a crash: etcd syncs an entry before it applies it, and syncs the database before it gives up entries.
+// true after a crash: etcd syncs an entry before it applies it, and syncs the database before it discards entries.
 // etcd does not read the files member/snap/*.snap, so they may be missing.
 func findDamage(dir string) error {
 	database, err := readDatabase(datadir.ToBackendFileName(dir))
@@ -67,7 +67,7 @@ func findDamage(dir string) error {
 }
 
 // readWAL verifies the checksums of the write-ahead log. It returns the index after which etcd replays it, and its last index.
-// A crash can leave an incomplete last record. That is no error, because etcd removes it.
+// A crash can leave an incomplete last record. That is not an error, because etcd removes it.
 func readWAL(dir string) (first, last uint64, err error) {
 	defer recoverCorruption(&err)
 	snapshots, err := wal.ValidSnapshotEntries(zap.NewNop(), dir)

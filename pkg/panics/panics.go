@@ -19,7 +19,7 @@ type Error struct {
 	Stack string
 }
 
-// Error returns a text that is equal for each panic of a function.
+// Error returns the same text for every panic of a function.
 func (e *Error) Error() string { return "internal error in " + e.Function }
 
 // Is reports whether an error comes from a panic.

@@ -154,7 +154,7 @@ func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
 }
 
 // forEach calls a function for every item, Concurrency at a time, each within CandidateTimeout. After ctx ends or suspend is closed it
-// starts no new calls, and returns the remaining items. It passes a panic on after the calls for the other items.
+// starts no new calls, and returns the remaining items. If a call panics, forEach finishes the other items and then panics.
 func forEach[T any](ctx context.Context, suspend <-chan struct{}, items []T, call func(context.Context, T)) (left []T) {
 	queue := make(chan T)
 

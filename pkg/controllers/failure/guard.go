@@ -14,11 +14,11 @@ import (
 const (
 	firstRetry = 100 * time.Millisecond
 	lastRetry  = time.Minute
-	// stableAfter is the time without a panic after which a loop works again.
+	// stableAfter is how long a loop must run without a panic until its failure ends.
 	stableAfter = 10 * time.Second
 )
 
-// NextRetry returns the delay that follows another one, for work that has no queue. The first one follows zero.
+// NextRetry returns the next backoff delay for work that has no queue. Pass zero to get the first delay.
 func NextRetry(last time.Duration) time.Duration { return min(max(2*last, firstRetry), lastRetry) }
 
 // reporter is the value in the context of a controller.

@@ -33,17 +33,17 @@ type Object struct {
 // Named returns the object with a key.
 func (k Kind) Named(key types.NamespacedName) Object { return Object{k, key.Namespace, key.Name} }
 
-// InNamespace returns all objects in the namespace that has a key.
+// InNamespace returns all objects of the kind in the namespace key.Name.
 func (k Kind) InNamespace(key types.NamespacedName) Object {
 	return Object{Kind: k, Namespace: key.Name}
 }
 
-// All returns all objects of the kind, for every key.
+// All returns all objects of the kind. It ignores the key.
 func (k Kind) All(types.NamespacedName) Object { return Object{Kind: k} }
 
 // Of identifies a typed object.
 func Of(object metav1.Object) Object {
-	// Objects from informers have an empty field kind.
+	// Objects from informers have an empty TypeMeta.
 	return Object{Kind(reflect.TypeOf(object).Elem().Name()), object.GetNamespace(), object.GetName()}
 }
 

@@ -17,7 +17,7 @@ const (
 	ReasonControllerDisabled = "ControllerDisabled"
 )
 
-// Failure is why an object is not reconciled. The zero value means that it is.
+// Failure is why an object is not reconciled. The zero value means no failure.
 type Failure struct{ Reason, Message string }
 
 // Source is the part of a controller that reports a failure.
@@ -128,7 +128,7 @@ func (t *Tracker) Empty() bool {
 	return len(t.failures) == 0
 }
 
-// Find returns a failure of an object from the sources that match. Of several failures, it always returns the same one.
+// Find returns a failure of an object from the sources that match. If there are several, it always returns the same one.
 func (t *Tracker) Find(object Object, matches func(Source) bool) (first Failure, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

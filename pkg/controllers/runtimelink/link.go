@@ -278,7 +278,7 @@ func (l *link) receive(report api.Report) {
 	}
 }
 
-// storeReport reports whether the Unit must be reconciled now.
+// storeReport stores a report, and returns true if the Unit must be reconciled now.
 func (l *link) storeReport(report api.Report) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -313,7 +313,7 @@ func (l *link) check() {
 	}
 }
 
-// updateContact reports whether the Unit must be reconciled now.
+// updateContact records the state of the contact, and reports whether the Unit must be reconciled now.
 func (l *link) updateContact() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

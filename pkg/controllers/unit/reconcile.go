@@ -42,7 +42,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.Again{}, err
 	}
 	if f.unsupervised != "" && isa88.Holdable(stateOf(f.unit)) {
-		// Stop the orders also if the status cannot be stored.
+		// Stop the orders even if the status cannot be stored.
 		c.runtimes.Forget(key)
 	}
 	var conflict error

@@ -34,7 +34,7 @@ func Backoff() Again { return Again{backoff: true} }
 
 // Workers reconcile the keys of a queue.
 type Workers struct {
-	// Object returns the object of a key. It fails if Reconcile panics.
+	// Object returns the object of a key. That object is marked as failed if Reconcile panics.
 	Object func(types.NamespacedName) failure.Object
 	// Count is the number of keys that are reconciled at the same time. Timeout bounds one reconcile.
 	Count   int

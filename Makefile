@@ -49,7 +49,7 @@ reference: ## Generate the pages of docs/reference that come from the code.
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.
-test test-integration test-extended test-node: export override KUBEBUILDER_ASSETS =
+test test-integration test-extended test-node test-losses test-upgrade bench: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -70,7 +70,7 @@ lint: ## Run vet, staticcheck and other linters.
 	@$(DEV) cd test && go run $(GOLANGCI) run $$(go list -tags extended -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$$')
 	@$(DEV) cd hack/release && go run $(GOLANGCI) run ./...
 
-##@ Test with other programs (as root on Debian, these targets install them)
+##@ Test with other programs (as root on Debian, these targets install its packages)
 
 test-all: verify lint test test-extended test-node test-race test-fuzz ## Run test, test-fuzz, lint and the next four targets.
 

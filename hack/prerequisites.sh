@@ -27,6 +27,7 @@ bench)
 	;;
 extended)
 	need_root extended
+	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
 	need_gcc
 	need_npm
 	need chromium chromium --version

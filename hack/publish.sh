@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 version=${1:?name the release, for example make publish VERSION=v0.2.0}
 release=_local/release/$version
-[ -e "$release/SHA256SUMS.sig" ] || { echo "publish: $release is no signed release. Run make release with SIGN_KEY." >&2 && exit 1; }
+[ -e "$release/SHA256SUMS.sig" ] || { echo "publish: $release is not a signed release. Run make release with SIGN_KEY." >&2 && exit 1; }
 
 bundle=$(mktemp -d)
 trap 'rm -r "$bundle"' EXIT

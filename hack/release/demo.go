@@ -38,7 +38,7 @@ func demoArchive(ctx context.Context, s source, p platform) (file, error) {
 		files = append(files, file{bin + b.program, 0o755, program})
 		files = append(files, b.documents(folder+"licenses/"+b.program+"/")...)
 	}
-	paths, err := output(ctx, s.root, "git", "ls-files", "README.md", "artifacts", "docs")
+	paths, err := output(ctx, s.root, "git", "ls-files", ":(glob)*.md", "LICENSE", "artifacts", "docs")
 	if err != nil {
 		return file{}, err
 	}

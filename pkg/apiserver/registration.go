@@ -25,6 +25,7 @@ import (
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/activeunits"
 )
 
 const (
@@ -70,8 +71,17 @@ type apiServiceState struct {
 	announced bool
 	// unconfirmedSince is zero unless the APIService has unconfirmedAnnotation.
 	unconfirmedSince time.Time
+	// unreachable is true if the last check found the APIService unconfirmed and not available.
+	unreachable bool
 	// registerAt is the earliest time at which the APIService is created again.
 	registerAt time.Time
+}
+
+// pause delays the next registration after a withdrawal.
+func (s *apiServiceState) pause(now time.Time) {
+	s.unreachable = false
+	s.unconfirmedSince = time.Time{}
+	s.registerAt = now.Add(registerAgainAfter)
 }
 
 func newAPIServiceStates() []*apiServiceState {
@@ -112,12 +122,21 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	if err != nil && !missing {
 		return err
 	}
+	if missing && state.unreachable {
+		// Another replica has withdrawn it.
+		state.pause(now)
+	}
 	if missing && now.Before(state.registerAt) {
 		return nil
 	}
 
 	marked := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
 	unconfirmed := missing || marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
+	if unconfirmed && r.hasActiveUnits(ctx) {
+		// Users must be able to send HOLD as soon as the network allows it.
+		unconfirmed = false
+	}
+	state.unreachable = unconfirmed && !missing
 	switch {
 	case !unconfirmed:
 		// The APIService stays if it becomes unavailable later. Without it, the host cluster would delete namespaces and leave their objects in our store.
@@ -143,13 +162,21 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	return nil
 }
 
+// hasActiveUnits reports whether a Unit may be active.
+func (r Registration) hasActiveUnits(ctx context.Context) bool {
+	list, err := r.Host.CoreV1().ConfigMaps(r.Namespace).Get(ctx, activeunits.ConfigMapName, metav1.GetOptions{})
+	if err != nil {
+		return !apierrors.IsNotFound(err)
+	}
+	return len(list.Data) > 0
+}
+
 // withdraw deletes an APIService through which the aggregator has never reached the server. It returns the reason as an error.
 func (r Registration) withdraw(ctx context.Context, state *apiServiceState, current *apiregistrationv1.APIService) error {
 	if err := r.APIServices.Delete(ctx, state.name, *metav1.NewRVDeletionPrecondition(current.ResourceVersion)); err != nil {
 		return err
 	}
-	state.unconfirmedSince = time.Time{}
-	state.registerAt = r.Clock.Now().Add(registerAgainAfter)
+	state.pause(r.Clock.Now())
 	reason := "no status"
 	if condition := helper.GetAPIServiceConditionByType(current, apiregistrationv1.Available); condition != nil {
 		reason = condition.Message

@@ -12,6 +12,8 @@ import (
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 	"k8s.io/kube-aggregator/pkg/client/clientset_generated/clientset/fake"
 	clocktesting "k8s.io/utils/clock/testing"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/activeunits"
 )
 
 // registrationFixture is a host cluster with the objects of the manifests.
@@ -148,4 +150,29 @@ func TestServerWithoutServiceIsNotRegistered(t *testing.T) {
 	if err := f.sync(t.Context(), f.states); err == nil || len(f.list()) > 0 {
 		t.Errorf("have error %v and %d APIServices", err, len(f.list()))
 	}
+}
+
+// Req: I-11
+func TestReplicaRespectsWithdrawalOfAnother(t *testing.T) {
+	f := newRegistrationFixture(t)
+	first := f.states
+	f.syncAfter(0, 2)
+	f.states = newAPIServiceStates()
+	f.syncAfter(confirmTimeout, 2)
+	if err := f.sync(t.Context(), first); err == nil {
+		t.Fatal("the first replica withdrew nothing")
+	}
+	f.syncAfter(republishPeriod, 0)
+	f.syncAfter(registerAgainAfter, 2)
+}
+
+// Req: I-11
+func TestAPIServicesStayWhileUnitsAreActive(t *testing.T) {
+	f := newRegistrationFixture(t)
+	active := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: activeunits.ConfigMapName}, Data: map[string]string{"site": "mixer"}}
+	if _, err := f.Host.CoreV1().ConfigMaps(f.Namespace).Create(t.Context(), active, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	f.syncAfter(0, 2)
+	f.syncAfter(time.Hour, 2)
 }

@@ -14,7 +14,7 @@ import (
 // ControllerNames returns the controllers that --controllers can select.
 func ControllerNames() []string {
 	return []string{
-		"activeunits", "bootstrap", "clusterstatus", "controlmodule", "devicescan", "discovery", "heartbeat", "iomodule",
+		"bootstrap", "clusterstatus", "controlmodule", "devicescan", "discovery", "heartbeat", "iomodule",
 		"machineconfiguration", "machinestate", "networkprobe", "nodebinding", "runtimelink", "unit", "unitruntime",
 	}
 }

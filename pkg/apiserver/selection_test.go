@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 )
 
 // Req: I-09
@@ -12,7 +14,7 @@ func TestControllerSelection(t *testing.T) {
 		"*":                  nil,
 		"*,-unit,-discovery": {"discovery", "unit"},
 		"-unit,*,unit":       {"unit"},
-		"activeunits":        ControllerNames()[1:],
+		"bootstrap":          ControllerNames()[1:],
 		"-unit":              ControllerNames(),
 	} {
 		selection := ControllerSelection(strings.Split(flag, ","))
@@ -20,9 +22,19 @@ func TestControllerSelection(t *testing.T) {
 			t.Errorf("%s: have disabled %v, error %v", flag, selection.disabled(), err)
 		}
 	}
-	for _, entry := range []string{"", "-*", "units", "--unit", "-failurestatus"} {
+	for _, entry := range []string{"", "-*", "units", "--unit", "-failurestatus", "-activeunits"} {
 		if (ControllerSelection{"*", entry}).Validate() == nil {
 			t.Errorf("%q is accepted", entry)
 		}
+	}
+}
+
+// A renamed controller must not lose its part in supervision.
+//
+// Req: I-09
+func TestSupervisingControllersExist(t *testing.T) {
+	supervising := slices.DeleteFunc(ControllerNames(), func(name string) bool { return !failure.Source{Controller: name}.Supervises() })
+	if len(supervising) != 6 {
+		t.Errorf("have %q, want 6 controllers", supervising)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 )
@@ -39,7 +40,9 @@ func creationInterrupted(dir string) bool {
 	}
 	// A user may have copied the files of another store here.
 	database, err := readDatabase(datadir.ToBackendFileName(dir))
-	return database.revisions == 0 && !errors.Is(err, fs.ErrPermission)
+	var errno syscall.Errno
+	unreadable := errors.As(err, &errno) && errno != syscall.ENOENT
+	return database.revisions == 0 && !unreadable
 }
 
 // finishCreation records that the store is complete. Call it before the first write.

@@ -1,12 +1,22 @@
 name: Set up
-description: Installs Go and micromamba. The make targets install everything else.
+description: Installs Go, Node.js and micromamba. The make targets install everything else.
 runs:
   using: composite
   steps:
     - uses: actions/setup-go@v6
       with:
         go-version-file: go.mod
-        cache-dependency-path: "**/go.sum"
+        cache: false
+    # Each job compiles other packages, so each has its own cache.
+    - uses: actions/cache@v4
+      with:
+        key: go-${{ github.workflow }}-${{ strategy.job-index }}-${{ hashFiles('**/go.sum', 'hack/env.sh') }}
+        path: |
+          ~/.cache/go-build
+          ~/go/pkg/mod
+    - uses: actions/setup-node@v5
+      with:
+        node-version: 22
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

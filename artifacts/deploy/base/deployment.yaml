@@ -66,8 +66,8 @@ spec:
             port: https
             path: /livez
           periodSeconds: 2
-          # Two minutes: a large store is read before the server answers.
-          failureThreshold: 60
+          # Ten minutes: a large store is read before the server answers.
+          failureThreshold: 300
         livenessProbe:
           httpGet:
             scheme: HTTPS

@@ -5,5 +5,7 @@ kind: Kustomization
 resources:
 - ../base
 patches:
+# kubectl 1.30 reads only one patch from a file.
 - path: no-pods.yaml
+- path: no-volume.yaml
 - path: service.yaml

@@ -4,10 +4,3 @@ metadata:
   name: fieldplane-apiserver
   namespace: fieldplane-system
 $patch: delete
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: fieldplane-apiserver
-  namespace: fieldplane-system
-$patch: delete

@@ -35,7 +35,9 @@ import (
 const (
 	// hostTimeout is how long the server waits for the host cluster at its start.
 	hostTimeout = time.Minute
-	// storeTimeout limits the start and the stop of the embedded etcd.
+	// storeStartTimeout limits the start of the embedded etcd, which first reads the whole store.
+	storeStartTimeout = 10 * time.Minute
+	// storeTimeout limits the stop of the embedded etcd.
 	storeTimeout = 30 * time.Second
 )
 
@@ -93,7 +95,7 @@ func Run(parent context.Context, options *Options) (err error) {
 	// the certificate of this one.
 	var storeHealth func() error
 	if options.EmbeddedEtcd() {
-		startCtx, started := context.WithTimeout(ctx, storeTimeout)
+		startCtx, started := context.WithTimeout(ctx, storeStartTimeout)
 		store, startErr := etcd.Start(startCtx, etcd.Options{DataDir: options.DataDir, QuotaBytes: options.QuotaBytes})
 		started()
 		if startErr != nil {

@@ -83,7 +83,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 }
 
 func (u uninstall) run(ctx context.Context) error {
-	namespace, err := u.ServerNamespace(ctx)
+	namespace, err := u.installedNamespace(ctx)
 	if err != nil {
 		return explain(err, terminal.ExitFailed)
 	}
@@ -129,6 +129,19 @@ func (u uninstall) run(ctx context.Context) error {
 	}
 	u.printRest(served)
 	return nil
+}
+
+// installedNamespace returns the namespace of the server, or "". A server that is not ready yet has no APIService, but a Deployment.
+func (u uninstall) installedNamespace(ctx context.Context) (string, error) {
+	servers, err := u.Objects.Resource(deployments).List(ctx, metav1.ListOptions{LabelSelector: partOf, FieldSelector: "metadata.name=fieldplane-apiserver"})
+	if err != nil {
+		return "", err
+	}
+	namespace, err := u.ServerNamespace(ctx)
+	if namespace == "" && len(servers.Items) == 1 {
+		namespace = servers.Items[0].Namespace
+	}
+	return namespace, err
 }
 
 // unitsNotAtRest returns the Units that are not at rest. served is false if the server does not answer. Then the names come from the

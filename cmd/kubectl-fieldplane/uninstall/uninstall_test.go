@@ -337,3 +337,10 @@ func TestAPIServiceOfEndingServerIsDeleted(t *testing.T) {
 		t.Errorf("%s is left", left)
 	}
 }
+
+// Req: I-05, I-11
+func TestUnregisteredServerIsFoundByItsDeployment(t *testing.T) {
+	c := newCluster(t, installed(t))
+	c.Unregistered = true
+	c.Run(t, "uninstall", "--yes", "--server-namespace=other").WantRefused(t, "not in other", "--server-namespace="+own)
+}

@@ -89,6 +89,11 @@ func (d *draft) executeIfReady() {
 	if !ok {
 		return
 	}
+	if d.unsupervised != "" && isa88.Holdable(next) {
+		// An override cannot help: the runtime would not get the order.
+		d.refuseCommand(c, "%s", d.unsupervised)
+		return
+	}
 	if !leadsToRunning(c.Command) {
 		d.changeState(next, describeCommand(string(c.Command), c))
 		d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, next))
@@ -100,11 +105,6 @@ func (d *draft) executeIfReady() {
 	}
 	if d.unit.DeletionTimestamp != nil {
 		d.refuseCommand(c, "the Unit is being deleted")
-		return
-	}
-	if d.unsupervised != "" {
-		// An override cannot help: the runtime would not get the order.
-		d.refuseCommand(c, "%s", d.unsupervised)
 		return
 	}
 	if latch := d.runtime.latch(d.unit); latch != nil {

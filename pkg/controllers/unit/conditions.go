@@ -299,6 +299,10 @@ func (d *draft) setHoldValuesWritten() {
 
 // setReady sets Ready from the first condition that keeps the Unit from running. A device that is out of service does not.
 func (d *draft) setReady() {
+	if d.unsupervised != "" {
+		d.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, d.unsupervised)
+		return
+	}
 	// The controller unitruntime sets the first one.
 	for _, kind := range []string{v1alpha1.ConditionRuntimeDeployed, v1alpha1.ConditionRuntimeReady, v1alpha1.ConditionEquipmentHealthy} {
 		if c := meta.FindStatusCondition(d.status.Conditions, kind); c != nil && c.Status != metav1.ConditionTrue && c.Reason != ReasonModuleOutOfService {

@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -71,6 +73,10 @@ func TestFailedDependencyStopsOrders(t *testing.T) {
 				p.wantOrder("reactor", isa88.Running)
 
 				p.tracker.Set(object, source, bug)
+				p.send("reactor", v1alpha1.CommandPause, false)
+				if conditions := p.want("reactor", isa88.Running).Status.Conditions; !meta.IsStatusConditionFalse(conditions, v1alpha1.ConditionReady) {
+					t.Errorf("have %+v, want Ready False", conditions)
+				}
 				p.send("reactor", v1alpha1.CommandHold, false)
 				p.wantOrder("reactor", isa88.Held)
 				p.send("reactor", v1alpha1.CommandRestart, true)

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -103,64 +102,30 @@ func TestAPIServicesTrustOnlyServersCA(t *testing.T) {
 	}
 }
 
-// Req: A-09. The kube-apiserver must not wait until it looks by itself. That the server is reached within 1 s holds on a machine that
-// does nothing else.
+// The kube-apiserver checks an absent server only every 30 s, but at once if its APIService changes.
+//
+// Req: A-09
 func TestAggregatorRoutesToReadyServerImmediately(t *testing.T) {
 	ensureRunning(t)
 	client := env.Admin(t)
 	ensureStopped(t)
 	waitUnavailable(t)
-	// The longer a server is away, the less often the kube-apiserver checks it. After this call, the next check would take 8 s.
-	waitForRareChecks(t, 12*time.Second)
 
+	started := time.Now()
 	must(t, env.Installation.StartServer(t.Context()))
-	ready := time.Now()
-	eventually(t, 45*time.Second, func() error {
+	eventually(t, time.Second, func() error {
+		for _, name := range apiserver.APIServiceNames() {
+			service, err := apiServices(t).Get(t.Context(), name, metav1.GetOptions{})
+			must(t, err)
+			announced, err := time.Parse(time.RFC3339Nano, service.Annotations["fieldplane.dev/ready-at"])
+			must(t, err)
+			if announced.Before(started) {
+				return fmt.Errorf("the server has not changed APIService %s", name)
+			}
+		}
 		_, err := client.PhysicalV1alpha1().Units("default").List(t.Context(), metav1.ListOptions{})
 		return err
 	})
-	took := time.Since(ready)
-	t.Logf("reached %v after it was ready", took.Round(time.Millisecond))
-	if took > 7*time.Second {
-		t.Errorf("reached %v after it was ready", took)
-	}
-}
-
-// waitForRareChecks listens at the server's address without answering. It returns after a period without connections.
-func waitForRareChecks(t *testing.T, quiet time.Duration) {
-	t.Helper()
-	listener, err := net.Listen("tcp", env.Installation.Address())
-	must(t, err)
-	looks, closed := make(chan struct{}, 1), make(chan struct{})
-	go func() {
-		defer close(closed)
-		for {
-			connection, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			connection.Close()
-			select {
-			case looks <- struct{}{}:
-			default:
-			}
-		}
-	}()
-	defer func() {
-		listener.Close()
-		<-closed
-	}()
-	limit := time.NewTimer(4 * time.Minute)
-	defer limit.Stop()
-	for {
-		select {
-		case <-looks:
-		case <-time.After(quiet):
-			return
-		case <-limit.C:
-			t.Fatalf("somebody connects all the time")
-		}
-	}
 }
 
 // waitUnavailable waits until the kube-apiserver has noticed that the server is away. It checks every 30 s, and immediately when an

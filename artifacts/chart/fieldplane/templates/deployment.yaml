@@ -132,8 +132,8 @@ spec:
             port: https
             path: /livez
           periodSeconds: 2
-          # Two minutes: the server reads a large store before it answers.
-          failureThreshold: 60
+          # Ten minutes: the server reads a large store before it answers.
+          failureThreshold: 300
         livenessProbe:
           httpGet:
             scheme: HTTPS

@@ -68,6 +68,8 @@ type Session struct {
 
 	Out, ErrOut string
 	Code        int
+	// Unregistered means that the cluster has no APIService of fieldplane.
+	Unregistered bool
 }
 
 // Root returns a root command with the commands of one package.
@@ -167,7 +169,12 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 func (s *Session) connect(namespace string) connection.Target {
 	return connection.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
-		ServerNamespace: func(context.Context) (string, error) { return "fieldplane-system", nil },
+		ServerNamespace: func(context.Context) (string, error) {
+			if s.Unregistered {
+				return "", nil
+			}
+			return "fieldplane-system", nil
+		},
 		ReadConfiguration: func(_ context.Context, namespace, machine string, diff bool) ([]byte, error) {
 			s.Requests = append(s.Requests, fmt.Sprintf("%s/%s diff=%v", namespace, machine, diff))
 			return []byte(s.Configuration), s.ConfigurationErr

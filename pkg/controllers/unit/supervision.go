@@ -32,7 +32,8 @@ func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (a
 
 // endsSupervision reports whether the server may miss a fault because of a failure. The results of former reconciles do not count.
 func endsSupervision(s failure.Source) bool {
-	return s.Supervises() && (s.Controller != controllerName || s.Step != controllerName && s.Step != dependenciesStep)
+	ownResult := s.Controller == controllerName && (s.Step == controllerName || s.Step == dependenciesStep)
+	return s.Supervises() && !ownResult
 }
 
 // failureChanged queues the Units that may depend on an object.

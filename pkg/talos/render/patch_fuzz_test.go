@@ -124,7 +124,7 @@ func (g patchGenerator) patch(t *testing.T, example config.Document) string {
 	if _, main := example.(*talosv1alpha1.Config); main {
 		doc = g.oneOf(
 			document{"machine": g.value(reflect.TypeFor[talosv1alpha1.MachineConfig]())},
-			document{"machine": document{"network": g.value(reflect.TypeFor[talosv1alpha1.NetworkConfig]())}},
+			document{"machine": document{"network": g.value(reflect.TypeFor[talosv1alpha1.NetworkConfig]())}}, //nolint:staticcheck // Users still write it.
 			document{"cluster": g.value(reflect.TypeFor[talosv1alpha1.ClusterConfig]())},
 		).(document)
 	} else {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
@@ -60,7 +62,8 @@ func missingLine(documented, output string) string {
 // startLocal starts the same system as make run, and stops it when the test ends.
 func startLocal(t *testing.T, paths place) {
 	t.Helper()
-	if _, err := os.Stat(newPlace(repo).ready); err == nil {
+	if server, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", installation.Port)); err == nil {
+		server.Close()
 		t.Skip("the plant of make run uses the addresses of the quickstart: stop it with make down")
 	}
 	log, err := os.Create(filepath.Join(paths.repo, "run.log"))

@@ -40,12 +40,19 @@ layer() { # DIRECTORY TARGET
 # run_readme runs both commands of the README; Ctrl-C ends the first when it is ready.
 run_readme='
 set -em
-make run &
-until [ -e _local/ready ]; do kill -0 $!; sleep 1; done
-kill -INT -- -$!
-wait $! || true
-[ ! -e _local/ready ]
-make test'
+TIMEFORMAT="test-fresh: %0R s, with %0U + %0S s of processor time"
+for start in first second; do
+	time {
+		SECONDS=0
+		make run &
+		until [ -e _local/ready ]; do kill -0 $!; sleep 1; done
+		echo "test-fresh: the $start make run was ready after $SECONDS s"
+		kill -INT -- -$!
+		wait $! || true
+	}
+	[ ! -e _local/ready ]
+done
+time make test'
 
 test_as() { # USER COMMAND...
 	local user=$1 root=$fresh/root home directory go_env=()

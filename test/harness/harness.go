@@ -42,6 +42,7 @@ type Env struct {
 	Dir, BinDir string
 
 	namespaces atomic.Int64
+	throttle   throttle
 }
 
 // Run starts an environment, passes it to use, runs the tests and stops the environment. Call it from TestMain. If a

@@ -15,9 +15,12 @@ import (
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
-// Namespace creates a namespace for one test. Its objects are deleted after the test.
+// Namespace creates a namespace for one test. Its objects are deleted after the test. On a busy machine, it first
+// waits until the server has time for one more test.
 func (e *Env) Namespace(t testing.TB) string {
 	t.Helper()
+	units := e.Admin(t).PhysicalV1alpha1().Units(metav1.NamespaceDefault)
+	e.throttle.admit(t, func() { _, _ = units.Get(t.Context(), "none", metav1.GetOptions{}) })
 	name := fmt.Sprintf("site-%d", e.namespaces.Add(1))
 	if _, err := e.Host().CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{}); err != nil {
 		t.Fatalf("create namespace %s: %v", name, err)

@@ -241,12 +241,14 @@ func TestConcurrentWritesCannotPreventHold(t *testing.T) {
 	}
 	defer writing.Wait()
 	defer close(done)
-	time.Sleep(time.Second)
+	harness.Eventually(t, time.Minute, func() string {
+		if writes.Load() < 8 {
+			return "the editors do not write"
+		}
+		return ""
+	})
 	before, began := writes.Load(), time.Now()
 	e.hold(t)
 	took := time.Since(began)
 	t.Logf("held after %s; %d writes came before, %d meanwhile", took, before, writes.Load()-before)
-	if before == 0 {
-		t.Error("nobody wrote")
-	}
 }

@@ -51,6 +51,10 @@ func (c *Controller) left(key types.NamespacedName, controller *v1alpha1.Control
 	due, known := c.due[key]
 	c.mu.Unlock()
 	if known && due.uid == controller.UID {
+		// A write that timed out can appear in the cache after its repetition was scheduled.
+		if last := controller.Status.LastAlive; last != nil && !last.After(now) {
+			return max(due.at.Sub(now), last.Add(interval).Sub(now))
+		}
 		return due.at.Sub(now)
 	}
 	if controller.Status.LastAlive == nil {

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/tools/record"
 	clocktesting "k8s.io/utils/clock/testing"
@@ -456,5 +457,14 @@ func TestConflictsAndDeletionsAreHandled(t *testing.T) {
 	}
 	if unit := w.unit(t, "reactor"); unit.Status.State != physical.UnitHolding {
 		t.Errorf("have state %s, want Holding", unit.Status.State)
+	}
+}
+
+// Req: I-09
+func TestPanicIsReportedWithItsObject(t *testing.T) {
+	objects := []types.NamespacedName{{Namespace: "site", Name: "mixer"}}
+	_, err := each(t.Context(), objects, func(context.Context, types.NamespacedName) (bool, error) { panic("bug") })
+	if err == nil || !strings.Contains(err.Error(), "site/mixer") {
+		t.Errorf("have %v", err)
 	}
 }

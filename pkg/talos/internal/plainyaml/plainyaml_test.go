@@ -25,6 +25,12 @@ func TestExpensiveYAMLIsRefused(t *testing.T) {
 		{"duplicate key", "m:\n  secret: 1\n  secret: 2\n", "must not have duplicate keys in a mapping, but has one in line 3"},
 		{"duplicate key in the second document", "a: 1\n---\nl: [{b: 1, b: 2}]\n", "must not have duplicate keys in a mapping, but has one in line 3"},
 		{"mapping as a key", "{a: 1}: 2\n", "must have only text as keys, but has another type in line 1"},
+		{"alias", "a: &a [1]\nb: *a\n", ""},
+		{"alias inside its anchor", "a: &a [*a]\n", "must have at most 64 levels, but has more in line 1: remove levels, or an alias inside its anchor"},
+		{
+			"many aliases", "a: &a\n" + keys(1000) + "b: [" + strings.Repeat("*a,", 100) + "]\n",
+			"must not grow to more than 4 times its size by aliases and indentation: use fewer aliases or levels",
+		},
 		{"invalid YAML", "{secret", "must be YAML"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 )
 
@@ -26,7 +27,7 @@ esac
 		name, out, errOut string
 		code              int
 	}{
-		{name: "compile", out: "  1 of 2 packages compiled in 0:00 min\n", errOut: "go: downloading example.com/x v1.0.0\n"},
+		{name: "compile", out: "  1 of 2 packages compiled in TIME min\n", errOut: "go: downloading example.com/x v1.0.0\n"},
 		{name: "error", errOut: "./x.go:3:1: syntax error\n", code: 3},
 		{name: "nothing to do"},
 	} {
@@ -40,7 +41,8 @@ esac
 			if err != nil && !errors.As(err, &failed) {
 				t.Fatal(err)
 			}
-			if code := command.ProcessState.ExitCode(); code != test.code || out.String() != test.out || errOut.String() != test.errOut {
+			progress := regexp.MustCompile(`\d+:\d\d`).ReplaceAllString(out.String(), "TIME")
+			if code := command.ProcessState.ExitCode(); code != test.code || progress != test.out || errOut.String() != test.errOut {
 				t.Errorf("exit code %d, stdout %q, stderr %q", code, out.String(), errOut.String())
 			}
 		})

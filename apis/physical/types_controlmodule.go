@@ -115,7 +115,22 @@ type Tag struct {
 	Texts map[string]string
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarm
+	// What the runtime does if the device shows another value than was written: Rewrite (default),
+	// Report or Accept. The runtime never writes a user's value again.
+	OnDifference DifferencePolicy
 }
+
+// DifferencePolicy defines what the runtime does if an output shows another value than was written.
+type DifferencePolicy string
+
+const (
+	// DifferenceRewrite: raise an alarm, and write a hold value again, at most three times.
+	DifferenceRewrite DifferencePolicy = "Rewrite"
+	// DifferenceReport: only raise an alarm.
+	DifferenceReport DifferencePolicy = "Report"
+	// DifferenceAccept: the device may change a user's value. For a hold value, it is the same as Report.
+	DifferenceAccept DifferencePolicy = "Accept"
+)
 
 // TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both.
 type TagAlarm struct {
@@ -132,6 +147,9 @@ type TagAlarm struct {
 	Response string
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
 	When AlarmWhen
+	// How far a value that has crossed a limit must come back before it is normal again, in
+	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
+	Deadband *float64
 }
 
 // AlarmPriority shows how soon the operator must act.

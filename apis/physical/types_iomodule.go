@@ -80,6 +80,10 @@ type IOModuleSpec struct {
 	// settings. Settings of the module override it. A channel of the module replaces
 	// the profile's channel with the same name.
 	ProfileRef *DeviceProfileReference
+	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a
+	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
+	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
+	AllowedIdentities []DeviceIdentity
 }
 
 // DeviceProfileReference names a DeviceProfile in the same namespace.
@@ -410,6 +414,16 @@ type IOModuleStatus struct {
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	ServerCertificate *ServerCertificate
+	// What the device reported first. It is reset when the module names another device.
+	Baseline *DeviceBaseline
+}
+
+// DeviceBaseline is what a device reported first. Later reports are compared with it.
+type DeviceBaseline struct {
+	// Identity of the device, without the revision.
+	Identity *DeviceIdentity
+	// Namespace URIs of an OPC UA server, by index. An address with ns=2 always means the third of them.
+	Namespaces []string
 }
 
 // ServerCertificate identifies the certificate of an OPC UA server.

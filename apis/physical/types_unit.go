@@ -185,6 +185,12 @@ const (
 	HoldCauseRuntimeLost HoldCause = "RuntimeLost"
 	// HoldCauseOutputOverwritten: a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.
 	HoldCauseOutputOverwritten HoldCause = "OutputOverwritten"
+	// HoldCauseDeviceUnreadable: all reads of a required device fail.
+	HoldCauseDeviceUnreadable HoldCause = "DeviceUnreadable"
+	// HoldCauseDeviceExchanged: another device answers at the endpoint of a required module.
+	HoldCauseDeviceExchanged HoldCause = "DeviceExchanged"
+	// HoldCauseOutputRemoved: an edit takes an output with a hold value away from the Unit.
+	HoldCauseOutputRemoved HoldCause = "OutputRemoved"
 )
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.

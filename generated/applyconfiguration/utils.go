@@ -34,6 +34,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ControlModuleSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ControlModuleStatus"):
 		return &physicalv1alpha1.ControlModuleStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("DeviceBaseline"):
+		return &physicalv1alpha1.DeviceBaselineApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceIdentity"):
 		return &physicalv1alpha1.DeviceIdentityApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceProfile"):

@@ -30,6 +30,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ControllerReference{}.OpenAPIModelName():         schema_fieldplane_apis_physical_v1alpha1_ControllerReference(ref),
 		v1alpha1.ControllerSpec{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ControllerSpec(ref),
 		v1alpha1.ControllerStatus{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref),
+		v1alpha1.DeviceBaseline{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref),
 		v1alpha1.DeviceIdentity{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceIdentity(ref),
 		v1alpha1.DeviceProfile{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref),
 		v1alpha1.DeviceProfileList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_DeviceProfileList(ref),
@@ -803,6 +804,46 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref common.Refere
 		},
 		Dependencies: []string{
 			v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "DeviceBaseline is what a device reported first. Later reports are compared with it.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"identity": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identity of the device, without the revision.",
+							Ref:         ref(v1alpha1.DeviceIdentity{}.OpenAPIModelName()),
+						},
+					},
+					"namespaces": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Namespace URIs of an OPC UA server, by index. An address with ns=2 always means the third of them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.DeviceIdentity{}.OpenAPIModelName()},
 	}
 }
 
@@ -1746,12 +1787,30 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							Ref:         ref(v1alpha1.DeviceProfileReference{}.OpenAPIModelName()),
 						},
 					},
+					"allowedIdentities": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Devices that may answer at the endpoint, in addition to status.baseline.identity: a replacement, or the partner of a redundant PLC. An empty field matches any value, and the revision is ignored. Any other device holds its Units and gets no writes. At most 16.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.DeviceIdentity{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 				Required: []string{"protocol"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.OutOfService{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.OutOfService{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
 	}
 }
 
@@ -1860,11 +1919,17 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 							Ref:         ref(v1alpha1.ServerCertificate{}.OpenAPIModelName()),
 						},
 					},
+					"baseline": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the device reported first. It is reset when the module names another device.",
+							Ref:         ref(v1alpha1.DeviceBaseline{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.DeviceBaseline{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -2640,6 +2705,14 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Ref:         ref(v1alpha1.TagAlarm{}.OpenAPIModelName()),
 						},
 					},
+					"onDifference": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime never writes a user's value again.\n\nPossible enum values:\n - `\"Accept\"` : the device may change a user's value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : raise an alarm, and write a hold value again, at most three times.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
+						},
+					},
 				},
 				Required: []string{"name", "ioModuleRef"},
 			},
@@ -2698,6 +2771,13 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Always", "Running"},
+						},
+					},
+					"deadband": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How far a value that has crossed a limit must come back before it is normal again, in engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.",
+							Type:        []string{"number"},
+							Format:      "double",
 						},
 					},
 				},
@@ -3483,10 +3563,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
+							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceLost", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "Restored", "Runtime", "RuntimeLost"},
+							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost"},
 						},
 					},
 					"modules": {
@@ -3564,11 +3644,11 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceLost", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "Restored", "Runtime", "RuntimeLost"},
+							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost"},
 						},
 					},
 					"module": {

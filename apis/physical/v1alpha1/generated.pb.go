@@ -42,6 +42,8 @@ func (m *ControllerSpec) Reset() { *m = ControllerSpec{} }
 
 func (m *ControllerStatus) Reset() { *m = ControllerStatus{} }
 
+func (m *DeviceBaseline) Reset() { *m = DeviceBaseline{} }
+
 func (m *DeviceIdentity) Reset() { *m = DeviceIdentity{} }
 
 func (m *DeviceProfile) Reset() { *m = DeviceProfile{} }
@@ -762,6 +764,50 @@ func (m *ControllerStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(m.ObservedGeneration))
 	i--
 	dAtA[i] = 0x8
+	return len(dAtA) - i, nil
+}
+
+func (m *DeviceBaseline) Marshal() (dAtA []byte, err error) {
+	size := m.Size()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBuffer(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *DeviceBaseline) MarshalTo(dAtA []byte) (int, error) {
+	size := m.Size()
+	return m.MarshalToSizedBuffer(dAtA[:size])
+}
+
+func (m *DeviceBaseline) MarshalToSizedBuffer(dAtA []byte) (int, error) {
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if len(m.Namespaces) > 0 {
+		for iNdEx := len(m.Namespaces) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.Namespaces[iNdEx])
+			copy(dAtA[i:], m.Namespaces[iNdEx])
+			i = encodeVarintGenerated(dAtA, i, uint64(len(m.Namespaces[iNdEx])))
+			i--
+			dAtA[i] = 0x12
+		}
+	}
+	if m.Identity != nil {
+		{
+			size, err := m.Identity.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0xa
+	}
 	return len(dAtA) - i, nil
 }
 
@@ -1644,6 +1690,20 @@ func (m *IOModuleSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if len(m.AllowedIdentities) > 0 {
+		for iNdEx := len(m.AllowedIdentities) - 1; iNdEx >= 0; iNdEx-- {
+			{
+				size, err := m.AllowedIdentities[iNdEx].MarshalToSizedBuffer(dAtA[:i])
+				if err != nil {
+					return 0, err
+				}
+				i -= size
+				i = encodeVarintGenerated(dAtA, i, uint64(size))
+			}
+			i--
+			dAtA[i] = 0x62
+		}
+	}
 	if m.ProfileRef != nil {
 		{
 			size, err := m.ProfileRef.MarshalToSizedBuffer(dAtA[:i])
@@ -1794,6 +1854,18 @@ func (m *IOModuleStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.Baseline != nil {
+		{
+			size, err := m.Baseline.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x6a
+	}
 	if m.ServerCertificate != nil {
 		{
 			size, err := m.ServerCertificate.MarshalToSizedBuffer(dAtA[:i])
@@ -2580,6 +2652,13 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.OnDifference)
+	copy(dAtA[i:], m.OnDifference)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.OnDifference)))
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0x9a
 	if m.Alarm != nil {
 		{
 			size, err := m.Alarm.MarshalToSizedBuffer(dAtA[:i])
@@ -2760,6 +2839,12 @@ func (m *TagAlarm) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.Deadband != nil {
+		i -= 8
+		encoding_binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(*m.Deadband))))
+		i--
+		dAtA[i] = 0x39
+	}
 	i -= len(m.When)
 	copy(dAtA[i:], m.When)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.When)))
@@ -4391,6 +4476,25 @@ func (m *ControllerStatus) Size() (n int) {
 	return n
 }
 
+func (m *DeviceBaseline) Size() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.Identity != nil {
+		l = m.Identity.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
+	if len(m.Namespaces) > 0 {
+		for _, s := range m.Namespaces {
+			l = len(s)
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
+	return n
+}
+
 func (m *DeviceIdentity) Size() (n int) {
 	if m == nil {
 		return 0
@@ -4759,6 +4863,12 @@ func (m *IOModuleSpec) Size() (n int) {
 		l = m.ProfileRef.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	if len(m.AllowedIdentities) > 0 {
+		for _, e := range m.AllowedIdentities {
+			l = e.Size()
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
 	return n
 }
 
@@ -4802,6 +4912,10 @@ func (m *IOModuleStatus) Size() (n int) {
 	}
 	if m.ServerCertificate != nil {
 		l = m.ServerCertificate.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
+	if m.Baseline != nil {
+		l = m.Baseline.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	return n
@@ -5128,6 +5242,8 @@ func (m *Tag) Size() (n int) {
 		l = m.Alarm.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	l = len(m.OnDifference)
+	n += 2 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -5153,6 +5269,9 @@ func (m *TagAlarm) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.When)
 	n += 1 + l + sovGenerated(uint64(l))
+	if m.Deadband != nil {
+		n += 9
+	}
 	return n
 }
 
@@ -5862,6 +5981,17 @@ func (this *ControllerStatus) String() string {
 	}, "")
 	return s
 }
+func (this *DeviceBaseline) String() string {
+	if this == nil {
+		return "nil"
+	}
+	s := strings.Join([]string{`&DeviceBaseline{`,
+		`Identity:` + strings.Replace(this.Identity.String(), "DeviceIdentity", "DeviceIdentity", 1) + `,`,
+		`Namespaces:` + fmt.Sprintf("%v", this.Namespaces) + `,`,
+		`}`,
+	}, "")
+	return s
+}
 func (this *DeviceIdentity) String() string {
 	if this == nil {
 		return "nil"
@@ -6124,6 +6254,11 @@ func (this *IOModuleSpec) String() string {
 		repeatedStringForChannels += strings.Replace(strings.Replace(f.String(), "Channel", "Channel", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForChannels += "}"
+	repeatedStringForAllowedIdentities := "[]DeviceIdentity{"
+	for _, f := range this.AllowedIdentities {
+		repeatedStringForAllowedIdentities += strings.Replace(strings.Replace(f.String(), "DeviceIdentity", "DeviceIdentity", 1), `&`, ``, 1) + ","
+	}
+	repeatedStringForAllowedIdentities += "}"
 	s := strings.Join([]string{`&IOModuleSpec{`,
 		`Protocol:` + fmt.Sprintf("%v", this.Protocol) + `,`,
 		`ControllerRef:` + strings.Replace(this.ControllerRef.String(), "ControllerReference", "ControllerReference", 1) + `,`,
@@ -6136,6 +6271,7 @@ func (this *IOModuleSpec) String() string {
 		`Probe:` + strings.Replace(this.Probe.String(), "ProbeSettings", "ProbeSettings", 1) + `,`,
 		`OutOfService:` + strings.Replace(this.OutOfService.String(), "OutOfService", "OutOfService", 1) + `,`,
 		`ProfileRef:` + strings.Replace(this.ProfileRef.String(), "DeviceProfileReference", "DeviceProfileReference", 1) + `,`,
+		`AllowedIdentities:` + repeatedStringForAllowedIdentities + `,`,
 		`}`,
 	}, "")
 	return s
@@ -6162,6 +6298,7 @@ func (this *IOModuleStatus) String() string {
 		`Conditions:` + repeatedStringForConditions + `,`,
 		`FaultTime:` + strings.Replace(fmt.Sprintf("%v", this.FaultTime), "Duration", "v1.Duration", 1) + `,`,
 		`ServerCertificate:` + strings.Replace(this.ServerCertificate.String(), "ServerCertificate", "ServerCertificate", 1) + `,`,
+		`Baseline:` + strings.Replace(this.Baseline.String(), "DeviceBaseline", "DeviceBaseline", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -6384,6 +6521,7 @@ func (this *Tag) String() string {
 		`ScaleFrom:` + fmt.Sprintf("%v", this.ScaleFrom) + `,`,
 		`Texts:` + mapStringForTexts + `,`,
 		`Alarm:` + strings.Replace(this.Alarm.String(), "TagAlarm", "TagAlarm", 1) + `,`,
+		`OnDifference:` + fmt.Sprintf("%v", this.OnDifference) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -6399,6 +6537,7 @@ func (this *TagAlarm) String() string {
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
 		`Response:` + fmt.Sprintf("%v", this.Response) + `,`,
 		`When:` + fmt.Sprintf("%v", this.When) + `,`,
+		`Deadband:` + valueToStringGenerated(this.Deadband) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8705,6 +8844,124 @@ func (m *ControllerStatus) Unmarshal(dAtA []byte) error {
 			if err := m.Conditions[len(m.Conditions)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := skipGenerated(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *DeviceBaseline) Unmarshal(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return ErrIntOverflowGenerated
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: DeviceBaseline: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: DeviceBaseline: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Identity", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Identity == nil {
+				m.Identity = &DeviceIdentity{}
+			}
+			if err := m.Identity.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Namespaces", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Namespaces = append(m.Namespaces, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -11726,6 +11983,40 @@ func (m *IOModuleSpec) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AllowedIdentities", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.AllowedIdentities = append(m.AllowedIdentities, DeviceIdentity{})
+			if err := m.AllowedIdentities[len(m.AllowedIdentities)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -12150,6 +12441,42 @@ func (m *IOModuleStatus) Unmarshal(dAtA []byte) error {
 				m.ServerCertificate = &ServerCertificate{}
 			}
 			if err := m.ServerCertificate.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Baseline", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Baseline == nil {
+				m.Baseline = &DeviceBaseline{}
+			}
+			if err := m.Baseline.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -15310,6 +15637,38 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 19:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OnDifference", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.OnDifference = DifferencePolicy(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -15516,6 +15875,18 @@ func (m *TagAlarm) Unmarshal(dAtA []byte) error {
 			}
 			m.When = AlarmWhen(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 7:
+			if wireType != 1 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Deadband", wireType)
+			}
+			var v uint64
+			if (iNdEx + 8) > l {
+				return io.ErrUnexpectedEOF
+			}
+			v = uint64(encoding_binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+			iNdEx += 8
+			v2 := float64(math.Float64frombits(v))
+			m.Deadband = &v2
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

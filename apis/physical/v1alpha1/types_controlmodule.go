@@ -186,7 +186,26 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
+	// What the runtime does if the device shows another value than was written: Rewrite (default),
+	// Report or Accept. The runtime never writes a user's value again.
+	// +optional
+	// +k8s:optional
+	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
 }
+
+// DifferencePolicy defines what the runtime does if an output shows another value than was written.
+// +enum
+// +k8s:enum
+type DifferencePolicy string
+
+const (
+	// DifferenceRewrite: raise an alarm, and write a hold value again, at most three times.
+	DifferenceRewrite DifferencePolicy = "Rewrite"
+	// DifferenceReport: only raise an alarm.
+	DifferenceReport DifferencePolicy = "Report"
+	// DifferenceAccept: the device may change a user's value. For a hold value, it is the same as Report.
+	DifferenceAccept DifferencePolicy = "Accept"
+)
 
 // TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both.
 type TagAlarm struct {
@@ -215,6 +234,11 @@ type TagAlarm struct {
 	// +optional
 	// +k8s:optional
 	When AlarmWhen `json:"when,omitempty" protobuf:"bytes,6,opt,name=when,casttype=AlarmWhen"`
+	// How far a value that has crossed a limit must come back before it is normal again, in
+	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
+	// +optional
+	// +k8s:optional
+	Deadband *float64 `json:"deadband,omitempty" protobuf:"fixed64,7,opt,name=deadband"`
 }
 
 // AlarmPriority shows how soon the operator must act.

@@ -109,6 +109,14 @@ type IOModuleSpec struct {
 	// +optional
 	// +k8s:optional
 	ProfileRef *DeviceProfileReference `json:"profileRef,omitempty" protobuf:"bytes,11,opt,name=profileRef"`
+	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a
+	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
+	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	AllowedIdentities []DeviceIdentity `json:"allowedIdentities,omitempty" protobuf:"bytes,12,rep,name=allowedIdentities"`
 }
 
 // DeviceProfileReference names a DeviceProfile in the same namespace.
@@ -602,6 +610,23 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ServerCertificate *ServerCertificate `json:"serverCertificate,omitempty" protobuf:"bytes,12,opt,name=serverCertificate"`
+	// What the device reported first. It is reset when the module names another device.
+	// +optional
+	// +k8s:optional
+	Baseline *DeviceBaseline `json:"baseline,omitempty" protobuf:"bytes,13,opt,name=baseline"`
+}
+
+// DeviceBaseline is what a device reported first. Later reports are compared with it.
+type DeviceBaseline struct {
+	// Identity of the device, without the revision.
+	// +optional
+	// +k8s:optional
+	Identity *DeviceIdentity `json:"identity,omitempty" protobuf:"bytes,1,opt,name=identity"`
+	// Namespace URIs of an OPC UA server, by index. An address with ns=2 always means the third of them.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	Namespaces []string `json:"namespaces,omitempty" protobuf:"bytes,2,rep,name=namespaces"`
 }
 
 // ServerCertificate identifies the certificate of an OPC UA server.

@@ -61,6 +61,11 @@ func (in ControllerStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in DeviceBaseline) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in DeviceIdentity) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity"
 }

@@ -1467,6 +1467,73 @@ func Validate_DataType(
 	return errs
 }
 
+// Validate_DeviceBaseline validates an instance of DeviceBaseline according
+// to declarative validation rules in the API schema.
+func Validate_DeviceBaseline(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *DeviceBaseline) (errs field.ErrorList) {
+
+	{ // field DeviceBaseline.Identity
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *DeviceIdentity,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_DeviceIdentity(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceBaseline) *DeviceIdentity {
+				return oldObj.Identity
+			})
+		errs = append(errs, fn(fldPath.Child("identity"), obj.Identity, oldVal, oldObj != nil)...)
+	}
+
+	{ // field DeviceBaseline.Namespaces
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceBaseline) []string {
+				return oldObj.Namespaces
+			})
+		errs = append(errs, fn(fldPath.Child("namespaces"), obj.Namespaces, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_DeviceIdentity validates an instance of DeviceIdentity according
 // to declarative validation rules in the API schema.
 func Validate_DeviceIdentity(
@@ -2345,6 +2412,21 @@ func Validate_DeviceScanStatus(
 	return errs
 }
 
+var symbolsForDifferencePolicy = sets.New(DifferenceAccept, DifferenceReport, DifferenceRewrite)
+
+// Validate_DifferencePolicy validates an instance of DifferencePolicy according
+// to declarative validation rules in the API schema.
+func Validate_DifferencePolicy(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *DifferencePolicy) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForDifferencePolicy, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_EtherNetIPConnection validates an instance of EtherNetIPConnection according
 // to declarative validation rules in the API schema.
 func Validate_EtherNetIPConnection(
@@ -2776,7 +2858,7 @@ func Validate_HeartbeatMode(
 	return errs
 }
 
-var symbolsForHoldCause = sets.New(HoldCauseDeviceLost, HoldCauseIOModuleFault, HoldCauseIOModuleMissing, HoldCauseIOModuleUnknown, HoldCauseOperator, HoldCauseOutputOverwritten, HoldCauseRestored, HoldCauseRuntime, HoldCauseRuntimeLost)
+var symbolsForHoldCause = sets.New(HoldCauseDeviceExchanged, HoldCauseDeviceLost, HoldCauseDeviceUnreadable, HoldCauseIOModuleFault, HoldCauseIOModuleMissing, HoldCauseIOModuleUnknown, HoldCauseOperator, HoldCauseOutputOverwritten, HoldCauseOutputRemoved, HoldCauseRestored, HoldCauseRuntime, HoldCauseRuntimeLost)
 
 // Validate_HoldCause validates an instance of HoldCause according
 // to declarative validation rules in the API schema.
@@ -3252,6 +3334,42 @@ func Validate_IOModuleSpec(
 		errs = append(errs, fn(fldPath.Child("profileRef"), obj.ProfileRef, oldVal, oldObj != nil)...)
 	}
 
+	{ // field IOModuleSpec.AllowedIdentities
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []DeviceIdentity,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_DeviceIdentity); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *IOModuleSpec) []DeviceIdentity {
+				return oldObj.AllowedIdentities
+			})
+		errs = append(errs, fn(fldPath.Child("allowedIdentities"), obj.AllowedIdentities, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -3613,6 +3731,36 @@ func Validate_IOModuleStatus(
 				return oldObj.ServerCertificate
 			})
 		errs = append(errs, fn(fldPath.Child("serverCertificate"), obj.ServerCertificate, oldVal, oldObj != nil)...)
+	}
+
+	{ // field IOModuleStatus.Baseline
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *DeviceBaseline,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_DeviceBaseline(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *IOModuleStatus) *DeviceBaseline {
+				return oldObj.Baseline
+			})
+		errs = append(errs, fn(fldPath.Child("baseline"), obj.Baseline, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5679,6 +5827,36 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("alarm"), obj.Alarm, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Tag.OnDifference
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *DifferencePolicy,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_DifferencePolicy(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) *DifferencePolicy {
+				return &oldObj.OnDifference
+			})
+		errs = append(errs, fn(fldPath.Child("onDifference"), &obj.OnDifference, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -5862,6 +6040,34 @@ func Validate_TagAlarm(
 				return &oldObj.When
 			})
 		errs = append(errs, fn(fldPath.Child("when"), &obj.When, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagAlarm.Deadband
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagAlarm) *float64 {
+				return oldObj.Deadband
+			})
+		errs = append(errs, fn(fldPath.Child("deadband"), obj.Deadband, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -194,6 +194,18 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: phase
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline
+  map:
+    fields:
+    - name: identity
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity
+    - name: namespaces
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity
   map:
     fields:
@@ -425,6 +437,12 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.IOModuleSpec
   map:
     fields:
+    - name: allowedIdentities
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity
+          elementRelationship: atomic
     - name: channels
       type:
         list:
@@ -465,6 +483,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.IOModuleStatus
   map:
     fields:
+    - name: baseline
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline
     - name: channelCount
       type:
         scalar: numeric
@@ -718,6 +739,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+    - name: onDifference
+      type:
+        scalar: string
     - name: period
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -747,6 +771,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagAlarm
   map:
     fields:
+    - name: deadband
+      type:
+        scalar: numeric
     - name: delay
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration

@@ -50,6 +50,8 @@ type Module struct {
 	UID        string                 `json:"uid"`
 	Generation int64                  `json:"generation"`
 	Spec       *v1alpha1.IOModuleSpec `json:"spec"`
+	// Baseline is from the status of the module.
+	Baseline *v1alpha1.DeviceBaseline `json:"baseline,omitempty"`
 }
 
 // Runtime is the config file of a Unit's runtime.

@@ -32,6 +32,8 @@ type Module struct {
 	Generation int64
 	// Spec has all defaults filled in.
 	Spec v1alpha1.IOModuleSpec
+	// Baseline is what the device reported first, or nil.
+	Baseline *v1alpha1.DeviceBaseline
 	// Err is set when the entry is invalid. Other modules still work.
 	Err *driver.Error
 	// digest is equal for entries that are supervised in the same way.
@@ -101,6 +103,7 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 	defaulted := v1alpha1.IOModule{Spec: *entry.Spec}
 	v1alpha1.SetObjectDefaults_IOModule(&defaulted)
 	m.Spec = defaulted.Spec
+	m.Baseline = entry.Baseline
 	canonical, err := canonicalOf(m.Spec)
 	if err != nil {
 		m.Err = driver.ConfigurationError("entry in the config file: %w", err)
@@ -130,6 +133,7 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 // like all others.
 func canonicalOf(spec v1alpha1.IOModuleSpec) ([]byte, error) {
 	spec.OutOfService = nil
+	spec.AllowedIdentities = nil
 	return encodingjson.Marshal(spec)
 }
 

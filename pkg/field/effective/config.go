@@ -3,7 +3,6 @@
 package effective
 
 import (
-	"cmp"
 	"maps"
 	"net"
 	"slices"
@@ -33,7 +32,7 @@ type Objects struct {
 type Config struct {
 	// Unit has the runtime's nodes and the causes of a hold. It is nil without a Unit.
 	Unit *v1alpha1.UnitSpec
-	// Tags are sorted by ControlModule and name.
+	// Tags are in the order in which HOLD writes them: ControlModules by name, and their tags as declared.
 	Tags []Tag
 	// Sources are the entries of tagsFrom. Their tags are read-only and not in Tags.
 	Sources []Source
@@ -61,6 +60,8 @@ type Tag struct {
 	Texts     map[string]string    `json:"texts,omitempty"`
 	Watchdog  bool                 `json:"watchdog,omitempty"`
 	Alarm     *v1alpha1.TagAlarm   `json:"alarm,omitempty"`
+
+	OnDifference v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 }
 
 // Module is an IOModule and its Controller, or nil.
@@ -88,9 +89,7 @@ func Of(objects Objects) Config {
 		c.Tags = append(c.Tags, tagsOf(controlModule)...)
 		c.Sources = append(c.Sources, SourcesOf(controlModule)...)
 	}
-	slices.SortFunc(c.Tags, func(a, b Tag) int {
-		return cmp.Or(strings.Compare(a.ControlModule, b.ControlModule), strings.Compare(a.Name, b.Name))
-	})
+	slices.SortStableFunc(c.Tags, func(a, b Tag) int { return strings.Compare(a.ControlModule, b.ControlModule) })
 	for _, name := range slices.Sorted(maps.Keys(referenced)) {
 		module := objects.IOModules[name]
 		if module == nil {
@@ -127,6 +126,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		TagKey: api.TagKey{ControlModule: controlModule, Name: tag.Name}, IOModule: tag.IOModuleRef.Name, Address: tag.Address, Channel: tag.Channel,
 		DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder, Access: tag.Access, Period: tag.Period, Scaling: tag.Scaling, Unit: tag.Unit,
 		HoldValue: tag.HoldValue, Range: tag.Range, NoValue: tag.NoValue, ScaleFrom: tag.ScaleFrom, Texts: tag.Texts, Watchdog: tag.Watchdog, Alarm: tag.Alarm,
+		OnDifference: tag.OnDifference,
 	}
 }
 

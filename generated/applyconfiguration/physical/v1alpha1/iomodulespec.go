@@ -43,6 +43,10 @@ type IOModuleSpecApplyConfiguration struct {
 	// settings. Settings of the module override it. A channel of the module replaces
 	// the profile's channel with the same name.
 	ProfileRef *DeviceProfileReferenceApplyConfiguration `json:"profileRef,omitempty"`
+	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a
+	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
+	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
+	AllowedIdentities []DeviceIdentityApplyConfiguration `json:"allowedIdentities,omitempty"`
 }
 
 // IOModuleSpecApplyConfiguration constructs a declarative configuration of the IOModuleSpec type for use with
@@ -141,5 +145,18 @@ func (b *IOModuleSpecApplyConfiguration) WithOutOfService(value *OutOfServiceApp
 // If called multiple times, the ProfileRef field is set to the value of the last call.
 func (b *IOModuleSpecApplyConfiguration) WithProfileRef(value *DeviceProfileReferenceApplyConfiguration) *IOModuleSpecApplyConfiguration {
 	b.ProfileRef = value
+	return b
+}
+
+// WithAllowedIdentities adds the given value to the AllowedIdentities field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the AllowedIdentities field.
+func (b *IOModuleSpecApplyConfiguration) WithAllowedIdentities(values ...*DeviceIdentityApplyConfiguration) *IOModuleSpecApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAllowedIdentities")
+		}
+		b.AllowedIdentities = append(b.AllowedIdentities, *values[i])
+	}
 	return b
 }

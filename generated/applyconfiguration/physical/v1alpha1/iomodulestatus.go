@@ -40,6 +40,8 @@ type IOModuleStatusApplyConfiguration struct {
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	ServerCertificate *ServerCertificateApplyConfiguration `json:"serverCertificate,omitempty"`
+	// What the device reported first. It is reset when the module names another device.
+	Baseline *DeviceBaselineApplyConfiguration `json:"baseline,omitempty"`
 }
 
 // IOModuleStatusApplyConfiguration constructs a declarative configuration of the IOModuleStatus type for use with
@@ -146,5 +148,13 @@ func (b *IOModuleStatusApplyConfiguration) WithFaultTime(value v1.Duration) *IOM
 // If called multiple times, the ServerCertificate field is set to the value of the last call.
 func (b *IOModuleStatusApplyConfiguration) WithServerCertificate(value *ServerCertificateApplyConfiguration) *IOModuleStatusApplyConfiguration {
 	b.ServerCertificate = value
+	return b
+}
+
+// WithBaseline sets the Baseline field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Baseline field is set to the value of the last call.
+func (b *IOModuleStatusApplyConfiguration) WithBaseline(value *DeviceBaselineApplyConfiguration) *IOModuleStatusApplyConfiguration {
+	b.Baseline = value
 	return b
 }

@@ -58,6 +58,9 @@ type TagApplyConfiguration struct {
 	Texts map[string]string `json:"texts,omitempty"`
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
+	// What the runtime does if the device shows another value than was written: Rewrite (default),
+	// Report or Accept. The runtime never writes a user's value again.
+	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -215,5 +218,13 @@ func (b *TagApplyConfiguration) WithTexts(entries map[string]string) *TagApplyCo
 // If called multiple times, the Alarm field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithAlarm(value *TagAlarmApplyConfiguration) *TagApplyConfiguration {
 	b.Alarm = value
+	return b
+}
+
+// WithOnDifference sets the OnDifference field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the OnDifference field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.DifferencePolicy) *TagApplyConfiguration {
+	b.OnDifference = &value
 	return b
 }

@@ -25,6 +25,9 @@ type TagAlarmApplyConfiguration struct {
 	Response *string `json:"response,omitempty"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
 	When *physicalv1alpha1.AlarmWhen `json:"when,omitempty"`
+	// How far a value that has crossed a limit must come back before it is normal again, in
+	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
+	Deadband *float64 `json:"deadband,omitempty"`
 }
 
 // TagAlarmApplyConfiguration constructs a declarative configuration of the TagAlarm type for use with
@@ -78,5 +81,13 @@ func (b *TagAlarmApplyConfiguration) WithResponse(value string) *TagAlarmApplyCo
 // If called multiple times, the When field is set to the value of the last call.
 func (b *TagAlarmApplyConfiguration) WithWhen(value physicalv1alpha1.AlarmWhen) *TagAlarmApplyConfiguration {
 	b.When = &value
+	return b
+}
+
+// WithDeadband sets the Deadband field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Deadband field is set to the value of the last call.
+func (b *TagAlarmApplyConfiguration) WithDeadband(value float64) *TagAlarmApplyConfiguration {
+	b.Deadband = &value
 	return b
 }

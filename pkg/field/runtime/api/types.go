@@ -48,6 +48,10 @@ type Order struct {
 	State isa88.State `json:"state"`
 	// Episode identifies the hold. The runtime writes the hold values once per episode, and again to devices that come back.
 	Episode string `json:"episode,omitempty"`
+	// Command is the ID of the last HOLD, STOP or ABORT, or empty. A new one makes the runtime write all hold values again.
+	Command string `json:"command,omitempty"`
+	// Skipped has the tags that get no hold value, because their output belongs to another tag, as JSON of a []TagKey.
+	Skipped string `json:"skipped,omitempty"`
 	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`

@@ -84,6 +84,7 @@ type Device struct {
 	delayOnce      []time.Duration
 	malformed      Malformation
 	mutate         func([]byte) []byte
+	interceptor    Interceptor
 
 	requests, opened int
 	// messages has the services of the connected requests.
@@ -245,6 +246,15 @@ func (d *Device) Malform(m Malformation) *Device { return d.set(func() { d.malfo
 
 // Mutate changes every frame with f before it is sent; nil ends this. f runs under the device's lock.
 func (d *Device) Mutate(f func([]byte) []byte) *Device { return d.set(func() { d.mutate = f }) }
+
+// Interceptor returns the CIP reply to a service of a tag, or nil for no reply. memory has the value of the tag, and execute does what the
+// device would do. It runs under the device's lock.
+type Interceptor func(service byte, tag string, memory []byte, execute func() []byte) []byte
+
+// Intercept passes all requests for existing tags to an interceptor.
+func (d *Device) Intercept(interceptor Interceptor) *Device {
+	return d.set(func() { d.interceptor = interceptor })
+}
 
 // count returns a number under the lock.
 func (d *Device) count(n func() int) int {

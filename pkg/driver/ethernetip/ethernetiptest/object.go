@@ -67,7 +67,7 @@ func parsePath(path []byte) (segments []segment, ok bool) {
 	return segments, true
 }
 
-// answer returns the CPU's reply to a CIP request, with at most size bytes.
+// answer returns the CPU's reply to a CIP request, with at most size bytes, or nil for no reply.
 func (d *Device) answer(request []byte, size int) []byte {
 	service, path, data, ok := parseRequest(request)
 	if !ok {
@@ -101,9 +101,25 @@ func (d *Device) answer(request []byte, size int) []byte {
 	case first == segment{kind: 'c', number: 0x6C} && len(segments) == 2:
 		data, f = d.templateObject(service, last.number, data, size)
 	default:
-		data, f = d.tagService(service, segments, data, size)
+		return d.answerTag(service, segments, data, size)
 	}
 	return cipReply(service, f, data)
+}
+
+// answerTag returns the reply to a service of a tag, or nil for no reply.
+func (d *Device) answerTag(service byte, segments []segment, data []byte, size int) []byte {
+	p, f := d.place(segments)
+	if f.general != 0 {
+		return cipReply(service, f, nil)
+	}
+	execute := func() []byte {
+		result, status := d.tagService(service, p, data, size)
+		return cipReply(service, status, result)
+	}
+	if d.interceptor != nil {
+		return d.interceptor(service, p.tag.name, p.tag.data, execute)
+	}
+	return execute()
 }
 
 // attributeService handles Get and Set Attribute Single.
@@ -146,6 +162,9 @@ func (d *Device) multiple(service byte, data []byte, size int) []byte {
 		// room is the space that is left after the offsets and the headers of all further replies.
 		room := size - 2 - 2*n - len(replies) - 4*(n-1-i)
 		reply := d.answer(data[from:to], room)
+		if reply == nil {
+			return nil
+		}
 		if len(reply) > room {
 			reply = cipReply(data[from], failure{general: 0x11}, nil)
 		}

@@ -134,14 +134,18 @@ func (d *Device) packet(conn net.Conn, command uint16, data []byte) (reply []byt
 	switch {
 	case command == sendRRData && ids[0] == itemNull && ids[1] == itemUnconnected:
 		answer := d.unconnected(conn, items[1])
-		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, answer)...), 0, false
+		return append(append(reply, item(itemNull, nil)...), item(itemUnconnected, answer)...), 0, answer == nil
 	case command == sendUnitData && ids[0] == itemConnection && ids[1] == itemConnected && len(items[0]) == 4 && len(items[1]) > 2:
 		c := d.cip[binary.LittleEndian.Uint32(items[0])]
 		if c == nil || c.conn != conn || d.deaf || len(items[1]) > c.size {
 			return nil, 0, true
 		}
 		d.messages = append(d.messages, items[1][2])
-		answer := append(bytes.Clone(items[1][:2]), d.answer(items[1][2:], c.size-2)...)
+		answer := d.answer(items[1][2:], c.size-2)
+		if answer == nil {
+			return nil, 0, true
+		}
+		answer = append(bytes.Clone(items[1][:2]), answer...)
 		return append(append(reply, item(itemConnection, u32(nil, c.originatorID))...), item(itemConnected, answer)...), 0, false
 	default:
 		return nil, statusIncorrectData, false

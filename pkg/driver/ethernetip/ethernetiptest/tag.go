@@ -411,11 +411,7 @@ func (d *Device) head(t Type) []byte {
 }
 
 // tagService handles the services of tags: read and write, also fragmented, and read-modify-write.
-func (d *Device) tagService(service byte, segments []segment, data []byte, size int) ([]byte, failure) {
-	p, f := d.place(segments)
-	if f.general != 0 {
-		return nil, f
-	}
+func (d *Device) tagService(service byte, p place, data []byte, size int) ([]byte, failure) {
 	head := d.head(p.typ)
 	width := d.sizeOf(p.typ)
 	switch service {

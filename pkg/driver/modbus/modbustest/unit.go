@@ -5,11 +5,14 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // Unit is one unit ID with four tables and an identity. The tables have only values that were set. All methods are safe for concurrent use.
 type Unit struct {
+	interceptor atomic.Pointer[Interceptor]
+
 	mu        sync.Mutex
 	coils     map[uint16]bool
 	discretes map[uint16]bool
@@ -187,8 +190,21 @@ func (u *Unit) Busy(n int) *Unit {
 
 func exception(function, code byte) []byte { return []byte{function | 0x80, code} }
 
+// Interceptor returns the reply PDU to a request PDU, or nil for no reply. execute does what the unit would do.
+type Interceptor func(request []byte, execute func() []byte) []byte
+
+// Intercept passes all requests to an interceptor.
+func (u *Unit) Intercept(interceptor Interceptor) { u.interceptor.Store(&interceptor) }
+
 // answer returns the reply PDU to a request PDU, or nil for no reply.
 func (u *Unit) answer(pdu []byte) []byte {
+	if intercept := u.interceptor.Load(); intercept != nil {
+		return (*intercept)(pdu, func() []byte { return u.execute(pdu) })
+	}
+	return u.execute(pdu)
+}
+
+func (u *Unit) execute(pdu []byte) []byte {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.silent {

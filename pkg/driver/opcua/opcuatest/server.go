@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -61,6 +62,7 @@ type Server struct {
 
 	certificate []byte
 	key         *rsa.PrivateKey
+	interceptor atomic.Pointer[Interceptor]
 
 	mu    sync.Mutex
 	name  string
@@ -89,7 +91,12 @@ func New(o Options) (*Server, error) {
 		s.last++
 		id := s.last
 		s.mu.Unlock()
-		_ = s.serve(ctx, conn.(*net.TCPConn), id)
+		if tcp, ok := conn.(*net.TCPConn); ok {
+			_ = s.serve(ctx, tcp, id)
+			return
+		}
+		channel := &plainChannel{server: s, conn: conn, id: id}
+		_ = channel.serve(ctx)
 	})
 	for name, password := range o.Users {
 		s.users[name] = password
@@ -139,7 +146,7 @@ func (s *Server) SetPassword(user, password string) {
 	s.Reset()
 }
 
-// Requests returns the number of received requests, without those that opened channels.
+// Requests returns the number of requests on real sockets, without those that opened channels.
 func (s *Server) Requests() int { return s.count(func() int { return s.requests }) }
 
 // Sessions returns the number of activated sessions.
@@ -227,9 +234,9 @@ func (s *Server) serve(ctx context.Context, tcp *net.TCPConn, id uint32) error {
 		if !s.turn(ctx) {
 			continue
 		}
-		response, err := s.answer(channel, request)
-		if err != nil {
-			return err
+		response := s.respond(channel, request)
+		if response == nil {
+			continue
 		}
 		if err := channel.SendResponseWithContext(ctx, message.RequestID, response); err != nil {
 			return fmt.Errorf("%T: %w", request, err)

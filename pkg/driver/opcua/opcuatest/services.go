@@ -12,7 +12,6 @@ import (
 
 	"github.com/gopcua/opcua/ua"
 	"github.com/gopcua/opcua/uapolicy"
-	"github.com/gopcua/opcua/uasc"
 )
 
 // session is a session. It continues after its connection has ended, until its timeout.
@@ -24,23 +23,45 @@ type session struct {
 	used        time.Time
 }
 
+// signer signs and verifies sessions with the security of a channel.
+type signer interface {
+	NewSessionSignature(certificate, nonce []byte) (signature []byte, algorithm string, err error)
+	VerifySessionSignature(certificate, nonce, signature []byte) error
+}
+
+// Interceptor returns the response to a request, or nil for no response. execute does what the server would do.
+type Interceptor func(request ua.Request, execute func() ua.Response) ua.Response
+
+// Intercept passes all requests of open channels to an interceptor.
+func (s *Server) Intercept(interceptor Interceptor) { s.interceptor.Store(&interceptor) }
+
+// respond returns the response to a request, or nil for no response.
+func (s *Server) respond(channel signer, request ua.Request) ua.Response {
+	if intercept := s.interceptor.Load(); intercept != nil {
+		return (*intercept)(request, func() ua.Response { return s.answer(channel, request) })
+	}
+	return s.answer(channel, request)
+}
+
+func responseHeader(request ua.Request, status ua.StatusCode) *ua.ResponseHeader {
+	return &ua.ResponseHeader{
+		Timestamp: time.Now(), RequestHandle: request.Header().RequestHandle, ServiceResult: status,
+		ServiceDiagnostics: &ua.DiagnosticInfo{}, StringTable: []string{}, AdditionalHeader: ua.NewExtensionObject(nil),
+	}
+}
+
 // answer returns the response to a request, which may be a ServiceFault.
-func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Response, error) {
+func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	header := func(status ua.StatusCode) *ua.ResponseHeader {
-		return &ua.ResponseHeader{
-			Timestamp: time.Now(), RequestHandle: request.Header().RequestHandle, ServiceResult: status,
-			ServiceDiagnostics: &ua.DiagnosticInfo{}, StringTable: []string{}, AdditionalHeader: ua.NewExtensionObject(nil),
-		}
-	}
-	fault := func(status ua.StatusCode) (ua.Response, error) {
-		return &ua.ServiceFault{ResponseHeader: header(status)}, nil
+	header := func(status ua.StatusCode) *ua.ResponseHeader { return responseHeader(request, status) }
+	fault := func(status ua.StatusCode) ua.Response {
+		return &ua.ServiceFault{ResponseHeader: header(status)}
 	}
 	token := request.Header().AuthenticationToken.String()
 	switch r := request.(type) {
 	case *ua.GetEndpointsRequest:
-		return &ua.GetEndpointsResponse{ResponseHeader: header(ua.StatusOK), Endpoints: s.endpoints()}, nil
+		return &ua.GetEndpointsResponse{ResponseHeader: header(ua.StatusOK), Endpoints: s.endpoints()}
 	case *ua.CreateSessionRequest:
 		for token, session := range s.sessions {
 			if time.Since(session.used) > session.timeout {
@@ -66,7 +87,7 @@ func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Res
 			ResponseHeader: header(ua.StatusOK), SessionID: ua.NewNumericNodeID(1, s.last), AuthenticationToken: token,
 			RevisedSessionTimeout: float64(session.timeout / time.Millisecond), ServerNonce: session.nonce, ServerCertificate: certificate,
 			ServerEndpoints: s.endpoints(), ServerSignature: &ua.SignatureData{Signature: signature, Algorithm: algorithm},
-		}, nil
+		}
 	case *ua.ActivateSessionRequest:
 		session := s.sessions[token]
 		if session == nil {
@@ -79,7 +100,7 @@ func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Res
 			return fault(status)
 		}
 		session.nonce, session.active, session.used = nonce(), true, time.Now()
-		return &ua.ActivateSessionResponse{ResponseHeader: header(ua.StatusOK), ServerNonce: session.nonce}, nil
+		return &ua.ActivateSessionResponse{ResponseHeader: header(ua.StatusOK), ServerNonce: session.nonce}
 	}
 	session := s.sessions[token]
 	if session == nil {
@@ -92,7 +113,7 @@ func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Res
 	switch r := request.(type) {
 	case *ua.CloseSessionRequest:
 		delete(s.sessions, token)
-		return &ua.CloseSessionResponse{ResponseHeader: header(ua.StatusOK)}, nil
+		return &ua.CloseSessionResponse{ResponseHeader: header(ua.StatusOK)}
 	case *ua.ReadRequest:
 		if len(r.NodesToRead) > operationLimit {
 			return fault(ua.StatusBadTooManyOperations)
@@ -104,7 +125,7 @@ func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Res
 				results[i] = n.attribute(asked.AttributeID)
 			}
 		}
-		return &ua.ReadResponse{ResponseHeader: header(ua.StatusOK), Results: results}, nil
+		return &ua.ReadResponse{ResponseHeader: header(ua.StatusOK), Results: results}
 	case *ua.BrowseRequest:
 		if len(r.NodesToBrowse) > operationLimit {
 			return fault(ua.StatusBadTooManyOperations)
@@ -118,13 +139,13 @@ func (s *Server) answer(channel *uasc.SecureChannel, request ua.Request) (ua.Res
 				results[i].StatusCode = ua.StatusBadNodeIDUnknown
 			}
 		}
-		return &ua.BrowseResponse{ResponseHeader: header(ua.StatusOK), Results: results}, nil
+		return &ua.BrowseResponse{ResponseHeader: header(ua.StatusOK), Results: results}
 	case *ua.WriteRequest:
 		results := make([]ua.StatusCode, len(r.NodesToWrite))
 		for i, asked := range r.NodesToWrite {
 			results[i] = s.write(asked)
 		}
-		return &ua.WriteResponse{ResponseHeader: header(ua.StatusOK), Results: results}, nil
+		return &ua.WriteResponse{ResponseHeader: header(ua.StatusOK), Results: results}
 	}
 	return fault(ua.StatusBadServiceUnsupported)
 }

@@ -1,0 +1,143 @@
+package devices
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// connect starts a device with one point, and opens it with the real driver.
+func connect(t *testing.T, protocol v1alpha1.Protocol, dataType v1alpha1.DataType) (*Device, driver.Device, driver.Channel) {
+	t.Helper()
+	network := &testnet.Network{}
+	device, err := Start(Options{Protocol: protocol, Network: network, Points: []v1alpha1.DataType{dataType}})
+	must(t, err)
+	t.Cleanup(device.Close)
+	var client driver.Device
+	switch spec := device.Spec(); protocol {
+	case v1alpha1.ProtocolModbus:
+		client, err = modbus.New(network.Dial, driver.NewConnectLimit(1)).Open(modbus.Config{Endpoint: spec.Modbus.Endpoint, UnitID: 1})
+	case v1alpha1.ProtocolOPCUA:
+		config := opcua.Config{Endpoint: spec.OPCUA.Endpoint, SecurityPolicy: opcua.PolicyNone}
+		client, err = opcua.New(network.Dial, driver.NewConnectLimit(1), opcua.Options{}).Open(config)
+	default:
+		config := ethernetip.Config{Endpoint: spec.Ethernetip.Endpoint, Path: spec.Ethernetip.Path}
+		client, err = ethernetip.New(network.Dial, driver.NewConnectLimit(1), 1).Open(config)
+	}
+	must(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	return device, client, driver.Channel{Address: device.Address(0), DataType: driver.DataType(dataType), Access: driver.AccessReadWrite}
+}
+
+// overAll runs a test with each protocol and type, in virtual time.
+func overAll(t *testing.T, test func(*testing.T, *Device, driver.Device, driver.Channel)) {
+	for _, protocol := range Protocols() {
+		for _, dataType := range []v1alpha1.DataType{v1alpha1.DataTypeBool, v1alpha1.DataTypeInt16, v1alpha1.DataTypeFloat32} {
+			t.Run(fmt.Sprint(protocol, "/", dataType), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					device, client, channel := connect(t, protocol, dataType)
+					test(t, device, client, channel)
+				})
+			})
+		}
+	}
+}
+
+// reconnect lets a client notice a broken connection, and waits until it may connect again.
+func reconnect(t *testing.T, client driver.Device) {
+	_, _ = client.Check(t.Context())
+	time.Sleep(10 * time.Second)
+}
+
+func TestWriteHabits(t *testing.T) {
+	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
+		for habit, want := range map[WriteHabit]struct {
+			confirmed bool
+			value     float64
+		}{
+			TakeWrites:    {true, 0},
+			IgnoreWrites:  {false, 30},
+			DiscardWrites: {true, 30},
+			ShortReply:    {false, 0},
+			RefuseWrites:  {false, 30},
+			ClampWrites:   {true, Minimum},
+		} {
+			device.Set(0, 30)
+			device.OnWrite(0, habit)
+			if err := client.Write(t.Context(), channel, device.typed(0, 0)); (err == nil) != want.confirmed {
+				t.Errorf("%v: the write returns %v", habit, err)
+			}
+			reconnect(t, client)
+			value, err := driver.ReadOne(t.Context(), client, channel)
+			if err != nil || value != device.typed(0, want.value) {
+				t.Errorf("%v: the read returns %v, %v", habit, value, err)
+			}
+			record := device.Record()
+			if last := record[len(record)-1]; last.Kind != Write || last.Fate != habit || last.Value != number(value) {
+				t.Errorf("%v: the record ends with %v", habit, last)
+			}
+		}
+	})
+}
+
+func TestUnreadableDeviceAnswersItsCheck(t *testing.T) {
+	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
+		for _, habit := range []ReadHabit{FailReads, IgnoreReads} {
+			device.OnAllReads(habit)
+			if value, err := driver.ReadOne(t.Context(), client, channel); err == nil {
+				t.Errorf("%v: the read returns %v", habit, value)
+			}
+			reconnect(t, client)
+			_, err := client.Check(t.Context())
+			must(t, err)
+		}
+	})
+}
+
+func TestExchangeAndFirmwareChangeTheIdentity(t *testing.T) {
+	overAll(t, func(t *testing.T, device *Device, client driver.Device, _ driver.Channel) {
+		identify := func() driver.Identity {
+			reconnect(t, client)
+			identity, err := client.Identify(t.Context())
+			must(t, err)
+			return identity
+		}
+		original := identify()
+		must(t, device.UpdateFirmware())
+		if updated := identify(); updated.Product != original.Product || updated.Revision == original.Revision {
+			t.Errorf("new firmware changes %+v to %+v", original, updated)
+		}
+		must(t, device.Exchange(1))
+		if exchanged := identify(); exchanged.Product == original.Product {
+			t.Errorf("the product is still %q", exchanged.Product)
+		}
+	})
+}
+
+func TestReorderedNamespacesMisdirectWritesByIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		device, client, channel := connect(t, v1alpha1.ProtocolOPCUA, v1alpha1.DataTypeInt16)
+		must(t, device.ReorderNamespaces())
+		must(t, client.Write(t.Context(), channel, int16(30)))
+		channel.Address = "ns=1;s=P0"
+		must(t, client.Write(t.Context(), channel, int16(40)))
+		if record := device.Record(); len(record) != 2 || record[1].Kind != Misdirected || device.Value(0) != 30 {
+			t.Errorf("the record is %v", record)
+		}
+	})
+}

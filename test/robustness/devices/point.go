@@ -1,0 +1,189 @@
+package devices
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// WriteHabit is what a device does with the writes of a point.
+type WriteHabit int
+
+// Habits for writes.
+const (
+	// TakeWrites stores the value and confirms it.
+	TakeWrites WriteHabit = iota
+	// IgnoreWrites neither stores the value nor replies.
+	IgnoreWrites
+	// DiscardWrites confirms the value and does not store it.
+	DiscardWrites
+	// ShortReply stores the value and sends an incomplete reply.
+	ShortReply
+	// RefuseWrites replies with an error.
+	RefuseWrites
+	// ClampWrites confirms the value, and stores at least Minimum. A bool becomes true.
+	ClampWrites
+)
+
+// Minimum is the lowest number that a point with ClampWrites stores.
+const Minimum = 20
+
+func (h WriteHabit) String() string {
+	return [...]string{"taken", "ignored", "discarded", "taken with a short reply", "refused", "clamped"}[h]
+}
+
+// ReadHabit is what a device does with the reads of a point.
+type ReadHabit int
+
+// Habits for reads. If a request includes several points, IgnoreReads applies to all of them. Over Modbus, FailReads does too.
+const (
+	// AnswerReads returns the value.
+	AnswerReads ReadHabit = iota
+	// FailReads reports a failure of the device: Modbus exception 4, Bad_DeviceFailure or CIP status 0x10.
+	FailReads
+	// IgnoreReads does not reply.
+	IgnoreReads
+)
+
+func (h ReadHabit) String() string { return [...]string{"answered", "failed", "ignored"}[h] }
+
+// Kind is the kind of an Entry.
+type Kind int
+
+// Kinds of entries.
+const (
+	// Write is a client's request to write a point.
+	Write Kind = iota
+	// LocalChange is a change by the device itself.
+	LocalChange
+	// Misdirected is a write that reached the node of another machine. See ReorderNamespaces.
+	Misdirected
+)
+
+// Entry is an entry in the record of a device.
+type Entry struct {
+	At    time.Time
+	Kind  Kind
+	Point int
+	// Requested is the value that the client sent, and Fate is what the device did with it.
+	Requested float64
+	Fate      WriteHabit
+	// Value is the value of the point afterwards.
+	Value float64
+	// Product is the product that was installed. See Exchange.
+	Product int
+}
+
+func (e Entry) String() string {
+	switch e.Kind {
+	case LocalChange:
+		return fmt.Sprintf("point %d becomes %v at the device", e.Point, e.Value)
+	case Misdirected:
+		return fmt.Sprintf("write of %v to point %d reaches another machine", e.Requested, e.Point)
+	default:
+		return fmt.Sprintf("write of %v to point %d is %v; the value is %v", e.Requested, e.Point, e.Fate, e.Value)
+	}
+}
+
+type point struct {
+	value   float64
+	onWrite WriteHabit
+	onRead  ReadHabit
+}
+
+// Value returns the value of a point. A bool is 0 or 1.
+func (d *Device) Value(point int) float64 {
+	value, _ := d.read(point)
+	return value
+}
+
+// Set changes a value at the device. It must fit the type of the point; a float32 may be NaN or infinite.
+func (d *Device) Set(point int, value float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.store(point, value)
+	d.log(Entry{Kind: LocalChange, Point: point})
+}
+
+// OnWrite sets what the device does with the writes of a point.
+func (d *Device) OnWrite(point int, habit WriteHabit) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.points[point].onWrite = habit
+}
+
+// OnRead sets what the device does with the reads of a point.
+func (d *Device) OnRead(point int, habit ReadHabit) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.points[point].onRead = habit
+}
+
+// OnAllReads calls OnRead for all points. The device still answers the check of an IOModule without channels.
+func (d *Device) OnAllReads(habit ReadHabit) {
+	for point := range d.options.Points {
+		d.OnRead(point, habit)
+	}
+}
+
+func (d *Device) read(point int) (float64, ReadHabit) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.points[point].value, d.points[point].onRead
+}
+
+// write executes and records a client's write. The result determines the reply.
+func (d *Device) write(point int, value float64) WriteHabit {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	fate := d.points[point].onWrite
+	switch fate {
+	case TakeWrites, ShortReply:
+		d.store(point, value)
+	case ClampWrites:
+		d.store(point, max(value, Minimum))
+	}
+	d.log(Entry{Kind: Write, Point: point, Requested: value, Fate: fate})
+	return fate
+}
+
+// store sets a value. The caller holds the lock.
+func (d *Device) store(point int, value float64) {
+	d.points[point].value = number(d.typed(point, value))
+}
+
+// log completes an entry and adds it to the record. The caller holds the lock.
+func (d *Device) log(entry Entry) {
+	entry.At = time.Now()
+	entry.Value = d.points[entry.Point].value
+	entry.Product = d.identity.product
+	d.record = append(d.record, entry)
+}
+
+// typed converts a number to the Go type of a point.
+func (d *Device) typed(point int, value float64) any {
+	switch d.options.Points[point] {
+	case v1alpha1.DataTypeBool:
+		return value != 0
+	case v1alpha1.DataTypeFloat32:
+		return float32(value)
+	default:
+		return int16(value)
+	}
+}
+
+// number is the inverse of typed.
+func number(value any) float64 {
+	switch v := value.(type) {
+	case float32:
+		return float64(v)
+	case int16:
+		return float64(v)
+	case bool:
+		if v {
+			return 1
+		}
+	}
+	return 0
+}

@@ -16,8 +16,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// deviceLostLimit is the time after which a device that the runtime has lost holds the Unit.
-const deviceLostLimit = 5 * time.Second
+const (
+	// deviceLostLimit is the time after which a device that the runtime has lost holds the Unit.
+	deviceLostLimit = 5 * time.Second
+	// unprobedLostLimit applies instead while the module is Unknown, because no probe will report the fault.
+	unprobedLostLimit = 2 * time.Second
+)
+
+// lostLimit returns how long the runtime may have lost the device of the module.
+func (m module) lostLimit() time.Duration {
+	if m.state == v1alpha1.ModuleUnknown {
+		return unprobedLostLimit
+	}
+	return deviceLostLimit
+}
 
 // link is the connection of the Unit's runtime to the device of a module.
 type link struct {
@@ -83,7 +95,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 		if hold := d.status.Hold; hold != nil && !isa88.Holdable(d.state()) && slices.Contains(hold.Modules, m.name) {
 			continue
 		}
-		if m.link.unreachable() && !d.outOfService(m) && !d.holdsOn(m.state) && !d.lossOverridden(m) && d.elapsed(deviceLostLimit, m.link.lostFor, nil) {
+		if m.link.unreachable() && !d.outOfService(m) && !d.holdsOn(m.state) && !d.lossOverridden(m) && d.elapsed(m.lostLimit(), m.link.lostFor, nil) {
 			causes = append(causes, v1alpha1.UnitHoldCause{
 				Cause: v1alpha1.HoldCauseDeviceLost, Module: m.name, Message: notice.Bounded(m.link.describe(m.name)),
 			})

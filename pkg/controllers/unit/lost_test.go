@@ -45,7 +45,7 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 		{"probe responds only to the server", []step{{probeLost, online, 6 * time.Second, isa88.Held}}},
 		{"probe of the device lost", []step{{probeLost, unknown, 50 * time.Second, isa88.Running}, {probeLost, unknown, 15 * time.Second, isa88.Held}}},
 		{"probe responds again before the runtime connects to it", []step{{probeLost, unknown, 50 * time.Second, isa88.Running}, {probeLost, online, 4 * time.Second, isa88.Running}, {reached, online, time.Minute, isa88.Running}}},
-		{"device and probe lost", []step{{notReached, unknown, 6 * time.Second, isa88.Held}}},
+		{"device and probe lost", []step{{notReached, unknown, 2100 * time.Millisecond, isa88.Held}}},
 		{"former module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

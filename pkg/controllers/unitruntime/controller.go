@@ -109,6 +109,8 @@ type Controller struct {
 	profiles       physicallisters.DeviceProfileLister
 
 	facts   *facts
+	overdue overduePods
+	quota   quota
 	sources []watch.Source
 	queue   work.Queue
 	// wake enqueues Units. Tests replace it.
@@ -163,7 +165,8 @@ func New(o Options) *Controller {
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	return work.Run(ctx, "unitruntime", c.queue, c.sources, work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, "unitruntime", c.queue, c.sources,
+		work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile}, c.watchOverdue)
 }
 
 // Reconsider checks the certificate and the Units of a namespace soon. Call it when a peer refuses a certificate: no informer watches the

@@ -155,10 +155,11 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 func (c *Controller) ensurePods(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s survey, want *corev1.Pod) (time.Duration, problem, error) {
 	if s.former != nil {
 		want.Name = probepod.SuccessorName(unit.Name, s.former.UID)
+		s.avoidSilentNodes(want)
 	}
 	var errs []error
 	for _, pod := range pods {
-		if pod != s.have && !(s.moves && pod == s.former) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
+		if !s.keeps(pod) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
 			errs = append(errs, c.objects.DeletePod(ctx, pod, false, "another runtime replaced it"))
 		}
 	}
@@ -184,6 +185,9 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		foreign, err := c.objects.CreatePod(ctx, want)
 		if foreign != nil {
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
+		}
+		if err == nil && s.early {
+			c.quota.use(unit, c.clock.Now())
 		}
 		return d.After, p, err
 	case hosted.Patch:

@@ -38,6 +38,12 @@ type survey struct {
 	nodeLost bool
 	// moves is true if the former runtime answers. It runs until its successor takes over.
 	moves bool
+	// early is true if a pod is replaced because it is overdue.
+	early bool
+	// slow is an overdue pod that is not the writer yet. It stays beside its own successor, and the first one that answers takes over.
+	slow *corev1.Pod
+	// silentNodes are the nodes of lost and overdue pods.
+	silentNodes []string
 	// waits is true if the runtime keeps its present spec until its turn.
 	waits bool
 	// second is true if more than one runtime may be connected to the devices.
@@ -71,27 +77,62 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		want = want.DeepCopy()
 		hosted.KeepSpec(pods[0], want)
 	}
-	for i, pod := range pods[max(named, 0):] {
+	pods = pods[max(named, 0):]
+	// urgent is true while no pod so far can write the hold values that the Unit needs.
+	urgent := true
+	for i, pod := range pods {
 		node, err := hosted.NodeOf(ctx, c.host, c.nodes, pod)
 		if err != nil {
 			return survey{}, err
 		}
 		silent := c.silence(pod)
-		why, moves := isLost(pod, node, silent, i == 0, c.clock.Now()), false
-		if why == "" {
-			why = hasToMove(pod, want, node, silent)
-			moves = why != ""
-			if silent > quiet {
-				s.after = hosted.Earliest(s.after, silenceCheck)
-			}
+		overdue := c.overdue.get(pod).overdue && !hasEnded(pod)
+		urgent = urgent && (overdue || hasEnded(pod))
+		lost := isLost(pod, node, silent, i == 0, c.clock.Now())
+		move := hasToMove(pod, want, node, silent)
+		if lost == "" && silent > quiet {
+			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
-		if why == "" {
+		hasSuccessor := i < len(pods)-1
+		switch {
+		case lost != "":
+			s.replace(pod, lost)
+			s.nodeLost = lost == node.Reason
+		case move != "":
+			s.replace(pod, move)
+			s.moves = true
+		case s.slow == nil && hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "":
+			// The slow successor is gone, and its node may be the only one.
+			s.replace(pod, fmt.Sprintf("pod %s finds no node", pod.Name))
+		case s.slow == nil && urgent && overdue && (hasSuccessor || c.quota.allows(unit, c.clock.Now())):
+			s.replace(pod, fmt.Sprintf("pod %s does not answer", pod.Name))
+			s.early = true
+			if pod.UID != unit.Status.RuntimePodUID {
+				s.slow = pod
+			}
+		default:
 			s.have, s.node, s.silent = pod, node, silent
 			return s, nil
 		}
-		s.former, s.why, s.nodeLost, s.moves, s.second = pod, why, why == node.Reason, moves, true
+		if overdue || lost != "" {
+			s.silentNodes = append(s.silentNodes, pod.Spec.NodeName)
+		}
 	}
 	return s, nil
+}
+
+// replace records that a pod needs a successor.
+func (s *survey) replace(pod *corev1.Pod, why string) {
+	s.former = pod
+	s.why = why
+	s.second = true
+	s.nodeLost = false
+	s.moves = false
+}
+
+// keeps reports whether a pod may still become the runtime, or hands over to it.
+func (s survey) keeps(pod *corev1.Pod) bool {
+	return pod == s.have || pod == s.slow || s.moves && pod == s.former
 }
 
 // waitsForTurn reports whether a runtime keeps its present spec for now, because others are being replaced (I-05).

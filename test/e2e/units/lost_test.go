@@ -48,7 +48,7 @@ func freeze(t *testing.T, pod *corev1.Pod) {
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
 }
 
-// Req: S-03, S-11. The kubelet of the only node stops, and its containers go on. One runtime does not answer: the server shows by its
+// Req: S-03, S-11. The kubelet of the only node stops, and its containers go on. Two runtimes do not answer: the server shows by a
 // successor that it has seen the lost node. What answers stays as it is.
 func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	pool := map[string]string{"pool": "silent"}
@@ -58,6 +58,9 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	spec := v1alpha1.UnitSpec{NodeSelector: pool, UnknownHoldAfter: &metav1.Duration{Duration: 10 * time.Second}}
 	s.addUnit(t, "well", spec, outputTag("speed", "pump", speed, "5"))
 	s.addUnit(t, "stuck", spec, outputTag("valve", "pump", valve, "7"))
+	// A Unit that holds gets its successor before the server sees the lost node.
+	s.addUnit(t, "idle", spec, readOnlyTag("temperature", "pump", temperature))
+	s.ready(t, "idle")
 	for _, unit := range []string{"well", "stuck"} {
 		s.ready(t, unit)
 		s.run(t, unit, v1alpha1.CommandStart)
@@ -67,11 +70,13 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 
 	answering := []*corev1.Pod{s.runtimePod(t, "well"), s.pod(t, s.waitForModule(t, settleLimit, "pump", v1alpha1.ModuleOnline).Status.ProbePodName)}
 	stuck := s.runtimePod(t, "stuck")
+	idle := s.runtimePod(t, "idle")
 	must(t, env.Cluster.LoseNode("silent-1"))
+	freeze(t, idle)
 	freeze(t, stuck)
 	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseRuntimeLost)
 	harness.Eventually(t, replaceLimit, func() string {
-		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), probepod.SuccessorName("stuck", stuck.UID), metav1.GetOptions{})
+		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), probepod.SuccessorName("idle", idle.UID), metav1.GetOptions{})
 		if err != nil {
 			return "the runtime that does not answer has no successor: " + err.Error()
 		}

@@ -104,6 +104,8 @@ func TestWatchdogStopsWithRuntime(t *testing.T) {
 	must(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	expectBeats("Held")
+	// In Held, a successor would soon continue the watchdog.
+	s.run(t, "mixing", v1alpha1.CommandRestart)
 
 	pid := pidOf(t, s.runtimePod(t, "mixing"))
 	must(t, syscall.Kill(pid, syscall.SIGSTOP))

@@ -1,0 +1,256 @@
+package unitruntime
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// cluster is a plant with one Unit, a scheduler and kubelets. All of its nodes look healthy.
+type cluster struct {
+	*plant
+	unit  *v1alpha1.Unit
+	nodes []string
+	// dead nodes run no pods. On the others a pod starts within startTime.
+	dead      map[string]bool
+	startTime time.Duration
+	hangs     map[types.UID]bool
+	heard     map[types.UID]time.Time
+}
+
+func newCluster(t *testing.T, state v1alpha1.UnitState, nodes ...string) *cluster {
+	c := &cluster{plant: newPlant(t), unit: unitNamed("mixer"), nodes: nodes, startTime: time.Second}
+	c.dead = map[string]bool{}
+	c.hangs = map[types.UID]bool{}
+	c.heard = map[types.UID]time.Time{}
+	for _, name := range nodes {
+		if err := c.host.Tracker().Add(node(name, nil, corev1.ConditionTrue, begin())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.c.silence = func(pod *corev1.Pod) time.Duration { return c.clock.Since(c.heard[pod.UID]) }
+	c.unit.Status.State = state
+	c.put(c.unit)
+	c.run(2 * time.Second)
+	return c
+}
+
+func (c *cluster) pods() []*corev1.Pod {
+	c.refresh()
+	pods, err := c.c.podsOf(work.Key(c.unit))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return pods
+}
+
+// schedule binds a pod to the first of the best nodes.
+func (c *cluster) schedule(pod *corev1.Pod) {
+	without := func(nodes []string, term corev1.NodeSelectorTerm) []string {
+		return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
+			return slices.ContainsFunc(term.MatchFields, func(r corev1.NodeSelectorRequirement) bool { return r.Values[0] == node })
+		})
+	}
+	nodes := c.nodes
+	if affinity := pod.Spec.Affinity; affinity != nil {
+		if required := affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution; required != nil {
+			nodes = without(nodes, required.NodeSelectorTerms[0])
+		}
+		nodes = append(without(nodes, affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference), nodes...)
+	}
+	if len(nodes) > 0 {
+		pod.Spec.NodeName = nodes[0]
+		return
+	}
+	pod.Status.Conditions = []corev1.PodCondition{
+		{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable},
+	}
+}
+
+func (c *cluster) writerAnswers() bool {
+	return c.clock.Since(c.heard[c.unit.Status.RuntimePodUID]) <= quiet
+}
+
+func (c *cluster) run(duration time.Duration) {
+	for range duration / overdueCheck {
+		c.clock.Step(overdueCheck)
+		for _, pod := range c.pods() {
+			if pod.Spec.NodeName == "" {
+				c.schedule(pod)
+			}
+			started := pod.Spec.NodeName != "" && c.clock.Since(pod.CreationTimestamp.Time) >= c.startTime
+			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
+				pod.Status.Phase = corev1.PodRunning
+				c.heard[pod.UID] = c.clock.Now()
+				if !c.writerAnswers() {
+					c.unit = c.runs(c.unit, pod)
+				}
+			}
+			c.update(pod)
+		}
+		c.c.findOverdue(true)
+		c.settle("mixer")
+		c.events()
+	}
+}
+
+func (c *cluster) hang() { c.hangs[c.unit.Status.RuntimePodUID] = true }
+
+func (c *cluster) wantOneRuntime() {
+	c.t.Helper()
+	if pods := c.pods(); !c.writerAnswers() || len(pods) != 1 {
+		c.t.Fatalf("have %d pods, writer answers: %t; want one pod that answers", len(pods), c.writerAnswers())
+	}
+}
+
+// Req: S-17
+func TestOnlyUnitsThatHoldGetEarlySuccessors(t *testing.T) {
+	holds := []isa88.State{isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted}
+	for _, state := range isa88.States() {
+		c := newCluster(t, v1alpha1.UnitState(state), "a")
+		c.hang()
+		c.run(5 * time.Second)
+		if have := c.writerAnswers(); have != slices.Contains(holds, state) {
+			t.Errorf("%s: has a successor: %t", state, have)
+		}
+	}
+}
+
+// Req: S-17
+func TestSuccessorFindsLivingNodeInTime(t *testing.T) {
+	for _, tc := range []struct{ nodes, dead []string }{
+		{[]string{"a", "b"}, []string{"a"}},
+		{[]string{"a", "b"}, []string{"b"}},
+		{[]string{"a", "b", "c"}, []string{"a", "b"}},
+	} {
+		t.Run(fmt.Sprint(tc), func(t *testing.T) {
+			c := newCluster(t, v1alpha1.UnitHolding, tc.nodes...)
+			c.hang()
+			for _, node := range tc.dead {
+				c.dead[node] = true
+			}
+			c.run(8 * time.Second)
+			c.wantOneRuntime()
+		})
+	}
+}
+
+// Req: S-17
+func TestSlowSuccessorIsNotGivenUp(t *testing.T) {
+	c := newCluster(t, v1alpha1.UnitHolding, "a", "b")
+	c.startTime = 40 * time.Second
+	c.hang()
+	before := c.made
+	c.run(44 * time.Second)
+	c.wantOneRuntime()
+	if made := c.made - before; made != 2 {
+		t.Errorf("have %d successors, want 2", made)
+	}
+}
+
+// Req: S-03, S-17
+func TestRandomLossesEndWithOneRuntime(t *testing.T) {
+	for seed := range uint64(20) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			c := newCluster(t, v1alpha1.UnitHolding, []string{"a", "b", "c"}[:1+seed%3]...)
+			for range 10 {
+				pods := c.pods()
+				if len(pods) > 3 {
+					t.Fatalf("have %d pods", len(pods))
+				}
+				switch pod := pods[random.IntN(len(pods))]; random.IntN(3) {
+				case 0:
+					c.hang()
+				case 1:
+					c.dead[pod.Spec.NodeName] = !c.dead[pod.Spec.NodeName]
+				case 2:
+					if err := c.host.CoreV1().Pods(ns).Delete(t.Context(), pod.Name, metav1.DeleteOptions{}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c.run(time.Duration(1+random.IntN(8)) * time.Second)
+			}
+			clear(c.dead)
+			c.run(silentAfter + 5*time.Second)
+			c.wantOneRuntime()
+		})
+	}
+}
+
+func TestRuntimesThatKeepHangingCauseFewPods(t *testing.T) {
+	c := newCluster(t, v1alpha1.UnitHolding, "a")
+	before := c.made
+	for range 50 {
+		c.hang()
+		c.run(time.Second)
+	}
+	if made := c.made - before; made != unitQuota {
+		t.Errorf("have %d successors, want %d", made, unitQuota)
+	}
+}
+
+func TestQuotaLeavesRoomForUrgentHolds(t *testing.T) {
+	var q quota
+	for _, step := range []struct {
+		namespace string
+		state     v1alpha1.UnitState
+		after     time.Duration
+		want      int
+	}{
+		{"north", v1alpha1.UnitHeld, 0, settledQuota},
+		{"north", v1alpha1.UnitHolding, 0, namespaceQuota - settledQuota},
+		{"south", v1alpha1.UnitAborting, 0, namespaceQuota},
+		{"north", v1alpha1.UnitStopping, quotaPeriod, namespaceQuota},
+	} {
+		have := 0
+		for i := range 1000 {
+			unit := unitNamed(fmt.Sprint(i))
+			unit.Namespace = step.namespace
+			unit.Status.State = step.state
+			if now := begin().Add(step.after); q.allows(unit, now) {
+				q.use(unit, now)
+				have++
+			}
+		}
+		if have != step.want {
+			t.Errorf("%+v: have %d successors", step, have)
+		}
+	}
+}
+
+func TestServerThatDidNotListenBlamesNoRuntime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, v1alpha1.UnitHeld, "a")
+		pod := c.pods()[0]
+		go c.c.watchOverdue(t.Context())
+		synctest.Wait()
+		expect := func(when string, duration, step time.Duration, want bool) {
+			for range duration / step {
+				c.clock.Step(step)
+				synctest.Wait()
+			}
+			if have := c.c.overdue.get(pod).overdue; have != want {
+				t.Errorf("%s: overdue is %t", when, have)
+			}
+		}
+		expect("after the start", startGrace-overdueCheck, overdueCheck, false)
+		expect("after a stall", time.Minute, time.Minute, false)
+		expect("while listening", stall, overdueCheck, true)
+		expect("after another stall", time.Minute, time.Minute, true)
+		if !c.c.queue.UrgentWaits() {
+			t.Error("the Unit is not enqueued")
+		}
+	})
+}

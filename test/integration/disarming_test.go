@@ -42,7 +42,7 @@ func disarmings() []disarming {
 		{"another protocol", "IOModule", "tank", func(spec fields) {
 			spec["protocol"], spec["modbus"] = "modbus", fields{"endpoint": "tcp://127.0.0.1:1"}
 		}},
-		{"a longer probe period", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["period"] = "60s" }},
+		{"a shorter probe timeout", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["timeout"] = "50ms" }},
 		{"more failures forgiven", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["failureThreshold"] = int64(10) }},
 		{"fewer successes asked for", "IOModule", "tank", func(spec fields) { spec["probe"].(fields)["successThreshold"] = int64(1) }},
 	}
@@ -189,6 +189,10 @@ func TestDeletingEquipmentOfActiveUnitRequiresOverride(t *testing.T) {
 				t.Fatal("it is being deleted")
 			}
 			kubectlFails(t, "", []string{"delete", k.full(), d.object, "-n", e.namespace, "--as=" + user}, "Forbidden", "override")
+			output, err := env.Kubectl(t, "", "delete", k.full(), d.object, "-n", e.namespace, "--dry-run=server", "--warnings-as-errors")
+			if !strings.Contains(output, `Warning: Unit "mixer" is `) {
+				t.Errorf("the administrator gets no warning: %v\n%s", err, output)
+			}
 
 			// An object that was deleted while the Unit was at rest must not disappear when its last finalizer is
 			// removed later.

@@ -1,6 +1,6 @@
 // Package unitguard requires the verb override on units/command for commands that override the checks of a Unit's modules, and for edits
-// that affect the runtime, tags, hold values or supervision of an active Unit. It refuses edits that give an output of an active Unit a
-// second writer.
+// of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit a
+// second writer, or any Unit too many tags.
 package unitguard
 
 import (
@@ -11,12 +11,14 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
@@ -54,7 +56,8 @@ type Guard struct {
 	client     versioned.Interface
 	server     initializer.ServerIdentity
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
-	index *effective.Index
+	index        *effective.Index
+	reservations reservations
 	terminating.Namespaces
 }
 
@@ -87,6 +90,9 @@ func (g *Guard) SetFieldplaneInformers(f informers.SharedInformerFactory) {
 		// The controllers have the same index. They fail the object, and stop the orders of its Units.
 		if err := panics.Try(func() { index.Changed(before, after) }); err != nil {
 			klog.ErrorS(err, "UnitGuard cannot index an object", "object", klog.KObj(cmp.Or(after, before)), "stack", panics.Stack(err))
+		}
+		if before == nil || after == nil || before.GetGeneration() != after.GetGeneration() {
+			g.reservations.stored(cmp.Or(after, before))
 		}
 	}
 	events := cache.ResourceEventHandlerFuncs{
@@ -159,13 +165,30 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 	if !g.WaitForReady() {
 		return apierrors.NewServiceUnavailable("the server is still reading ControlModules and IOModules, try again")
 	}
-	if err := g.validateOutOfService(ctx, a); err != nil {
+	if err := g.validateOutOfService(ctx, a, e); err != nil {
 		return err
 	}
 	if err := g.validateOutputs(ctx, a, e); err != nil {
 		return err
 	}
-	return g.validateEffects(ctx, a, e)
+	if e.after == nil && g.IsTerminatingCached(a.GetNamespace()) {
+		return nil
+	}
+	effects := g.index.EffectsOf(e.before, e.after)
+	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
+	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
+		err = g.validateEffects(ctx, a, e, effects)
+	}
+	if err != nil || a.IsDryRun() {
+		cancel()
+	}
+	if err != nil {
+		return err
+	}
+	for _, text := range e.warnings {
+		warning.AddWarning(ctx, "", text)
+	}
+	return nil
 }
 
 // validateCommand requires the verb for a command with override.
@@ -207,9 +230,9 @@ func (g *Guard) validateOutputs(ctx context.Context, a admission.Attributes, e *
 }
 
 // validateEffects requires the verb on each Unit that the edit affects in its current state.
-func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *edit) error {
-	effects := e.effects(g.index)
-	if len(effects) == 0 || e.after == nil && g.IsTerminatingCached(a.GetNamespace()) {
+func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
+	maps.DeleteFunc(effects, func(_ string, on *effective.Effects) bool { return len(on.Active) == 0 })
+	if len(effects) == 0 {
 		return nil
 	}
 	if err := g.validateWatchdogs(ctx, a, e, effects); err != nil {
@@ -226,8 +249,12 @@ func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *
 	}
 	var units []unit
 	for _, u := range affected {
-		if relevant := effects[u.Name].in(u); len(relevant) > 0 {
-			units = append(units, unit{name: u.Name, state: u.Status.State, effects: relevant})
+		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, effects[u.Name])}
+		if len(current.effects) > 0 {
+			units = append(units, current)
+			e.warn("%s: %s", current, effective.ShortList(current.effects, "; "))
+		} else if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
+			e.warn("%s: it loses the hold value of tag %s", current, effective.ShortList(leaving, ", "))
 		}
 	}
 	if len(units) == 0 {

@@ -18,6 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/warning"
 	kubeinformers "k8s.io/client-go/informers"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -62,7 +63,12 @@ type plant struct {
 	informed, live *corev1.Namespace
 	liveErr        error
 	unsynced       bool
+	// guard, if set, validates all writes.
+	guard    *Guard
+	warnings []string
 }
+
+func (p *plant) AddWarning(_, text string) { p.warnings = append(p.warnings, text) }
 
 func site(terminating bool) *corev1.Namespace {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
@@ -139,7 +145,12 @@ func (p *plant) write(t *testing.T, stored, updated runtime.Object, as string, n
 	if !named {
 		name = ""
 	}
-	return p.plugin(t).Validate(context.Background(), admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, namespace, name,
+	guard := p.guard
+	if guard == nil {
+		guard = p.plugin(t)
+	}
+	ctx := warning.WithWarningRecorder(t.Context(), p)
+	return guard.Validate(ctx, admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, namespace, name,
 		schema.GroupVersionResource{Group: physical.GroupName, Version: "v1alpha1", Resource: resource}, "", operation, nil, false, &user.DefaultInfo{Name: as}), nil)
 }
 
@@ -229,155 +240,86 @@ func writes() []write {
 	controller := func(name, needs string, edit func(*physical.Controller)) write {
 		return write{"Controller: " + name, sim, changed(sim, edit), needs}
 	}
-	opcua := changed(m, func(m *physical.IOModule) {
-		m.Spec.Protocol, m.Spec.Modbus = physical.ProtocolOPCUA, nil
-		m.Spec.OPCUA = &physical.OPCUAConnection{Endpoint: "opc.tcp://192.0.2.1", SecurityPolicy: physical.OPCUASecurityPolicyBasic256Sha256, UserName: "a", TrustedThumbprint: "aa"}
-	})
-	enip := changed(m, func(m *physical.IOModule) {
-		m.Spec.Protocol, m.Spec.Modbus = physical.ProtocolEtherNetIP, nil
-		m.Spec.Ethernetip = &physical.EtherNetIPConnection{Endpoint: "tcp://192.0.2.1", Path: "1,0"}
-	})
 	finalized := func(meta *metav1.ObjectMeta) {
 		meta.DeletionTimestamp, meta.Finalizers = &metav1.Time{}, []string{"test.example/hold"}
 	}
 	dying, dyingDevice := changed(c, func(c *physical.ControlModule) { finalized(&c.ObjectMeta) }), changed(m, func(m *physical.IOModule) { finalized(&m.ObjectMeta) })
-	declared := changed(m, func(m *physical.IOModule) {
-		m.Spec.Channels = []physical.Channel{{Name: "a", Address: "holding:0", DataType: physical.DataTypeInt32}, {Name: "a2", Address: "holding:0", DataType: physical.DataTypeInt16}, {Name: "c", Address: "holding:9"}}
-	})
 	labelled := func(meta *metav1.ObjectMeta) { meta.Labels = map[string]string{"a": "b"} }
+
+	newTag := func(name, needs string, edit func(*physical.Tag)) write {
+		tag := physical.Tag{Name: "new", Address: "holding:77", IOModuleRef: physical.IOModuleReference{Name: "press"}}
+		edit(&tag)
+		return module("new tag "+name, needs, func(c *physical.ControlModule) { c.Spec.Tags = append(c.Spec.Tags, tag) })
+	}
+	twoOutputs := changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].HoldValue = ptr.To("1") })
+	reverse := func(c *physical.ControlModule) { slices.Reverse(c.Spec.Tags) }
+	const heldFirst = "the Unit is held first, because it loses the output of tag drive/speed"
 
 	return []write{
 		{"Unit: deletion", u, nil, `delete Unit "mixer"`},
-		unit("Offline no longer holds", "holdOn no longer has Offline", func(u *physical.Unit) { u.Spec.HoldOn = u.Spec.HoldOn[:1] }),
-		unit("Unknown replaces Offline", "holdOn no longer has Offline", func(u *physical.Unit) {
-			u.Spec.HoldOn = []physical.ModuleState{physical.ModuleFault, physical.ModuleUnknown}
-		}),
-		unit("Unknown added", "", func(u *physical.Unit) { u.Spec.HoldOn = append(u.Spec.HoldOn, physical.ModuleUnknown) }),
-		unit("holdOn reordered", "", func(u *physical.Unit) { slices.Reverse(u.Spec.HoldOn) }),
-		unit("Unknown holds later", "unknownHoldAfter 1m0s → 1m0.000000001s", func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration++ }),
+		unit("Offline no longer holds", `holdOn ["Fault","Offline"] → ["Fault"]`, func(u *physical.Unit) { u.Spec.HoldOn = u.Spec.HoldOn[:1] }),
 		unit("Unknown never holds", "unknownHoldAfter 1m0s → 0s", func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration = 0 }),
-		unit("Unknown holds sooner", "", func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration = time.Second }),
-		unit("Unknown holds after the default time", "", func(u *physical.Unit) { u.Spec.UnknownHoldAfter = nil }),
-		{"Unit: Unknown holds after being disabled", changed(u, func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration = 0 }), u, ""},
-		{"Unit: Unknown holds later than the default", changed(u, func(u *physical.Unit) { u.Spec.UnknownHoldAfter = nil }),
-			changed(u, func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration = time.Hour }), "unknownHoldAfter 1m0s → 1h0m0s"},
-		{"Unit: runtime loss no longer holds", changed(u, func(u *physical.Unit) { u.Spec.OnRuntimeLost = physical.RuntimeLostHold }), u, "onRuntimeLost Hold → none"},
-		unit("runtime loss holds", "", func(u *physical.Unit) { u.Spec.OnRuntimeLost = physical.RuntimeLostHold }),
-		unit("later alarm", "", func(u *physical.Unit) { u.Spec.HoldTimeout.Duration = time.Hour }),
-		unit("selector without a matching node", "nodeSelector none → zone=nowhere", func(u *physical.Unit) {
-			u.Spec.NodeSelector = map[string]string{"zone": "nowhere"}
+		unit("another node", `nodeSelector none → {"zone":"b"}`, func(u *physical.Unit) {
+			u.Spec.NodeSelector = map[string]string{"zone": "b"}
 		}),
 		unit("empty selector", "", func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{} }),
 		unit("a label", "", func(u *physical.Unit) { labelled(&u.ObjectMeta) }),
 		unit("no change", "", func(*physical.Unit) {}),
 
 		{"ControlModule: deletion", c, nil, `delete ControlModule "drive"`},
-		{"ControlModule: last finalizer removed", dying, changed(dying, func(c *physical.ControlModule) { c.Finalizers = nil }), `delete ControlModule "drive"`},
-		{"ControlModule: one of two finalizers removed", changed(dying, func(c *physical.ControlModule) { c.Finalizers = []string{"a/b", "c/d"} }), dying, ""},
-		module("moved to another Unit", "tag drive/level is removed; tag drive/speed is removed", func(c *physical.ControlModule) { c.Spec.UnitRef.Name = "press" }),
+		{"ControlModule: last finalizer removed", dying,
+			changed(dying, func(c *physical.ControlModule) { c.Finalizers = nil }), `delete ControlModule "drive"`},
+		{"ControlModule: one of two finalizers removed",
+			changed(dying, func(c *physical.ControlModule) { c.Finalizers = []string{"a/b", "c/d"} }), dying, ""},
+		module("moved to another Unit", heldFirst, func(c *physical.ControlModule) { c.Spec.UnitRef.Name = "press" }),
 		module("tag removed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags = c.Spec.Tags[:1] }),
-		module("all tags removed", "tag drive/level is removed; tag drive/speed is removed", func(c *physical.ControlModule) { c.Spec.Tags = nil }),
 		module("tag renamed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags[1].Name = "height" }),
-		module("another module", "tag drive/level: ioModuleRef press → other", func(c *physical.ControlModule) { c.Spec.Tags[1].IOModuleRef.Name = "other" }),
-		module("another address", "tag drive/level: address holding:2 → holding:9", func(c *physical.ControlModule) { c.Spec.Tags[1].Address = "holding:9" }),
-		module("another data type", "tag drive/level: dataType uint16 → int16", func(c *physical.ControlModule) { c.Spec.Tags[1].DataType = physical.DataTypeInt16 }),
-		module("two tags exchanged", "tag drive/level: address holding:2 → holding:1; tag drive/speed: address holding:1 → holding:2", func(c *physical.ControlModule) {
-			c.Spec.Tags[0].Address, c.Spec.Tags[1].Address = c.Spec.Tags[1].Address, c.Spec.Tags[0].Address
+		module("input moved", "tag drive/level: address holding:2 → holding:9", func(c *physical.ControlModule) {
+			c.Spec.Tags[1].Address = "holding:9"
 		}),
-		module("hold value removed", `tag drive/speed: holdValue "0" → none`, func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil }),
-		module("another hold value", `tag drive/speed: holdValue "0" → "100"`, func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = ptr.To("100") }),
-		module("another scale of a hold value", "tag drive/speed: scaling changes what is written", func(c *physical.ControlModule) { c.Spec.Tags[0].Scaling.Factor = ptr.To(10.0) }),
-		module("a hold value more, which HOLD writes", `tag drive/level: holdValue none → "1"`, func(c *physical.ControlModule) { c.Spec.Tags[1].HoldValue = ptr.To("1") }),
-		{"ControlModule: watchdog removed", changed(c, func(c *physical.ControlModule) { c.Spec.Tags[1].Watchdog = true }), c, "tag drive/level is no longer a watchdog"},
-		module("another scale without a hold value", "", func(c *physical.ControlModule) { c.Spec.Tags[1].Scaling = nil }),
-		module("read less often", "", func(c *physical.ControlModule) { c.Spec.Tags[0].Period.Duration = time.Minute }),
-		module("another display unit", "", func(c *physical.ControlModule) { c.Spec.Tags[0].Unit = "Hz" }),
-		module("a tag more that HOLD writes", `tag drive/new adds hold value "100"`, func(c *physical.ControlModule) {
-			c.Spec.Tags = append(c.Spec.Tags, physical.Tag{Name: "new", Address: "holding:77", IOModuleRef: physical.IOModuleReference{Name: "press"}, HoldValue: ptr.To("100")})
-		}),
-		module("no longer written", "tag drive/speed: access ReadWrite → Read", func(c *physical.ControlModule) {
-			c.Spec.Tags[0].Access, c.Spec.Tags[0].HoldValue = physical.AccessRead, nil
-		}),
-		module("no longer read", "tag drive/level: access Read → Write", func(c *physical.ControlModule) { c.Spec.Tags[1].Access = physical.AccessWrite }),
+		module("output moved", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].Address = "holding:9" }),
+		module("hold value removed", heldFirst, func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil }),
+		module("another hold value", "holdValue 0 → 100", func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = ptr.To("100") }),
+		{"ControlModule: hold value added", c, twoOutputs, "tag drive/level: holdValue none → 1"},
+		{"ControlModule: outputs reordered", twoOutputs, changed(twoOutputs, reverse), "another order"},
+		module("inputs reordered", "", reverse),
+		newTag("that only reads", "", func(*physical.Tag) {}),
+		newTag("with a hold value", "holdValue none → 100", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
+		newTag("that users write", "access Read → Write", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
+		newTag("on another module", "does not read IOModule tank", func(t *physical.Tag) { t.IOModuleRef.Name = "tank" }),
+		newTag("that is invalid", "invalid address", func(t *physical.Tag) { t.Address = "ns=2;i=1" }),
+		newTag("that is fast", "period below 1s", func(t *physical.Tag) { t.Period = &metav1.Duration{Duration: time.Second / 10} }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) { c.Name, c.Spec.Tags = "new", c.Spec.Tags[1:] }), ""},
-		{"ControlModule: new, with a tag that HOLD writes", nil, changed(c, func(c *physical.ControlModule) { c.Name, c.Spec.Tags = "new", c.Spec.Tags[:1] }),
-			`create ControlModule "new"`},
-		module("new tag without a hold value", "", func(c *physical.ControlModule) { c.Spec.Tags = append(c.Spec.Tags, physical.Tag{Name: "new"}) }),
-		module("tags reordered", "", func(c *physical.ControlModule) { slices.Reverse(c.Spec.Tags) }),
+		{"ControlModule: new, with an output", nil, changed(c, func(c *physical.ControlModule) { c.Name = "new" }), `create ControlModule "new"`},
 		module("a label", "", func(c *physical.ControlModule) { labelled(&c.ObjectMeta) }),
 
 		{"IOModule: deletion", m, nil, `delete IOModule "press"`},
-		{"IOModule: last finalizer removed", dyingDevice, changed(dyingDevice, func(m *physical.IOModule) { m.Finalizers = nil }), `delete IOModule "press"`},
-		device("another protocol", "IOModule press: protocol modbus → simulation", func(m *physical.IOModule) {
-			m.Spec.Protocol, m.Spec.Modbus, m.Spec.ControllerRef = physical.ProtocolSimulation, nil, &physical.ControllerReference{Name: "sim"}
+		{"IOModule: last finalizer removed", dyingDevice,
+			changed(dyingDevice, func(m *physical.IOModule) { m.Finalizers = nil }), `delete IOModule "press"`},
+		device("shorter timeout", "IOModule press: probe.timeout 500ms → 50ms", func(m *physical.IOModule) {
+			m.Spec.Probe.Timeout.Duration /= 10
 		}),
-		device("another Controller", "IOModule press: controllerRef none → c", func(m *physical.IOModule) { m.Spec.ControllerRef = &physical.ControllerReference{Name: "c"} }),
-		device("another zone", "IOModule press: probePlacement none → zone=b", func(m *physical.IOModule) {
-			m.Spec.ProbePlacement = &physical.ProbePlacement{NodeSelector: map[string]string{"zone": "b"}}
-		}),
-		device("empty selector", "", func(m *physical.IOModule) { m.Spec.ProbePlacement = &physical.ProbePlacement{} }),
-		device("another address", "IOModule press: its connection settings change", func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" }),
-		device("same address in another form", "", func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.1:502" }),
-		device("another unit id", "IOModule press: its connection settings change", func(m *physical.IOModule) { m.Spec.Modbus.UnitID = ptr.To(int32(2)) }),
-		device("another word order", "tag drive/t0: wordOrder ABCD → DCBA", func(m *physical.IOModule) { m.Spec.Modbus.WordOrder = physical.WordOrderDCBA }),
-		device("profile that does not exist", "its DeviceProfile gone does not exist", func(m *physical.IOModule) {
-			m.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "gone"}
-		}),
-		device("another addressing that affects no tag", "", func(m *physical.IOModule) { m.Spec.Modbus.Addressing = physical.ModbusAddressingReference }),
-		device("fewer connections, closed each time", "", func(m *physical.IOModule) {
-			m.Spec.Modbus.MaxConnections, m.Spec.Modbus.CloseAfterPoll = ptr.To(int32(1)), true
-		}),
-		device("connection limit removed", "IOModule press: maxConnections 4 → none", func(m *physical.IOModule) { m.Spec.Modbus.MaxConnections = nil }),
-		device("channel without a tag", "", func(m *physical.IOModule) { m.Spec.Channels = []physical.Channel{{Name: "a", Address: "holding:100"}} }),
-		device("channel that changes the word order of a tag", "tag drive/t0: wordOrder ABCD → DCBA", func(m *physical.IOModule) {
-			m.Spec.Channels = []physical.Channel{{Name: "a", Address: "holding:0", WordOrder: physical.WordOrderDCBA}}
-		}),
-		{"IOModule: data type of a channel that a tag reads", declared, changed(declared, func(m *physical.IOModule) { m.Spec.Channels[0].DataType = physical.DataTypeFloat64 }), "tag drive/t0: dataType int32 → float64"},
-		{"IOModule: removed channels that tags read", declared, changed(declared, func(m *physical.IOModule) { m.Spec.Channels = m.Spec.Channels[2:] }), "tag drive/t0: dataType int32 → uint16"},
-		{"IOModule: second channel with the same address", declared, changed(declared, func(m *physical.IOModule) { m.Spec.Channels[1].WordOrder = physical.WordOrderBADC }), ""},
-		{"IOModule: channels reordered", declared, changed(declared, func(m *physical.IOModule) { slices.Reverse(m.Spec.Channels) }), "tag drive/t0: dataType int32 → int16"},
-		{"IOModule: names, units and scaling of channels", declared, changed(declared, func(m *physical.IOModule) {
-			m.Spec.Channels[0].Name, m.Spec.Channels[0].Unit, m.Spec.Channels[0].Count = "b", "bar", ptr.To(int32(1))
-			m.Spec.Channels = append(m.Spec.Channels, physical.Channel{Address: "holding:7"})
-		}), ""},
-		{"IOModule: channel without a tag, and another device", declared, changed(declared, func(m *physical.IOModule) {
-			m.Spec.Channels[2].DataType, m.Spec.Modbus.Endpoint = physical.DataTypeBool, "tcp://192.0.2.2"
-		}),
-			"IOModule press: its connection settings change"},
-		{"IOModule: another OPC UA server", opcua, changed(opcua, func(m *physical.IOModule) { m.Spec.OPCUA.Endpoint = "opc.tcp://192.0.2.2" }), "IOModule press: its connection settings change"},
-		{"IOModule: OPC UA server without a pinned certificate", opcua, changed(opcua, func(m *physical.IOModule) { m.Spec.OPCUA.TrustedThumbprint = "" }), "IOModule press: its connection settings change"},
-		{"IOModule: OPC UA server without security", opcua, changed(opcua, func(m *physical.IOModule) { m.Spec.OPCUA.SecurityPolicy = physical.OPCUASecurityPolicyNone }), "IOModule press: its connection settings change"},
-		{"IOModule: another user of the OPC UA server", opcua, changed(opcua, func(m *physical.IOModule) { m.Spec.OPCUA.UserName, m.Spec.OPCUA.CredentialsKey = "b", "key" }), "IOModule press: its connection settings change"},
-		{"IOModule: another slot", enip, changed(enip, func(m *physical.IOModule) { m.Spec.Ethernetip.Path = "1,1" }), "IOModule press: its connection settings change"},
-		{"IOModule: identityOnly set", enip, changed(enip, func(m *physical.IOModule) { m.Spec.Ethernetip.IdentityOnly = true }), "IOModule press: its connection settings change"},
-		{"IOModule: fewer CIP connections", enip, changed(enip, func(m *physical.IOModule) { m.Spec.Ethernetip.MaxConnections = ptr.To(int32(1)) }), ""},
-		device("longer probe period", "IOModule press: probe.period 500ms → 2s", func(m *physical.IOModule) { m.Spec.Probe.Period.Duration = 2 * time.Second }),
-		device("longer probe timeout", "IOModule press: probe.timeout 500ms → 1s", func(m *physical.IOModule) { m.Spec.Probe.Timeout.Duration = time.Second }),
-		device("higher failure threshold", "IOModule press: probe.failureThreshold 2 → 10", func(m *physical.IOModule) { m.Spec.Probe.FailureThreshold = ptr.To(int32(10)) }),
-		device("lower success threshold", "IOModule press: probe.successThreshold 3 → 1", func(m *physical.IOModule) { m.Spec.Probe.SuccessThreshold = ptr.To(int32(1)) }),
-		device("default probe settings, which are slower", "IOModule press: probe.period 500ms → 1s; IOModule press: probe.timeout 500ms → 1s; IOModule press: probe.failureThreshold 2 → 3; and 1 more", func(m *physical.IOModule) { m.Spec.Probe = nil }),
-		device("stricter probe settings", "", func(m *physical.IOModule) {
-			m.Spec.Probe = &physical.ProbeSettings{Period: &metav1.Duration{Duration: 250 * time.Millisecond}, Timeout: &metav1.Duration{Duration: 50 * time.Millisecond}, FailureThreshold: ptr.To(int32(1)), SuccessThreshold: ptr.To(int32(10))}
-		}),
+		device("another profile", "profileRef", func(m *physical.IOModule) { m.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "v2"} }),
 		device("a label", "", func(m *physical.IOModule) { labelled(&m.ObjectMeta) }),
-		{"IOModule: new, without tags", nil, changed(m, func(m *physical.IOModule) { m.Name = "new" }), ""},
-		{"IOModule: new, with a tag that HOLD writes", nil, changed(m, func(m *physical.IOModule) { m.Name = "missing" }),
-			"IOModule missing is new: HOLD writes tag valve/t0 to it"},
+		{"IOModule: new, on the line", nil, changed(m, func(m *physical.IOModule) { m.Name = "new" }), "a line that the Unit uses"},
+		{"IOModule: new, on another line", nil, changed(m, func(m *physical.IOModule) { m.Name, m.Spec.Modbus.Endpoint = "new", "tcp://h" }), ""},
+		{"IOModule: new, with an output", nil, changed(m, func(m *physical.IOModule) { m.Name = "missing" }), "IOModule missing: created"},
 
 		{"Controller: deletion", sim, nil, `delete Controller "sim"`},
-		controller("no heartbeat", "Controller sim: heartbeat Managed → Suspended", func(c *physical.Controller) { c.Spec.Heartbeat = physical.HeartbeatSuspended }),
-		controller("another node", "Controller sim: nodeName none → n", func(c *physical.Controller) { c.Spec.Simulation, c.Spec.Heartbeat, c.Spec.NodeName = false, "", "n" }),
+		controller("no heartbeat", "heartbeat Managed → Suspended", func(c *physical.Controller) {
+			c.Spec.Heartbeat = physical.HeartbeatSuspended
+		}),
 		controller("a label", "", func(c *physical.Controller) { labelled(&c.ObjectMeta) }),
 		{"Controller: without IOModules", changed(sim, func(c *physical.Controller) { c.Name = "spare" }), nil, ""},
 	}
 }
 
-// drives reports whether the write immediately changes an output while the runtime holds the Unit, also in state Stopped.
+// drives reports whether the write also needs the verb in Stopped, Aborted and Complete.
 func (w write) drives() bool {
 	return slices.Contains([]string{
-		"ControlModule: another hold value", "ControlModule: another scale of a hold value", "ControlModule: a hold value more, which HOLD writes",
-		"ControlModule: a tag more that HOLD writes", "ControlModule: new, with a tag that HOLD writes", "ControlModule: two tags exchanged",
-		"IOModule: new, with a tag that HOLD writes",
+		"Unit: another node", "ControlModule: output moved", "ControlModule: another hold value", "ControlModule: hold value added",
+		"ControlModule: outputs reordered", "ControlModule: new tag with a hold value", "ControlModule: new, with an output",
+		"IOModule: new, with an output",
 	}, w.name)
 }
 
@@ -412,7 +354,7 @@ func TestEditsOfActiveUnitsNeedOverride(t *testing.T) {
 		for _, state := range append(isa88.States(), "", "Nonsense") {
 			t.Run(fmt.Sprintf("%s/in %q", w.name, state), func(t *testing.T) {
 				w, objects := w.in(physical.UnitState(state))
-				drives := w.drives() && (state == isa88.Stopped || state == isa88.Aborted)
+				drives := w.drives() && (state == isa88.Stopped || state == isa88.Aborted || state == isa88.Complete)
 				needed := w.needs != "" && isa88.Active(state) || drives
 				for _, tc := range []struct {
 					name string
@@ -437,6 +379,10 @@ func TestEditsOfActiveUnitsNeedOverride(t *testing.T) {
 						err := p.write(t, w.stored, w.updated, "ada", named)
 						if have := code(err); have != want {
 							t.Errorf("%s: have %d: %v", tc.name, have, err)
+						}
+						warned := len(p.warnings) > 0
+						if needed && warned != (err == nil) || warned && (w.needs == "" || state == isa88.Idle) {
+							t.Errorf("%s: have warnings %q and error %v", tc.name, p.warnings, err)
 						}
 						if !needed && len(p.asked) > 0 {
 							t.Errorf("%s: the authorizer was asked, want no request", tc.name)
@@ -555,8 +501,8 @@ func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
 	}{
 		{"override on all Units", []string{""}, http.StatusOK, "", []string{""}},
 		{"override on each Unit", []string{"a", "b", "c", "d"}, http.StatusOK, "", []string{"", "a", "b", "c", "d"}},
-		{"override on all Units except one", []string{"a", "b", "d"}, http.StatusForbidden, `while Unit "c" is Running, Unit "a" is Held, Unit "b" is Completing, 1 more are affected`, []string{"", "a", "b", "c"}},
-		{"no override", nil, http.StatusForbidden, `while Unit "a" is Held, Unit "b" is Completing, Unit "c" is Running, 1 more are affected`, []string{"", "a"}},
+		{"override on all Units except one", []string{"a", "b", "d"}, http.StatusForbidden, `while Unit "c" is Running, Unit "a" is Held, Unit "b" is Completing, and 1 more`, []string{"", "a", "b", "c"}},
+		{"no override", nil, http.StatusForbidden, `while Unit "a" is Held, Unit "b" is Completing, Unit "c" is Running, and 1 more`, []string{"", "a"}},
 	} {
 		p := &plant{objects: objects, reviewer: reviewer{may: tc.may}, informed: site(false), live: site(false)}
 		err := p.write(t, stored, nil, "ada", true)
@@ -780,36 +726,17 @@ func TestUnusedObjectsAreDeletedWithoutReading(t *testing.T) {
 	}
 }
 
-// A new module could end or delay the checks of a running Unit's device, because modules at one host and port share a connection.
-//
-// Req: S-08, F-04
-func TestModuleOnSharedLineNeedsOverride(t *testing.T) {
-	press := &v1alpha1.IOModule{ObjectMeta: meta("press"), Spec: v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.1"}}}
-	spare := storedIOModule()
-	spare.Name = "spare"
-	rtu := func(m *physical.IOModule) { m.Spec.Modbus.Framing = physical.ModbusFramingRTU }
-	late := func(m *physical.IOModule) { m.Spec.Modbus.ConnectDelay = &metav1.Duration{Duration: 10 * time.Second} }
-	for _, tc := range []struct {
-		name            string
-		stored, updated runtime.Object
-		refused         string
-	}{
-		{"new module", nil, spare, ""},
-		{"new module with another framing", nil, changed(spare, rtu), "framing"},
-		{"new module with a delay", nil, changed(spare, late), "connectDelay"},
-		{"new delay", spare, changed(spare, late), "connectDelay"},
-		{"new module with a delay on another line", nil, changed(spare, late, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.9" }), ""},
+// Req: S-16
+func TestWarningNamesTheOutputThatLeaves(t *testing.T) {
+	for state, want := range map[physical.UnitState]string{
+		physical.UnitRunning: `Unit "mixer" is Running: the Unit is held first, because it loses the output of tag drive/speed`,
+		physical.UnitStopped: `Unit "mixer" is Stopped: it loses the hold value of tag drive/speed`,
 	} {
-		for _, state := range []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitIdle} {
-			p := &plant{informed: site(false), live: site(false), objects: []runtime.Object{servedUnit("mixer", state), press, controlModule("drive", "mixer", "press")}}
-			want := int32(http.StatusOK)
-			if tc.refused != "" && state == v1alpha1.UnitRunning {
-				want = http.StatusForbidden
-			}
-			err := p.write(t, tc.stored, tc.updated, "ada", true)
-			if have := code(err); have != want || err != nil && !strings.Contains(err.Error(), tc.refused) {
-				t.Errorf("%s while the Unit is %s: have %d, want %d: %v", tc.name, state, have, want, err)
-			}
+		_, objects := write{}.in(state)
+		p := &plant{objects: objects, reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
+		err := p.write(t, storedControlModule(), nil, "ada", true)
+		if err != nil || len(p.warnings) != 1 || !strings.HasPrefix(p.warnings[0], want) {
+			t.Errorf("have %v and %q, want %q", err, p.warnings, want)
 		}
 	}
 }

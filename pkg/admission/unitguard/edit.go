@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -24,6 +23,12 @@ type edit struct {
 	key  types.NamespacedName
 	// before is nil for a creation, after for a deletion.
 	before, after metav1.Object
+	// warnings are for the user, if the edit is admitted.
+	warnings []string
+}
+
+func (e *edit) warn(format string, args ...any) {
+	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
 }
 
 // kinds are the guarded kinds by resource.
@@ -89,165 +94,6 @@ func served(kind string, object runtime.Object) (metav1.Object, error) {
 	return converted, nil
 }
 
-// effect lists the effects of an edit on a Unit. The Unit's state decides which of them are relevant.
-type effect struct {
-	// losses are relevant while the Unit is active. driven are relevant while it is Stopped, Aborted or being deleted, because its runtime
-	// then still writes hold values.
-	losses, driven []string
-	// watched are relevant in every state.
-	watched []string
-}
-
-// effects returns the effects of the edit on each Unit. It omits Units that are not affected.
-func (e *edit) effects(index *effective.Index) map[string]effect {
-	before, after := effective.Objects{}, effective.Objects{}
-	switch e.kind {
-	case "Unit":
-		if e.before == nil {
-			return nil // A new Unit is at rest.
-		}
-		before.Unit, _ = e.before.(*v1alpha1.Unit)
-		after.Unit, _ = e.after.(*v1alpha1.Unit)
-		if losses := effective.Losses(effective.Of(before), effective.Of(after)); len(losses) > 0 {
-			return map[string]effect{e.key.Name: {losses: losses}}
-		}
-		return nil
-	case "ControlModule":
-		before.IOModules = map[string]*v1alpha1.IOModule{}
-		for _, version := range []struct {
-			object metav1.Object
-			target *effective.Objects
-		}{{e.before, &before}, {e.after, &after}} {
-			controlModule, ok := version.object.(*v1alpha1.ControlModule)
-			if !ok {
-				continue
-			}
-			version.target.ControlModules = []*v1alpha1.ControlModule{controlModule}
-			for _, name := range effective.Requires(controlModule) {
-				before.IOModules[name] = index.Module(types.NamespacedName{Namespace: e.key.Namespace, Name: name})
-			}
-		}
-		after.IOModules = before.IOModules
-	case "IOModule":
-		before.ControlModules = index.Users(e.key)
-		after.ControlModules = before.ControlModules
-		before.IOModules, after.IOModules = mapByName(moduleOf(index, e.before)), mapByName(moduleOf(index, e.after))
-	case "DeviceProfile":
-		// Only a new profile changes modules: its specification is immutable, and one in use cannot be deleted.
-		created, _ := e.after.(*v1alpha1.DeviceProfile)
-		if e.before != nil {
-			return nil
-		}
-		modules := index.Profiled(e.key)
-		before.IOModules, after.IOModules = map[string]*v1alpha1.IOModule{}, map[string]*v1alpha1.IOModule{}
-		for _, module := range modules {
-			before.IOModules[module.Name], after.IOModules[module.Name] = module, effective.WithProfile(module, created)
-		}
-		before.ControlModules = usersOf(index, modules)
-		after.ControlModules = before.ControlModules
-	case "Controller":
-		modules := index.BoundTo(e.key)
-		before.IOModules = map[string]*v1alpha1.IOModule{}
-		for _, module := range modules {
-			before.IOModules[module.Name] = module
-		}
-		before.ControlModules = usersOf(index, modules)
-		after.ControlModules, after.IOModules = before.ControlModules, before.IOModules
-		oldController, _ := e.before.(*v1alpha1.Controller)
-		newController, _ := e.after.(*v1alpha1.Controller)
-		before.Controllers, after.Controllers = mapByName(oldController), mapByName(newController)
-	}
-	effects := effectsByUnit(before, after)
-	e.addLineLosses(index, effects)
-	return effects
-}
-
-// addLineLosses adds the effects of an IOModule on Units whose devices share a line with it.
-func (e *edit) addLineLosses(index *effective.Index, effects map[string]effect) {
-	before, after := moduleOf(index, e.before), moduleOf(index, e.after)
-	if after == nil || before != nil && equality.Semantic.DeepEqual(before.Spec.Modbus, after.Spec.Modbus) {
-		return
-	}
-	others := index.OnLineOf(after)
-	if len(others) == 0 {
-		return
-	}
-	losses := effective.LineLosses(before, after, others)
-	if len(losses) == 0 {
-		return
-	}
-	units := map[string]bool{}
-	for _, module := range append(others, after) {
-		for _, user := range index.Users(types.NamespacedName{Namespace: e.key.Namespace, Name: module.Name}) {
-			units[user.Spec.UnitRef.Name] = true
-		}
-	}
-	for name := range units {
-		changed := effects[name]
-		changed.losses = append(slices.Clone(changed.losses), losses...)
-		effects[name] = changed
-	}
-}
-
-// usersOf returns the ControlModules that use at least one of the modules.
-func usersOf(index *effective.Index, modules []*v1alpha1.IOModule) []*v1alpha1.ControlModule {
-	users := map[*v1alpha1.ControlModule]bool{}
-	for _, module := range modules {
-		for _, user := range index.Users(types.NamespacedName{Namespace: module.Namespace, Name: module.Name}) {
-			users[user] = true
-		}
-	}
-	return slices.Collect(maps.Keys(users))
-}
-
-// moduleOf returns the IOModule of an edit with its profile, or nil if the object is another kind.
-func moduleOf(index *effective.Index, object metav1.Object) *v1alpha1.IOModule {
-	module, _ := object.(*v1alpha1.IOModule)
-	return index.WithProfile(module)
-}
-
-// mapByName returns a map that contains the object by name. It is nil for nil.
-func mapByName[T interface {
-	comparable
-	metav1.Object
-}](object T) map[string]T {
-	var none T
-	if object == none {
-		return nil
-	}
-	return map[string]T{object.GetName(): object}
-}
-
-// effectsByUnit compares the configurations of all Units to which the ControlModules belong.
-func effectsByUnit(before, after effective.Objects) map[string]effect {
-	type versions struct{ before, after []*v1alpha1.ControlModule }
-	units := map[string]*versions{}
-	versionsOf := func(controlModule *v1alpha1.ControlModule) *versions {
-		name := controlModule.Spec.UnitRef.Name
-		if units[name] == nil {
-			units[name] = &versions{}
-		}
-		return units[name]
-	}
-	for _, controlModule := range before.ControlModules {
-		versionsOf(controlModule).before = append(versionsOf(controlModule).before, controlModule)
-	}
-	for _, controlModule := range after.ControlModules {
-		versionsOf(controlModule).after = append(versionsOf(controlModule).after, controlModule)
-	}
-	effects := map[string]effect{}
-	for name, controlModules := range units {
-		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}}
-		before.Unit, before.ControlModules, after.Unit, after.ControlModules = unit, controlModules.before, unit, controlModules.after
-		oldConfig, newConfig := effective.Of(before), effective.Of(after)
-		losses, watched := effective.Losses(oldConfig, newConfig), effective.Watched(oldConfig, newConfig)
-		if len(losses) > 0 || len(watched) > 0 {
-			effects[name] = effect{losses: losses, driven: effective.Driven(oldConfig, newConfig), watched: watched}
-		}
-	}
-	return effects
-}
-
 // conflicts returns the outputs that have a second writer after the edit.
 func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 	if e.after == nil {
@@ -270,41 +116,25 @@ func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Younger, c.Older}] })
 }
 
-// verb returns create, delete or change.
-func (e *edit) verb() string {
+// String returns the verb and the object.
+func (e *edit) String() string {
+	verb := "change"
 	switch {
 	case e.before == nil:
-		return "create"
+		verb = "create"
 	case e.after == nil:
-		return "delete"
-	default:
-		return "change"
+		verb = "delete"
 	}
+	return fmt.Sprintf("%s %s %q", verb, e.kind, e.key.Name)
 }
 
 // action returns the end of the sentence "needs the verb override to …".
 func (e *edit) action(units []unit) string {
-	const maxShown = 3
 	var states []string
-	for _, u := range units[:min(len(units), maxShown)] {
+	for _, u := range units {
 		states = append(states, u.String())
 	}
-	if more := len(units) - maxShown; more > 0 {
-		states = append(states, fmt.Sprintf("%d more are affected", more))
-	}
-	text := fmt.Sprintf("%s %s %q while %s", e.verb(), e.kind, e.key.Name, strings.Join(states, ", "))
-	if e.after != nil {
-		text += ": " + shortList(units[0].effects)
-	}
-	return text
-}
-
-func shortList(effects []string) string {
-	const maxShown = 3
-	if len(effects) <= maxShown {
-		return strings.Join(effects, "; ")
-	}
-	return fmt.Sprintf("%s; and %d more", strings.Join(effects[:maxShown], "; "), len(effects)-maxShown)
+	return fmt.Sprintf("%s while %s: %s", e, effective.ShortList(states, ", "), effective.ShortList(units[0].effects, "; "))
 }
 
 // unitsOf returns the names of all Units of conflicts, sorted.

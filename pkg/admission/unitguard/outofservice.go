@@ -17,7 +17,7 @@ import (
 // validateOutOfService requires the verb to take a device out of service or to extend the time. The failure of the device then holds no Unit, not
 // even one that starts later. Therefore the verb is required on each Unit that uses the module, in every state. If no Unit uses it, the verb is
 // required on all Units of the namespace, because a Unit may use the module later.
-func (g *Guard) validateOutOfService(ctx context.Context, a admission.Attributes) error {
+func (g *Guard) validateOutOfService(ctx context.Context, a admission.Attributes, e *edit) error {
 	module, ok := a.GetObject().(*physical.IOModule)
 	if !ok || a.GetOperation() == admission.Delete {
 		return nil
@@ -26,6 +26,7 @@ func (g *Guard) validateOutOfService(ctx context.Context, a admission.Attributes
 	if !extends(stored, module) {
 		return nil
 	}
+	e.warn("IOModule %q is out of service: its failure holds no Unit", module.Name)
 	need := permission.Permission{
 		Verb: Verb, Resource: Resource, Subresource: Subresource, Object: module.Name,
 		To: fmt.Sprintf("take IOModule %q out of service", module.Name),

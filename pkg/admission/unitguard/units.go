@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -60,16 +61,18 @@ func isActive(u *v1alpha1.Unit) bool {
 	return u.DeletionTimestamp == nil && isa88.Active(isa88.State(u.Status.State))
 }
 
-// in returns the effects that are relevant in the Unit's current state.
-func (e effect) in(u *v1alpha1.Unit) []string {
+// guardedEffects returns the effects that need the verb in the Unit's current state.
+func guardedEffects(u *v1alpha1.Unit, effects *effective.Effects) []string {
 	switch {
+	case isActive(u) && len(effects.Leaving) > 0:
+		held := "the Unit is held first, because it loses the output of tag " + effective.ShortList(effects.Leaving, ", ")
+		return append([]string{held}, effects.Active...)
 	case isActive(u):
-		return e.losses
-	case u.Status.State == v1alpha1.UnitIdle || u.Status.State == v1alpha1.UnitComplete:
-		return nil
-	default:
-		return e.driven
+		return effects.Active
+	case u.Status.State != v1alpha1.UnitIdle && len(effects.AtRest) > 0:
+		return append([]string{"its runtime writes hold values and applies the edit at once"}, effects.AtRest...)
 	}
+	return nil
 }
 
 // moveToFront returns the list with u as its first element.

@@ -9,22 +9,25 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // validateWatchdogs requires the verb for a watchdog at a new address. The runtime writes a watchdog in every state of the Unit, without a command.
 // Therefore the verb is required in every state, even if the Unit does not exist yet.
-func (g *Guard) validateWatchdogs(ctx context.Context, a admission.Attributes, e *edit, effects map[string]effect) error {
+func (g *Guard) validateWatchdogs(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
 	for _, name := range slices.Sorted(maps.Keys(effects)) {
-		watched := effects[name].watched
+		watched := effects[name].Watchdogs
 		if len(watched) == 0 {
 			continue
 		}
+		effect := "its runtime writes watchdog " + effective.ShortList(watched, ", ")
 		if err := permission.Require(ctx, g.authorizer, a, permission.Permission{
 			Verb: Verb, Resource: Resource, Subresource: Subresource, Name: name, Object: e.key.Name,
-			To: fmt.Sprintf("%s %s %q, which affects Unit %q in every state: %s", e.verb(), e.kind, e.key.Name, name, shortList(watched)),
+			To: fmt.Sprintf("%s, which affects Unit %q in every state: %s", e, name, effect),
 		}); err != nil {
 			return err
 		}
+		e.warn("Unit %q: %s", name, effect)
 	}
 	return nil
 }

@@ -29,6 +29,8 @@ const (
 	// deletionWindow does the same for deletions. A ControlModule may refer to thousands of IOModules that are deleted together, and each
 	// write of its status delays them.
 	deletionWindow = time.Second
+	// recountDelay is the time between two checks of a Unit with too many tags. An edit of any of its ControlModules may correct it.
+	recountDelay = 2 * time.Second
 
 	firstRetry = 50 * time.Millisecond
 	lastRetry  = 30 * time.Second

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 const ns = "site-north"
@@ -247,4 +248,36 @@ func TestReferrersForgetOldReferences(t *testing.T) {
 	if len(r.by)+len(r.targets) != 0 {
 		t.Errorf("have referrers %v", r.by)
 	}
+}
+
+// Req: S-16
+func TestUnitWithTooManyTagsIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		module := modbus("flow")
+		module.Spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](effective.MaxTags)}}
+		objects := []runtime.Object{module, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}}
+		for i := range effective.MaxUnitTags/effective.MaxTags + 1 {
+			c := inlet()
+			c.Name = string(rune('a' + i))
+			c.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "flow"}, Channels: []string{"*"}}}
+			objects = append(objects, c)
+		}
+		client := run(t, objects...).PhysicalV1alpha1().ControlModules(ns)
+		expect := func(reason string) {
+			t.Helper()
+			time.Sleep(recountDelay)
+			c, err := client.Get(t.Context(), "a", metav1.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if have := meta.FindStatusCondition(c.Status.Conditions, v1alpha1.ConditionReferencesResolved); have == nil || have.Reason != reason {
+				t.Errorf("have %v, want %s", have, reason)
+			}
+		}
+		expect(ReasonTagInvalid)
+		if err := client.Delete(t.Context(), "b", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		expect(ReasonResolved)
+	})
 }

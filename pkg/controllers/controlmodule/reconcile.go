@@ -2,6 +2,7 @@ package controlmodule
 
 import (
 	"context"
+	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // reconcile updates the conditions of a ControlModule.
@@ -31,6 +33,14 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	reason, message, tags := resolve(controlModule, err == nil, func(name string) *v1alpha1.IOModule {
 		return c.index.Module(types.NamespacedName{Namespace: key.Namespace, Name: name})
 	})
+	var again work.Again
+	unit := types.NamespacedName{Namespace: key.Namespace, Name: controlModule.Spec.UnitRef.Name}
+	if reason != ReasonUnitNotFound && c.index.TagCount(unit) > effective.MaxUnitTags {
+		reason = ReasonTagInvalid
+		message = fmt.Sprintf("Unit %s has more than %d tags, so its runtime omits tags of tagsFrom: move ControlModules to another Unit",
+			unit.Name, effective.MaxUnitTags)
+		again = work.After(recountDelay)
+	}
 	references := metav1.Condition{
 		Type: v1alpha1.ConditionReferencesResolved, Status: metav1.ConditionFalse, Reason: reason, Message: notice.Bounded(message),
 		ObservedGeneration: controlModule.Generation, LastTransitionTime: metav1.NewTime(c.clock.Now()),
@@ -56,11 +66,11 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	ready.Type = v1alpha1.ConditionReady
 	meta.SetStatusCondition(&updated.Status.Conditions, ready)
 	if equality.Semantic.DeepEqual(updated.Status, controlModule.Status) {
-		return work.Again{}, nil
+		return again, nil
 	}
 	_, err = c.client.ControlModules(key.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{})
 	if apierrors.IsNotFound(err) {
 		err = nil
 	}
-	return work.Again{}, err
+	return again, err
 }

@@ -2,7 +2,6 @@ package effective
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -177,65 +176,5 @@ func TestResolvePartsOfChannels(t *testing.T) {
 		if (wrong == nil) != (want != "") || r.Address != want || strings.Contains(channel, ".Speed") && r.Unit != "" {
 			t.Errorf("%s: %+v, %v", channel, r, wrong)
 		}
-	}
-}
-
-// An edit of a channel counts like the same edit of its tags. An edit without effect does not count.
-//
-// Req: F-01, S-08
-func TestChannelEditsCountLikeTagEdits(t *testing.T) {
-	config := func(tag v1alpha1.Tag, channel v1alpha1.Channel) Config {
-		spec := modbusAt("tcp://192.0.2.1")
-		channel.Name, channel.Address = "speed", "holding:3"
-		spec.Channels = []v1alpha1.Channel{channel, {Name: "other", Address: "holding:4"}}
-		c := writer("mixer", 1, "pump", "", func(t *v1alpha1.Tag) {
-			tag.Name, tag.IOModuleRef, tag.Channel, tag.Access = t.Name, t.IOModuleRef, "speed", v1alpha1.AccessReadWrite
-			*t = tag
-			t.HoldValue = ptr.To("0")
-		})
-		unit := &v1alpha1.Unit{}
-		unit.Name = "mixer"
-		return Of(Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{c}, IOModules: map[string]*v1alpha1.IOModule{"pump": module("pump", spec)}})
-	}
-	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
-	for _, tc := range []struct {
-		name           string
-		tag            v1alpha1.Tag
-		channel        v1alpha1.Channel
-		losses, driven int
-	}{
-		{"dataType", v1alpha1.Tag{DataType: "int32"}, v1alpha1.Channel{DataType: "int32"}, 1, 1},
-		{"wordOrder", v1alpha1.Tag{WordOrder: "CDAB"}, v1alpha1.Channel{WordOrder: "CDAB"}, 1, 1},
-		{"scaling", v1alpha1.Tag{Scaling: tenth}, v1alpha1.Channel{Scaling: tenth}, 1, 1},
-		{"empty scaling", v1alpha1.Tag{Scaling: &v1alpha1.Scaling{}}, v1alpha1.Channel{Scaling: &v1alpha1.Scaling{}}, 0, 0},
-		{"range", v1alpha1.Tag{Range: between(0, 1)}, v1alpha1.Channel{Range: between(0, 1)}, 1, 0},
-		{"noValue", v1alpha1.Tag{NoValue: []string{"1"}}, v1alpha1.Channel{NoValue: []string{"1"}}, 0, 0},
-		{"texts", v1alpha1.Tag{Texts: map[string]string{"1": "On"}}, v1alpha1.Channel{Texts: map[string]string{"1": "On"}}, 0, 0},
-		{"unit", v1alpha1.Tag{Unit: "bar"}, v1alpha1.Channel{Unit: "bar"}, 0, 0},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			before := config(v1alpha1.Tag{}, v1alpha1.Channel{})
-			ofTag, ofChannel := config(tc.tag, v1alpha1.Channel{}), config(v1alpha1.Tag{}, tc.channel)
-			for what, after := range map[string]Config{"tag": ofTag, "channel": ofChannel} {
-				if losses, driven := Losses(before, after), Driven(before, after); len(losses) != tc.losses || len(driven) != tc.driven {
-					t.Errorf("of the %s: losses %q, driven %q", what, losses, driven)
-				}
-			}
-			// Moving a setting from the tag to its channel changes nothing, except for the range, whose owner changes.
-			if losses := append(Losses(ofTag, ofChannel), Driven(ofTag, ofChannel)...); len(losses) > 0 && tc.name != "range" {
-				t.Errorf("moved to the channel: %q", losses)
-			}
-		})
-	}
-	// The tag now uses the address of the same channel.
-	before, after := config(v1alpha1.Tag{}, v1alpha1.Channel{}), config(v1alpha1.Tag{}, v1alpha1.Channel{})
-	after.Tags = slices.Clone(after.Tags)
-	after.Tags[0].Channel, after.Tags[0].Address = "", "holding:3"
-	if losses := append(Losses(before, after), Driven(before, after)...); len(losses) > 0 {
-		t.Errorf("the address instead of the name: %q", losses)
-	}
-	after.Tags[0].Channel, after.Tags[0].Address = "other", ""
-	if losses := Losses(before, after); len(losses) != 1 || !strings.Contains(losses[0], "address holding:3 → holding:4") {
-		t.Errorf("another channel: %q", losses)
 	}
 }

@@ -24,8 +24,6 @@ type Objects struct {
 	ControlModules []*v1alpha1.ControlModule
 	// IOModules have the settings of their profiles.
 	IOModules map[string]*v1alpha1.IOModule
-	// Controllers are those that IOModules are bound to. Only supervision uses them.
-	Controllers map[string]*v1alpha1.Controller
 }
 
 // Config is the effective configuration of a Unit.
@@ -64,12 +62,9 @@ type Tag struct {
 	OnDifference v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 }
 
-// Module is an IOModule and its Controller, or nil.
+// Module is an IOModule that the Unit requires.
 type Module struct {
 	*v1alpha1.IOModule
-	Controller *v1alpha1.Controller
-	// channels are set by modulesByName.
-	channels Channels
 }
 
 // Of returns the effective configuration. It ignores ControlModules of other Units.
@@ -90,12 +85,13 @@ func Of(objects Objects) Config {
 		c.Sources = append(c.Sources, SourcesOf(controlModule)...)
 	}
 	slices.SortStableFunc(c.Tags, func(a, b Tag) int { return strings.Compare(a.ControlModule, b.ControlModule) })
+	slices.SortStableFunc(c.Sources, func(a, b Source) int { return strings.Compare(a.ControlModule, b.ControlModule) })
 	for _, name := range slices.Sorted(maps.Keys(referenced)) {
 		module := objects.IOModules[name]
 		if module == nil {
 			continue
 		}
-		c.Modules = append(c.Modules, Module{IOModule: module, Controller: objects.Controllers[controllerOf(module)]})
+		c.Modules = append(c.Modules, Module{IOModule: module})
 	}
 	return c
 }
@@ -129,6 +125,8 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		OnDifference: tag.OnDifference,
 	}
 }
+
+func nameOf(tag *Tag) string { return tag.ControlModule + "/" + tag.Name }
 
 // reads reports whether the runtime reads the tag.
 func (t *Tag) reads() bool { return t.Access != v1alpha1.AccessWrite }

@@ -56,6 +56,8 @@ type Index struct {
 	controlModules map[types.NamespacedName]*v1alpha1.ControlModule
 	modules        map[types.NamespacedName]*v1alpha1.IOModule
 	profiles       map[types.NamespacedName]*v1alpha1.DeviceProfile
+	// members are the ControlModules of each Unit.
+	members map[types.NamespacedName]map[string]member
 	// lines are the modules on each line.
 	lines map[line]map[types.NamespacedName]bool
 	// users are the ControlModules that use an IOModule.
@@ -96,6 +98,7 @@ func NewIndex() *Index {
 		controlModules: map[types.NamespacedName]*v1alpha1.ControlModule{},
 		modules:        map[types.NamespacedName]*v1alpha1.IOModule{},
 		profiles:       map[types.NamespacedName]*v1alpha1.DeviceProfile{},
+		members:        map[types.NamespacedName]map[string]member{},
 		lines:          map[line]map[types.NamespacedName]bool{},
 		users:          map[types.NamespacedName]map[types.NamespacedName]bool{},
 		written:        map[types.NamespacedName][]*output{},
@@ -200,13 +203,6 @@ func (x *Index) profiled(key types.NamespacedName) []*v1alpha1.IOModule {
 	return modules
 }
 
-// Profiled returns the IOModules that refer to a profile, without the profile.
-func (x *Index) Profiled(profile types.NamespacedName) []*v1alpha1.IOModule {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.profiled(profile)
-}
-
 // Users returns the ControlModules that use an IOModule, sorted by name.
 func (x *Index) Users(module types.NamespacedName) []*v1alpha1.ControlModule {
 	x.mu.Lock()
@@ -225,11 +221,32 @@ func (x *Index) Module(key types.NamespacedName) *v1alpha1.IOModule {
 	return x.withProfile(x.modules[key])
 }
 
-// WithProfile returns an IOModule with its profile. A nil module stays nil.
-func (x *Index) WithProfile(module *v1alpha1.IOModule) *v1alpha1.IOModule {
+// editedModules returns the IOModules that an edit of an IOModule, DeviceProfile or Controller changes, with their profiles.
+func (x *Index) editedModules(before, after metav1.Object) (oldModules, newModules map[string]*v1alpha1.IOModule) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.withProfile(module)
+	edited := cmp.Or(after, before)
+	modulesWith := func(version metav1.Object) map[string]*v1alpha1.IOModule {
+		modules := map[string]*v1alpha1.IOModule{}
+		switch edited.(type) {
+		case *v1alpha1.IOModule:
+			module, _ := version.(*v1alpha1.IOModule)
+			modules[edited.GetName()] = x.withProfile(module)
+		case *v1alpha1.DeviceProfile:
+			profile, _ := version.(*v1alpha1.DeviceProfile)
+			for _, module := range x.profiled(keyOf(edited)) {
+				modules[module.Name] = WithProfile(module, profile)
+			}
+		case *v1alpha1.Controller:
+			for key, module := range x.modules {
+				if key.Namespace == edited.GetNamespace() && controllerOf(module) == edited.GetName() {
+					modules[key.Name] = x.withProfile(module)
+				}
+			}
+		}
+		return modules
+	}
+	return modulesWith(before), modulesWith(after)
 }
 
 func (x *Index) withProfile(module *v1alpha1.IOModule) *v1alpha1.IOModule {
@@ -239,41 +256,80 @@ func (x *Index) withProfile(module *v1alpha1.IOModule) *v1alpha1.IOModule {
 	return WithProfile(module, x.profiles[types.NamespacedName{Namespace: module.Namespace, Name: module.Spec.ProfileRef.Name}])
 }
 
-// BoundTo returns the IOModules that are bound to a Controller.
-func (x *Index) BoundTo(controller types.NamespacedName) []*v1alpha1.IOModule {
+// onLinesOf returns the names of the modules, and of all others on their lines.
+func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	var bound []*v1alpha1.IOModule
-	for key, module := range x.modules {
-		if key.Namespace == controller.Namespace && controllerOf(module) == controller.Name {
-			bound = append(bound, x.withProfile(module))
+	names, lines := map[string]bool{}, map[line]bool{}
+	for _, module := range modules {
+		if module != nil {
+			names[module.Name] = true
+			lines[lineOf(module)] = true
 		}
 	}
-	return bound
+	for at := range lines {
+		for key := range x.lines[at] {
+			names[key.Name] = true
+		}
+	}
+	return names
 }
 
-// OnLineOf returns the other Modbus modules with the same host and port.
-func (x *Index) OnLineOf(module *v1alpha1.IOModule) []*v1alpha1.IOModule {
+// member is a ControlModule of a Unit.
+type member struct {
+	*v1alpha1.ControlModule
+	// tagCount counts its tags at the first call. The caller must not hold the lock.
+	tagCount func() int
+}
+
+// membersOf returns the ControlModules of a Unit by name.
+func (x *Index) membersOf(unit types.NamespacedName) map[string]member {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	var others []*v1alpha1.IOModule
-	for key := range x.lines[lineOf(module)] {
-		if key.Name != module.Name {
-			others = append(others, x.withProfile(x.modules[key]))
-		}
-	}
-	return others
+	return maps.Clone(x.members[unit])
 }
 
-// line is the connection that Modbus modules at one host and port share.
+// setMember adds a ControlModule to its Unit, and forgets the number of its tags.
+func (x *Index) setMember(controlModule *v1alpha1.ControlModule) {
+	unit := unitOf(controlModule)
+	if x.members[unit] == nil {
+		x.members[unit] = map[string]member{}
+	}
+	count := func() int { return countTags(controlModule, x.modulesIn(unit.Namespace)) }
+	x.members[unit][controlModule.Name] = member{controlModule, sync.OnceValue(count)}
+}
+
+// TagCount returns the number of tags that the ControlModules of a Unit declare. It may exceed MaxUnitTags.
+func (x *Index) TagCount(unit types.NamespacedName) int {
+	count := 0
+	for _, m := range x.membersOf(unit) {
+		count += m.tagCount()
+	}
+	return count
+}
+
+// moduleLookup returns an IOModule with its profile, or nil.
+type moduleLookup func(name string) *v1alpha1.IOModule
+
+func (x *Index) modulesIn(namespace string) moduleLookup {
+	return func(name string) *v1alpha1.IOModule {
+		return x.Module(types.NamespacedName{Namespace: namespace, Name: name})
+	}
+}
+
+func unitOf(controlModule *v1alpha1.ControlModule) types.NamespacedName {
+	return types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
+}
+
+// line is a host and port. Its modules share the connections and the time of one device or gateway.
 type line struct{ namespace, hostPort string }
 
 // lineOf returns the line of a module, or the zero line.
 func lineOf(module *v1alpha1.IOModule) line {
-	if module == nil || module.Spec.Modbus == nil {
+	if module == nil {
 		return line{}
 	}
-	hostPort, _ := Connection(&module.Spec)
+	hostPort := canonicalHostPort(&module.Spec)
 	if hostPort == "" {
 		return line{}
 	}
@@ -305,6 +361,7 @@ func (x *Index) setModule(key types.NamespacedName, module *v1alpha1.IOModule, t
 	}
 	for _, user := range slices.Collect(maps.Keys(x.users[key])) {
 		controlModule := x.controlModules[user]
+		x.setMember(controlModule)
 		// Check this first: most modules have only inputs, and a ControlModule may have thousands of tags.
 		if slices.ContainsFunc(controlModule.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.IOModuleRef.Name == key.Name && writes(&tag) }) {
 			x.setControlModule(user, controlModule, touched)
@@ -331,6 +388,10 @@ func (x *Index) setControlModule(key types.NamespacedName, controlModule *v1alph
 		touched[previous.location] = true
 	}
 	if previous := x.controlModules[key]; previous != nil {
+		unit := unitOf(previous)
+		if delete(x.members[unit], key.Name); len(x.members[unit]) == 0 {
+			delete(x.members, unit)
+		}
 		for _, name := range Requires(previous) {
 			module := types.NamespacedName{Namespace: key.Namespace, Name: name}
 			if delete(x.users[module], key); len(x.users[module]) == 0 {
@@ -344,6 +405,7 @@ func (x *Index) setControlModule(key types.NamespacedName, controlModule *v1alph
 		return
 	}
 	x.controlModules[key] = controlModule
+	x.setMember(controlModule)
 	for _, name := range Requires(controlModule) {
 		module := types.NamespacedName{Namespace: key.Namespace, Name: name}
 		if x.users[module] == nil {
@@ -413,7 +475,7 @@ func outputsAt(tag *Tag, channels Channels) []driver.Output {
 // device.
 func deviceOf(module *v1alpha1.IOModule) string {
 	spec := &module.Spec
-	hostPort, _ := Connection(spec)
+	hostPort := canonicalHostPort(spec)
 	switch {
 	case hostPort == "":
 		return "IOModule " + module.Name

@@ -1,115 +1,208 @@
 package effective
 
 import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
+	"sigs.k8s.io/randfill"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 )
 
-// A range with one value is like a read-only channel.
-//
-// Req: S-06, S-08
-func TestLossesOfRanges(t *testing.T) {
-	of := func(tag, channel *v1alpha1.ValueRange) Config {
-		spec := modbusAt("tcp://192.0.2.1")
-		spec.Channels = []v1alpha1.Channel{{Name: "speed", Address: "holding:3", Range: channel}}
-		c := writer("mixer", 1, "pump", "holding:3", func(t *v1alpha1.Tag) { t.Range = tag })
-		unit := &v1alpha1.Unit{}
-		unit.Name = "mixer"
-		return Of(Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{c}, IOModules: map[string]*v1alpha1.IOModule{"pump": module("pump", spec)}})
+func filler(seed int64) *randfill.Filler {
+	return randfill.NewWithSeed(seed).NilChance(0).NumElements(1, 1).Funcs(
+		func(s *string, c randfill.Continue) { *s = fmt.Sprint("s", c.Uint32()) },
+	)
+}
+
+// changeEachField gives one field after the other a new value, calls check, and restores the field.
+func changeEachField(f *randfill.Filler, v reflect.Value, path string, check func(path string)) {
+	_, scalar := v.Interface().(json.Marshaler)
+	switch {
+	case v.Kind() == reflect.Pointer:
+		changeEachField(f, v.Elem(), path, check)
+	case v.Kind() == reflect.Slice:
+		changeEachField(f, v.Index(0), path, check)
+	case v.Kind() == reflect.Struct && !scalar:
+		for i := range v.NumField() {
+			changeEachField(f, v.Field(i), path+v.Type().Field(i).Name+".", check)
+		}
+	default:
+		former := v.Interface()
+		for reflect.DeepEqual(former, v.Interface()) {
+			v.SetZero()
+			f.Fill(v.Addr().Interface())
+		}
+		check(path)
+		v.Set(reflect.ValueOf(former))
 	}
-	wide, narrow := &v1alpha1.ValueRange{High: ptr.To(80.)}, &v1alpha1.ValueRange{Low: ptr.To(5.), High: ptr.To(5.)}
+}
+
+func indexWith(objects ...metav1.Object) *Index {
+	x := NewIndex()
+	for _, object := range objects {
+		x.Changed(nil, object)
+	}
+	return x
+}
+
+func onMixer(x *Index, before, after metav1.Object) Effects {
+	return ptr.Deref(x.EffectsOf(before, after)["mixer"], Effects{})
+}
+
+func withHoldValue(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("0") }
+
+// Req: S-16
+func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
+	harmless := []string{
+		"Unit.KeyValues", "Unit.Metrics", "ControlModule.Tags.Unit", "ControlModule.Tags.Texts", "ControlModule.Tags.Alarm.Response",
+		"IOModule.Channels.Unit", "IOModule.Channels.Texts", "IOModule.OutOfService",
+		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts",
+	}
+	harmlessAtRest := append([]string{
+		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost",
+		"ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Range", "ControlModule.Tags.Alarm",
+	}, harmless...)
+	listed := func(list []string, path string) bool {
+		return slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(path, entry+".") })
+	}
+	specOf := func(object metav1.Object) reflect.Value { return reflect.ValueOf(object).Elem().FieldByName("Spec") }
+	for seed := range int64(5) {
+		f := filler(seed)
+		c, m := &v1alpha1.ControlModule{}, &v1alpha1.IOModule{}
+		objects := []metav1.Object{&v1alpha1.Unit{}, c, m, &v1alpha1.DeviceProfile{}, &v1alpha1.Controller{}}
+		for _, object := range objects {
+			object.SetName("mixer")
+			f.Fill(specOf(object).Addr().Interface())
+		}
+		c.Spec.UnitRef.Name = "mixer"
+		c.Spec.Tags[0].IOModuleRef.Name = "mixer"
+		m.Spec.ProfileRef.Name = "mixer"
+		m.Spec.ControllerRef.Name = "mixer"
+		x := indexWith(objects...)
+		for _, before := range objects {
+			after := before.(runtime.Object).DeepCopyObject().(metav1.Object)
+			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
+				e := onMixer(x, before, after)
+				if (len(e.Active) == 0) != listed(harmless, path) || (len(e.AtRest) == 0) != listed(harmlessAtRest, path) {
+					t.Errorf("seed %d, %s: have %+v", seed, path, e)
+				}
+			})
+		}
+	}
+}
+
+// Req: S-16
+func TestRuntimeGetsEveryFieldOfTags(t *testing.T) {
+	f := filler(1)
+	var c v1alpha1.ControlModule
+	f.Fill(&c.Spec)
+	encode := func() string {
+		text, err := json.Marshal([]any{unitOf(&c), tagsOf(&c), SourcesOf(&c)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	before := encode()
+	changeEachField(f, reflect.ValueOf(&c.Spec), "", func(path string) {
+		if encode() == before {
+			t.Errorf("%s does not reach the runtime", path)
+		}
+	})
+}
+
+// Req: S-08, S-16
+func TestAliasesAreOneLineAndDevice(t *testing.T) {
+	hosts := [][]string{
+		{"127.0.0.1", "localhost", "LOCALHOST.", "plc.localhost", "[::1]", "0.0.0.0", "[::]", "[::ffff:7f00:1]"},
+		{"127.0.0.2"}, {"notlocalhost"}, {"plc.example", "PLC.Example."},
+		{"[2001:db8::1]", "[2001:DB8:0::01]", "[2001:db8::1%25eth0]"}, {"[fe80::1%25eth0]"}, {"[fe80::1%25eth1]"},
+	}
+	for address, at := range map[string]func(string) v1alpha1.IOModuleSpec{
+		"holding:1": func(host string) v1alpha1.IOModuleSpec { return modbusAt("tcp://" + host) },
+		"ns=2;i=1":  func(host string) v1alpha1.IOModuleSpec { return opcuaAt("opc.tcp://" + host) },
+		"Speed":     func(host string) v1alpha1.IOModuleSpec { return ethernetipAt("tcp://"+host, "") },
+	} {
+		for _, aliases := range hosts {
+			for _, host := range slices.Concat(hosts...) {
+				other, far := module("other", at(host)), module("other", at("far"))
+				other.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "other"}
+				x := indexWith(module("press", at(aliases[0])), other, writer("mixer", 1, "press", address, withHoldValue))
+				for what, count := range map[string]int{
+					"conflict":        len(x.Conflicts(writer("second", 2, "other", address))),
+					"created":         len(onMixer(x, nil, other).Active),
+					"created at rest": len(onMixer(x, nil, other).AtRest),
+					"deleted":         len(onMixer(x, other, nil).Active),
+					"moved in":        len(onMixer(x, far, other).Active),
+					"moved out":       len(onMixer(x, other, far).Active),
+					"late profile":    len(onMixer(x, nil, &v1alpha1.DeviceProfile{ObjectMeta: other.ObjectMeta}).Active),
+				} {
+					if (count > 0) != slices.Contains(aliases, host) {
+						t.Errorf("%s at %s and %s, %s: have %d", address, aliases[0], host, what, count)
+					}
+				}
+			}
+		}
+	}
+}
+
+// Req: S-12, S-16
+func TestModuleEditsMoveOutputsAndWatchdogs(t *testing.T) {
+	before := module("press", modbusAt("tcp://192.0.2.1"))
+	watchdog := writer("mixer", 1, "press", "holding:1", func(tag *v1alpha1.Tag) { tag.Watchdog = true })
+	watchdog.Name = "alive"
+	x := indexWith(before, watchdog, writer("mixer", 1, "press", "holding:2", withHoldValue))
 	for name, tc := range map[string]struct {
-		was, is Config
-		want    int
+		after              metav1.Object
+		leaving, watchdogs int
 	}{
-		"none":                    {of(nil, nil), of(nil, &v1alpha1.ValueRange{}), 0},
-		"the same":                {of(wide, wide), of(wide, wide), 0},
-		"a narrower tag":          {of(wide, nil), of(narrow, nil), 1},
-		"a wider tag":             {of(narrow, nil), of(wide, nil), 1},
-		"a narrower channel":      {of(nil, nil), of(nil, narrow), 1},
-		"channel without a range": {of(nil, narrow), of(nil, nil), 1},
+		"another notation":  {module("press", modbusAt("tcp://192.0.2.1:502")), 0, 0},
+		"invalid addresses": {module("press", opcuaAt("opc.tcp://192.0.2.1")), 0, 1},
+		"another device":    {module("press", modbusAt("tcp://192.0.2.2")), 1, 1},
+		"deleted":           {nil, 1, 0},
 	} {
-		if losses := Losses(tc.was, tc.is); len(losses) != tc.want {
-			t.Errorf("%s: %q", name, losses)
+		if e := onMixer(x, before, tc.after); len(e.Leaving) != tc.leaving || len(e.Watchdogs) != tc.watchdogs {
+			t.Errorf("%s: have %+v", name, e)
 		}
 	}
 }
 
-// The tag has its own scaling, so the channel only limits it and allows or denies writes.
-//
-// Req: S-06, S-08
-func TestLossesOfChannelUnderTagWithScaling(t *testing.T) {
-	of := func(change func(*v1alpha1.Channel)) Config {
-		spec := modbusAt("tcp://192.0.2.1")
-		spec.Channels = []v1alpha1.Channel{{Name: "speed", Address: "holding:3"}, {Name: "power", Address: "holding:4", DataType: v1alpha1.DataTypeInt16}}
-		change(&spec.Channels[0])
-		c := writer("mixer", 1, "pump", "holding:3", func(t *v1alpha1.Tag) { t.HoldValue = ptr.To("5") })
-		c.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(2.)}
-		unit := &v1alpha1.Unit{}
-		unit.Name = "mixer"
-		return Of(Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{c}, IOModules: map[string]*v1alpha1.IOModule{"pump": module("pump", spec)}})
-	}
-	limited := func(factor float64) Config {
-		return of(func(c *v1alpha1.Channel) {
-			c.Range, c.Scaling = &v1alpha1.ValueRange{High: ptr.To(80.)}, &v1alpha1.Scaling{Factor: &factor}
-		})
-	}
-	readOnly := of(func(c *v1alpha1.Channel) { c.Access = v1alpha1.AccessRead })
-	writable := of(func(c *v1alpha1.Channel) { c.Access = v1alpha1.AccessReadWrite })
-	// The driver refuses to write one half of a float32.
-	overlapped := of(func(c *v1alpha1.Channel) { c.Address, c.DataType = "holding:2", v1alpha1.DataTypeFloat32 })
-	apart := of(func(c *v1alpha1.Channel) { c.Address, c.DataType = "holding:1", v1alpha1.DataTypeFloat32 })
-	for _, tc := range []struct {
-		name    string
-		was, is Config
-		want    string
-	}{
-		{"a channel that overlaps", apart, overlapped, "becomes read-only"},
-		{"a channel that no longer overlaps", overlapped, apart, "HOLD writes it"},
-		{"the scale of the channel's range", limited(1), limited(0.1), "tag mixer/out: the range of its channel"},
-		{"the same scale", limited(0.1), limited(0.1), ""},
-		{"a channel that becomes writable", readOnly, writable, "HOLD writes it"},
-	} {
-		losses := Losses(tc.was, tc.is)
-		if got := strings.Join(losses, "; "); tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
-			t.Errorf("%s: have %q, want %q", tc.name, got, tc.want)
-		}
+// Req: S-16
+func TestNewTagCannotReplaceTagOfSource(t *testing.T) {
+	press := module("press", modbusAt("tcp://192.0.2.1"))
+	press.Spec.Channels = []v1alpha1.Channel{{Name: "out", Address: "holding:1"}}
+	after := writer("mixer", 1, "press", "holding:2", func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead })
+	after.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, Channels: []string{"*"}}}
+	before := after.DeepCopy()
+	before.Spec.Tags = nil
+	if e := onMixer(indexWith(press, before), before, after); !strings.Contains(fmt.Sprint(e.Active), "replaces a tag of tagsFrom") {
+		t.Errorf("have %+v", e)
 	}
 }
 
-// Req: S-08, F-04
-func TestLineLosses(t *testing.T) {
-	at := func(change ...func(*v1alpha1.ModbusConnection)) *v1alpha1.IOModule {
-		return module("new", modbusAt("tcp://192.0.2.1", change...))
+// Req: S-16
+func TestUnitHasAtMostMaxUnitTags(t *testing.T) {
+	spec := modbusAt("tcp://192.0.2.1")
+	spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](2000)}}
+	var sources []Source
+	for i := range 300 {
+		sources = append(sources, Source{ControlModule: fmt.Sprint(i), Channels: []string{"*"}})
 	}
-	rtu := func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingRTU }
-	late := func(c *v1alpha1.ModbusConnection) { c.ConnectDelay = &metav1.Duration{Duration: time.Second} }
-	unit2 := func(c *v1alpha1.ModbusConnection) { c.UnitID = ptr.To(int32(2)) }
-	four := func(c *v1alpha1.ModbusConnection) { c.MaxConnections = ptr.To(int32(4)) }
-	elsewhere := module("new", modbusAt("tcp://192.0.2.9", rtu, late))
-	for _, tc := range []struct {
-		name           string
-		was, is, other *v1alpha1.IOModule
-		want           string
-	}{
-		{"new module with the same settings", nil, at(), at(), ""},
-		{"new module with another framing", nil, at(rtu), at(), "framing: rtu"},
-		{"another framing", at(), at(rtu), at(), "framing: rtu"},
-		{"a move to the line", elsewhere, at(rtu, late), at(), "framing: rtu"},
-		{"a delay", nil, at(late), at(), "connectDelay 0s → 1s"},
-		{"delay that the line already has", nil, at(late), at(late), ""},
-		{"more clients on a serial line", at(unit2), at(unit2, four), at(), "maxConnections 1 → 4"},
-		{"a stated limit for a device", at(), at(four), at(), ""},
-	} {
-		got := strings.Join(LineLosses(tc.was, tc.is, []*v1alpha1.IOModule{tc.other}), "; ")
-		if tc.want == "" && got != "" || !strings.Contains(got, tc.want) {
-			t.Errorf("%s: have %q, want %q", tc.name, got, tc.want)
-		}
+	explicit := []api.TagKey{{ControlModule: "last", Name: "out"}}
+	count := len(explicit)
+	for range TagsOf(sources, explicit, func(string) Channels { return ChannelsOf(&spec) }) {
+		count++
+	}
+	if count != MaxUnitTags {
+		t.Errorf("have %d tags, want %d", count, MaxUnitTags)
 	}
 }

@@ -127,34 +127,6 @@ func TestControlModuleHasAtMostMaxTags(t *testing.T) {
 	}
 }
 
-// Req: F-05, S-08. An edit that exchanges the profile is judged by its effect on the tags.
-func TestLossesIncludeProfileAndPatterns(t *testing.T) {
-	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "plant"}}
-	controlModule := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "energy"}, Spec: v1alpha1.ControlModuleSpec{
-		UnitRef:  v1alpha1.UnitReference{Name: "plant"},
-		TagsFrom: []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "m1"}, Channels: []string{"power"}}},
-	}}
-	config := func(profile *v1alpha1.DeviceProfile, controlModules ...*v1alpha1.ControlModule) Config {
-		return Of(Objects{Unit: unit, ControlModules: controlModules, IOModules: map[string]*v1alpha1.IOModule{"m1": WithProfile(metered("m1"), profile)}})
-	}
-	moved := meter()
-	moved.Spec.Channels[0].Address = "30051"
-	for _, tc := range []struct {
-		name          string
-		before, after Config
-		want          string
-	}{
-		{"same", config(meter(), controlModule), config(meter(), controlModule), ""},
-		{"other register", config(meter(), controlModule), config(moved, controlModule), "tag energy/power: address 30013 → 30051"},
-		{"profile is gone", config(meter(), controlModule), config(nil, controlModule), "tag energy/power is removed"},
-		{"pattern is gone", config(meter(), controlModule), config(meter()), "tag energy/power is removed"},
-	} {
-		if losses := strings.Join(Losses(tc.before, tc.after), "; "); tc.want == "" && losses != "" || !strings.Contains(losses, tc.want) {
-			t.Errorf("%s: have %q, want %q", tc.name, losses, tc.want)
-		}
-	}
-}
-
 // Req: F-05
 func TestIndexUsesProfilesThatArriveLater(t *testing.T) {
 	x := NewIndex()

@@ -15,6 +15,9 @@ import (
 // MaxTags is the maximum number of tags of a ControlModule, including those of tagsFrom.
 const MaxTags = 10_000
 
+// MaxUnitTags is the maximum number of tags of a Unit. It bounds the memory of a runtime.
+const MaxUnitTags = 120_000
+
 // Source is an entry of tagsFrom in the runtime's config file. Channels.TagsFrom makes its tags.
 type Source struct {
 	ControlModule string           `json:"controlModule"`
@@ -75,8 +78,8 @@ func (c Channels) elements(channel *v1alpha1.Channel) iter.Seq[string] {
 	}
 }
 
-// TagsOf returns the tags that sources add to the explicit ones. An explicit tag keeps its name, and a ControlModule has at most MaxTags.
-// channels returns the channels of a module.
+// TagsOf returns the tags that sources add to the explicit ones. An explicit tag keeps its name. Sources add no more tags when
+// their ControlModule has MaxTags, or the Unit has MaxUnitTags. channels returns the channels of a module.
 func TagsOf(sources []Source, explicit []api.TagKey, channels func(module string) Channels) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
 		known, counts := make(map[api.TagKey]bool, len(explicit)), map[string]int{}
@@ -86,6 +89,9 @@ func TagsOf(sources []Source, explicit []api.TagKey, channels func(module string
 		}
 		for _, source := range sources {
 			for tag := range channels(source.IOModule).TagsFrom(source) {
+				if len(known) >= MaxUnitTags {
+					return
+				}
 				if counts[source.ControlModule] >= MaxTags {
 					break
 				}
@@ -100,4 +106,27 @@ func TagsOf(sources []Source, explicit []api.TagKey, channels func(module string
 			}
 		}
 	}
+}
+
+// sourcedTags returns the tags that tagsFrom adds to a ControlModule.
+func sourcedTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) iter.Seq[Tag] {
+	explicit := make([]api.TagKey, len(controlModule.Spec.Tags))
+	for i := range explicit {
+		explicit[i] = api.TagKey{ControlModule: controlModule.Name, Name: controlModule.Spec.Tags[i].Name}
+	}
+	return TagsOf(SourcesOf(controlModule), explicit, func(name string) Channels {
+		if module := modules(name); module != nil {
+			return Channels{module: &module.Spec}
+		}
+		return Channels{}
+	})
+}
+
+// countTags returns the number of tags of a ControlModule.
+func countTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) int {
+	count := len(controlModule.Spec.Tags)
+	for range sourcedTags(controlModule, modules) {
+		count++
+	}
+	return count
 }

@@ -69,14 +69,17 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	}
 	pod := s.unit(t, "mixing").Status.RuntimePodName
 	_, err := editor.Units(s.name).Patch(t.Context(), "mixing", types.MergePatchType, []byte(`{"spec":{"nodeSelector":{"zone":"nowhere"}}}`), metav1.PatchOptions{})
-	forbidden("another place for the runtime", err, "override", "zone=nowhere")
+	forbidden("another place for the runtime", err, "override", "nodeSelector", "nowhere")
 	forbidden("a second hold value", add("extra", "mixing", "pump", speed), "tag extra/speed writes the same output as tag mixing/speed")
 	forbidden("a second hold value from another Unit", add("extra", "spare", "pump", speed), "tag extra/speed", "tag mixing/speed")
 	forbidden("one more output that HOLD writes", add("extra", "mixing", "pump", valve), "override", "hold value")
-	_, err = editor.IOModules(s.name).Create(t.Context(), &v1alpha1.IOModule{
+	twin := &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "twin"},
 		Spec:       v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint()}},
-	}, metav1.CreateOptions{})
+	}
+	_, err = editor.IOModules(s.name).Create(t.Context(), twin, metav1.CreateOptions{})
+	forbidden("another module on the line", err, "override", "a line that the Unit uses")
+	_, err = env.Admin(t).PhysicalV1alpha1().IOModules(s.name).Create(t.Context(), twin, metav1.CreateOptions{})
 	must(t, err)
 	harness.Eventually(t, settleLimit, func() string {
 		// The check sees a new IOModule a moment after it is stored.
@@ -112,7 +115,7 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	}
 }
 
-// A device stops answering while an editor changes the IOModule again and again. Each edit is allowed, and none delays the Fault. The Unit
+// A device stops answering while an administrator changes the IOModule again and again. No edit delays the Fault. The Unit
 // ignores Unknown modules, so only the Fault can hold it.
 //
 // Req: S-07, S-08, P-16
@@ -121,7 +124,7 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	s, d := newSite(t), newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{}}, outputTag("speed", "pump", speed, "0"))
-	editor := s.editor(t)
+	admin := env.Admin(t).PhysicalV1alpha1()
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 
@@ -130,7 +133,7 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	harness.Eventually(t, 2*settleLimit, func() string {
 		edits++
 		addressing := []string{"reference", "zeroBased"}[edits%2]
-		_, err := editor.IOModules(s.name).Patch(t.Context(), "pump", types.MergePatchType,
+		_, err := admin.IOModules(s.name).Patch(t.Context(), "pump", types.MergePatchType,
 			fmt.Appendf(nil, `{"spec":{"modbus":{"addressing":%q}}}`, addressing), metav1.PatchOptions{})
 		if !apierrors.IsConflict(err) {
 			must(t, err)

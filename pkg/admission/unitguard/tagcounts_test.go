@@ -1,0 +1,96 @@
+package unitguard
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// inform does what an informer does for a new object.
+func (p *plant) inform(t *testing.T, object runtime.Object) {
+	t.Helper()
+	converted, err := served(strings.TrimPrefix(fmt.Sprintf("%T", object), "*physical."), object)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.guard.index.Changed(nil, converted)
+	p.guard.reservations.stored(converted)
+}
+
+// Req: S-16
+func TestTagLimitHoldsInEveryOrder(t *testing.T) {
+	profile := []runtime.Object{&physical.DeviceProfile{ObjectMeta: meta("meter"), Spec: physical.DeviceProfileSpec{
+		Protocol: physical.ProtocolModbus, Channels: []physical.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](2000)}},
+	}}}
+	press := storedIOModule()
+	press.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "meter"}
+	module := []runtime.Object{press}
+	var parts []runtime.Object
+	for i := range effective.MaxUnitTags/2000 + 1 {
+		parts = append(parts, &physical.ControlModule{ObjectMeta: meta(fmt.Sprint("c", i)), Spec: physical.ControlModuleSpec{
+			UnitRef:  physical.UnitReference{Name: "mixer"},
+			TagsFrom: []physical.TagSource{{IOModuleRef: physical.IOModuleReference{Name: "press"}, Channels: []string{"*"}}},
+		}})
+	}
+	for _, objects := range [][]runtime.Object{
+		slices.Concat(profile, module, parts), slices.Concat(parts, profile, module), slices.Concat(module, parts, profile),
+	} {
+		p := &plant{reviewer: reviewer{may: []string{""}}}
+		p.guard = p.plugin(t)
+		for i, object := range objects {
+			err := p.write(t, nil, object, "ada", true)
+			if last := i == len(objects)-1; last != (err != nil) || last && !strings.Contains(err.Error(), `Unit "mixer" 122000 tags`) {
+				t.Errorf("object %d, a %T: %v", i, object, err)
+			}
+			p.inform(t, object)
+		}
+		if err := p.write(t, parts[0], nil, "ada", true); err != nil {
+			t.Errorf("a Unit above the limit cannot shrink: %v", err)
+		}
+	}
+}
+
+// Req: S-16
+func TestRepeatedEditsCannotEvadeHarmlessLimit(t *testing.T) {
+	for _, informed := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			_, objects := write{}.in(physical.UnitRunning)
+			const existing = 4
+			p := &plant{objects: objects}
+			p.guard = p.plugin(t)
+			add := func(i int) error {
+				c := storedControlModule()
+				c.Name = fmt.Sprint("c", i)
+				c.Spec.Tags = c.Spec.Tags[1:]
+				err := p.write(t, nil, c, "eve", true)
+				if err == nil && informed {
+					p.inform(t, c)
+				}
+				return err
+			}
+			for i := existing; i < maxHarmlessTags; i++ {
+				if err := add(i); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := add(maxHarmlessTags); code(err) != http.StatusForbidden {
+				t.Errorf("informed %v: have %v", informed, err)
+			}
+			// Edits that were never stored no longer count.
+			time.Sleep(2 * reservationTime)
+			if err := add(maxHarmlessTags); (err != nil) != informed {
+				t.Errorf("informed %v, later: have %v", informed, err)
+			}
+		})
+	}
+}

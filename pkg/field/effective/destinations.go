@@ -1,0 +1,103 @@
+package effective
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// with returns a lookup in which some modules are replaced.
+func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
+	return func(name string) *v1alpha1.IOModule {
+		if module, ok := edited[name]; ok {
+			return module
+		}
+		return stored(name)
+	}
+}
+
+// resolver finds where tags write. It parses the channels of each module once.
+type resolver struct {
+	modules  moduleLookup
+	channels map[string]Channels
+	devices  map[string]string
+}
+
+func newResolver(modules moduleLookup) resolver {
+	return resolver{modules: modules, channels: map[string]Channels{}, devices: map[string]string{}}
+}
+
+func (r resolver) channelsOf(name string) Channels {
+	if _, known := r.channels[name]; !known {
+		if module := r.modules(name); module != nil {
+			r.channels[name] = ChannelsOf(&module.Spec)
+			r.devices[name] = deviceOf(module)
+		}
+	}
+	return r.channels[name]
+}
+
+// destinations have the names of tags by a text that identifies where they write.
+type destinations struct {
+	holdValues, watchdogs map[string]string
+	// unresolved are the tags with a hold value that have no address on their module. The runtime keeps their former outputs.
+	unresolved []string
+}
+
+func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations {
+	d := destinations{holdValues: map[string]string{}, watchdogs: map[string]string{}}
+	for _, declared := range controlModule.Spec.Tags {
+		if !writtenAtRest(declared) {
+			continue
+		}
+		tag := tagOf(controlModule.Name, &declared)
+		channels := r.channelsOf(tag.IOModule)
+		if channels.module == nil {
+			if tag.Watchdog {
+				d.watchdogs[fmt.Sprintf("%s %q %q", tag.IOModule, tag.Address, tag.Channel)] = nameOf(&tag)
+			}
+			continue
+		}
+		device := r.devices[tag.IOModule]
+		if tag.Watchdog {
+			resolved, _ := channels.Resolve(&tag)
+			location := locationOf(resolved.Address, channels.module)
+			order := cmp.Or(resolved.WordOrder, v1alpha1.WordOrderABCD)
+			valid := len(channels.Check(&declared, nil)) == 0
+			d.watchdogs[fmt.Sprintln(device, location, resolved.DataType, order, valid)] = nameOf(&tag)
+			continue
+		}
+		outputs := outputsAt(&tag, channels)
+		if len(outputs) == 0 {
+			d.unresolved = append(d.unresolved, nameOf(&tag))
+		}
+		for _, written := range outputs {
+			d.holdValues[fmt.Sprintln(device, written)] = nameOf(&tag)
+		}
+	}
+	return d
+}
+
+// compareOutputs adds the outputs that lose their hold value, and those that get a watchdog.
+func (e *Effects) compareOutputs(before, after destinations) {
+	for _, name := range onlyIn(before.holdValues, after.holdValues) {
+		if !slices.Contains(after.unresolved, name) {
+			e.Leaving = append(e.Leaving, name)
+		}
+	}
+	e.Watchdogs = append(e.Watchdogs, onlyIn(after.watchdogs, before.watchdogs)...)
+}
+
+// onlyIn returns the sorted names of the tags of a whose destination is not in b.
+func onlyIn(a, b map[string]string) []string {
+	var names []string
+	for destination, name := range a {
+		if b[destination] == "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

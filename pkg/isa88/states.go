@@ -1,7 +1,8 @@
 // Package isa88 has the states and commands of an ISA-88 unit, and one table of the state that each command leads to. It knows nothing
 // of devices, time, permissions or Kubernetes.
 //
-// PackML calls the state Restarting Unholding. Two rules are not in the public standard: STOP works in Completing, and Pausing ends in Paused.
+// PackML calls the state Restarting Unholding. These rules are not in the public standard: STOP works in Completing, STOP and ABORT
+// work in Idle, users can repeat HOLD, STOP and ABORT, and Pausing ends in Paused.
 package isa88
 
 import "slices"
@@ -51,7 +52,7 @@ const (
 	Manual    Mode = "Manual"
 )
 
-// row has the next state for each allowed command. A command that leads to the same state is allowed and does nothing.
+// row has the next state for each allowed command. A command that leads to the same state is a repetition.
 type row struct {
 	state    State
 	commands map[Command]State
@@ -61,7 +62,7 @@ type row struct {
 
 // table has all rules. It is constant.
 var table = []row{
-	{Idle, map[Command]State{Start: Running}, ""},
+	{Idle, map[Command]State{Start: Running, Stop: Stopping, Abort: Aborting}, ""},
 	{Running, map[Command]State{Pause: Pausing, Hold: Holding, Stop: Stopping, Abort: Aborting}, Completing},
 	{Pausing, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Paused},
 	{Paused, map[Command]State{Resume: Running, Hold: Holding, Stop: Stopping, Abort: Aborting}, ""},
@@ -71,9 +72,9 @@ var table = []row{
 	{Completing, map[Command]State{Stop: Stopping, Abort: Aborting}, Complete},
 	{Complete, map[Command]State{Reset: Resetting}, ""},
 	{Stopping, map[Command]State{Stop: Stopping, Abort: Aborting}, Stopped},
-	{Stopped, map[Command]State{Abort: Aborting, Reset: Resetting}, ""},
+	{Stopped, map[Command]State{Stop: Stopped, Abort: Aborting, Reset: Resetting}, ""},
 	{Aborting, map[Command]State{Abort: Aborting}, Aborted},
-	{Aborted, map[Command]State{Reset: Resetting}, ""},
+	{Aborted, map[Command]State{Abort: Aborted, Reset: Resetting}, ""},
 	{Resetting, nil, Idle},
 }
 
@@ -101,7 +102,7 @@ func find(s State) row {
 }
 
 // Next returns the state that a command leads to, and false if the state does not allow the command. If it returns s itself, the command
-// is allowed and does nothing.
+// is allowed and the state stays.
 func Next(s State, c Command) (State, bool) {
 	next, ok := find(s).commands[c]
 	return next, ok

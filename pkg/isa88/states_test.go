@@ -10,7 +10,7 @@ import (
 // (state complete) is the next state without a command.
 const expected = `
 state       START    PAUSE    RESUME   HOLD     RESTART     STOP      ABORT     RESET      SC
-Idle        Running  –        –        –        –           –         –         –          –
+Idle        Running  –        –        –        –           Stopping  Aborting  –          –
 Running     –        Pausing  –        Holding  –           Stopping  Aborting  –          Completing
 Pausing     –        –        –        Holding  –           Stopping  Aborting  –          Paused
 Paused      –        –        Running  Holding  –           Stopping  Aborting  –          –
@@ -20,9 +20,9 @@ Restarting  –        –        –        Holding  –           Stopping  Ab
 Completing  –        –        –        –        –           Stopping  Aborting  –          Complete
 Complete    –        –        –        –        –           –         –         Resetting  –
 Stopping    –        –        –        –        –           no-op     Aborting  –          Stopped
-Stopped     –        –        –        –        –           –         Aborting  Resetting  –
+Stopped     –        –        –        –        –           no-op     Aborting  Resetting  –
 Aborting    –        –        –        –        –           –         no-op     –          Aborted
-Aborted     –        –        –        –        –           –         –         Resetting  –
+Aborted     –        –        –        –        –           –         no-op     Resetting  –
 Resetting   –        –        –        –        –           –         –         –          Idle
 `
 

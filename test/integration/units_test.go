@@ -233,7 +233,7 @@ func TestInvalidCommandChangesNothing(t *testing.T) {
 		"a Unit":                      {"mixer", kindOf("Unit").object(e.namespace, "mixer").Object, http.StatusBadRequest, "Unit"},
 		"what is no JSON":             {"mixer", "{", http.StatusBadRequest, ""},
 		"an override of another type": {"mixer", body(fields{"command": "START", "override": "yes"}), http.StatusBadRequest, "override"},
-		"HOLD of what is idle":        {"mixer", body(fields{"command": "HOLD"}), http.StatusConflict, "HOLD is not allowed in state Idle; allowed in state Idle: START, AUTOMATIC, MANUAL"},
+		"HOLD of what is idle":        {"mixer", body(fields{"command": "HOLD"}), http.StatusConflict, "HOLD is not allowed in state Idle; send STOP to write the hold values"},
 	} {
 		text, ok := tc.body.(string)
 		if !ok {

@@ -1,6 +1,8 @@
 package validation
 
 import (
+	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -30,5 +32,25 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	if strings.TrimSpace(alarm.Response) == "" {
 		errs = append(errs, field.Required(path.Child("response"), "write what the operator does when the alarm begins"))
 	}
+	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
 	return append(errs, validateRange(&physical.ValueRange{Low: alarm.Low, High: alarm.High}, "", path)...)
+}
+
+// validateDeadband checks that a value can become normal again after it has crossed a limit.
+func validateDeadband(tag *physical.Tag, path *field.Path) field.ErrorList {
+	alarm := tag.Alarm
+	if alarm.Deadband == nil {
+		return nil
+	}
+	switch deadband := *alarm.Deadband; {
+	case tag.DataType == physical.DataTypeBool:
+		return field.ErrorList{field.Forbidden(path, "must be absent for a bool: use delay")}
+	case math.IsNaN(deadband) || math.IsInf(deadband, 0):
+		return field.ErrorList{field.Invalid(path, fmt.Sprint(deadband), "must be a finite number")}
+	case deadband < 0:
+		return field.ErrorList{field.Invalid(path, deadband, "must not be negative")}
+	case deadband > 0 && alarm.Low != nil && alarm.High != nil && deadband >= *alarm.High-*alarm.Low:
+		return field.ErrorList{field.Invalid(path, deadband, "must be less than high minus low: otherwise the alarm cannot end")}
+	}
+	return nil
 }

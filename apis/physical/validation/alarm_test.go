@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -14,6 +15,12 @@ import (
 func TestAlarms(t *testing.T) {
 	const response = "Close valve V7."
 	high := ptr.To(80.0)
+	banded := func(dataType physical.DataType, low *float64, deadband float64) physical.Tag {
+		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{Low: low, High: high, Deadband: &deadband, Response: response}}
+	}
+	reported := func(access physical.Access, watchdog bool) physical.Tag {
+		return physical.Tag{Access: access, Watchdog: watchdog, OnDifference: "Report"}
+	}
 	for _, tc := range []struct {
 		name  string
 		tag   physical.Tag
@@ -22,6 +29,17 @@ func TestAlarms(t *testing.T) {
 	}{
 		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response}}, "", ""},
 		{"a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{High: ptr.To(0.0), Response: response}}, "", ""},
+		{"deadband of one limit", banded("", nil, 100), "", ""},
+		{"deadband between limits", banded("", ptr.To(70.0), 9), "", ""},
+		{"no deadband between equal limits", banded("", high, 0), "", ""},
+		{"deadband too wide", banded("", ptr.To(70.0), 10), "alarm.deadband", "less than high minus low"},
+		{"negative deadband", banded("", nil, -1), "alarm.deadband", "negative"},
+		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband", "finite"},
+		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband", "finite"},
+		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband", "bool"},
+		{"difference of an output", reported(physical.AccessReadWrite, false), "", ""},
+		{"difference of an input", reported(physical.AccessRead, false), "onDifference", "access Read"},
+		{"difference of a watchdog", reported(physical.AccessReadWrite, true), "onDifference", "watchdog"},
 		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Response: response}}, "alarm.high", "set high, low or both"},
 		{"no response", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: " "}}, "alarm.response", "what the operator does"},
 		{"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Response: response}}, "alarm.low", "must not be greater than high, 80"},

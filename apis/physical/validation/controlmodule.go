@@ -66,6 +66,9 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		if tag.ScaleFrom != "" && writes {
 			errs = append(errs, field.Forbidden(path.Child("scaleFrom"), "must be absent for a tag that is written: set access to Read, or use scaling"))
 		}
+		if tag.OnDifference != "" && !writes {
+			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
+		}
 		if tag.Watchdog {
 			errs = append(errs, validateWatchdog(tag, path)...)
 			continue
@@ -99,6 +102,9 @@ func validateWatchdog(tag *physical.Tag, path *field.Path) field.ErrorList {
 	}
 	if tag.Range != nil {
 		errs = append(errs, field.Forbidden(path.Child("range"), "must be absent for a watchdog: it uses the whole range of its dataType"))
+	}
+	if tag.OnDifference != "" {
+		errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for a watchdog: its value is never compared"))
 	}
 	if tag.HoldValue != nil {
 		errs = append(errs, field.Forbidden(path.Child("holdValue"), "must be absent for a watchdog: it also runs while the Unit is held"))

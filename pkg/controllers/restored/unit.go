@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
+	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -66,6 +67,8 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 		}
 		changed = true
 		if message != "" {
+			klog.FromContext(ctx).Info("Hold", "unit", klog.KObj(unit), "episode", unit.Status.Hold.Episode,
+				"cause", v1alpha1.HoldCauseRestored, "reason", message)
 			p.sendEvent("Unit", unit, v1alpha1.SchemeGroupVersion.String(), message)
 		}
 		return nil

@@ -84,3 +84,14 @@ func TestWaitForSilentRuntimeIsLimited(t *testing.T) {
 		}
 	})
 }
+
+// Req: S-13
+func TestLastOrderKeepsSkippedTags(t *testing.T) {
+	for _, state := range []isa88.State{isa88.Stopping, isa88.Aborting} {
+		l := &link{ending: time.Unix(1e9, 0)}
+		l.report.Order = &api.Order{State: state, Skipped: `[{"controlModule":"pump","name":"speed"}]`}
+		if have := l.current(); have.Skipped != l.report.Order.Skipped {
+			t.Errorf("%s: have order %+v", state, have)
+		}
+	}
+}

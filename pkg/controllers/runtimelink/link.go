@@ -135,11 +135,13 @@ func (l *link) current() *api.Order {
 	order := &api.Order{UID: string(l.pod.unitUID), State: isa88.Aborting}
 	if last := l.report.Order; last != nil && last.State == isa88.Aborting {
 		order.Revision, order.Writer = last.Revision, last.Writer
+		order.Skipped = last.Skipped
 		return order
 	}
 	for _, before := range []*api.Order{l.report.Order, l.order} {
 		if before != nil {
 			order.Revision, order.Writer = max(order.Revision, before.Revision+1), before.Writer
+			order.Skipped = before.Skipped
 		}
 	}
 	return order

@@ -8,7 +8,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -51,6 +50,8 @@ func (d *draft) executeAlways() {
 	next, ok := d.nextState(c)
 	switch {
 	case !ok:
+	case before == isa88.Idle:
+		d.stopFromIdle(c, next)
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Actor: c.Actor, Message: describeCommand("HOLD", c)}
 		if next == before {
@@ -126,24 +127,10 @@ func (d *draft) executeIfReady() {
 		why += "; overridden: " + joinSome(obstacles)
 		message += "; overridden: " + joinSome(obstacles)
 	}
-	message += d.lateFaults()
+	message = d.withWarnings(message)
 	d.changeState(next, why)
 	d.status.Overridden = overridden
 	d.finishCommand(v1alpha1.CommandDone, "%s", message)
-}
-
-// lateFaults returns a warning about devices that can be silent for longer than effective.MaxFaultTime before the Unit is held.
-func (d *draft) lateFaults() string {
-	var late []string
-	for _, m := range d.modules {
-		if m.faultTime > effective.MaxFaultTime {
-			late = append(late, fmt.Sprintf("%s %s", m.name, m.faultTime))
-		}
-	}
-	if len(late) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; warning: these devices are Fault only after more than %s of silence: %s", effective.MaxFaultTime, joinSome(late))
 }
 
 // obstacles returns the reasons why the Unit may not run, and what status.overridden gets if the command overrides them.

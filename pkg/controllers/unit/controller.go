@@ -94,6 +94,7 @@ type Controller struct {
 
 	required             *required
 	index                *effective.Index
+	skipped              *skippedTags
 	newestUnits          *newest[*v1alpha1.Unit]
 	newestModules        *newest[*v1alpha1.IOModule]
 	unitAges, moduleAges *stateAges
@@ -122,6 +123,7 @@ func New(o Options) *Controller {
 		units: o.Units.Lister(), modules: o.Modules.Lister(), controlModules: o.ControlModules.Lister(), tracker: o.Tracker,
 		required:    newRequired(),
 		index:       effective.NewIndex(),
+		skipped:     newSkippedTags(),
 		newestUnits: newNewest[*v1alpha1.Unit](), newestModules: newNewest[*v1alpha1.IOModule](),
 		unitAges: newStateAges(o.Clock), moduleAges: newStateAges(o.Clock), losses: newLosses(o.Clock), runtimesLost: newStateAges(o.Clock),
 		failures: newFailures(), metrics: o.Metrics,
@@ -135,7 +137,7 @@ func New(o Options) *Controller {
 		watch.OnChange(o.Units.Informer(), c.unitChanged),
 		watch.OnChange(o.ControlModules.Informer(), c.controlModuleChanged),
 		watch.OnChange(o.Modules.Informer(), c.moduleChanged),
-		watch.OnChange(o.Profiles.Informer(), func(before, after metav1.Object) { c.index.Changed(before, after) }),
+		watch.OnChange(o.Profiles.Informer(), c.updateIndex),
 	}
 	o.Runtimes.OnChange(func(unit types.NamespacedName) {
 		c.queue.Add(unit)
@@ -178,6 +180,9 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		}
 		return
 	}
+	if former, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(former) {
+		c.recheckSkipped(unit.Namespace)
+	}
 	c.alarmQueue.AddAfter(keyOf(unit), alarmPause)
 	if command := unit.Status.LastCommand; command != nil && command.Outcome == v1alpha1.CommandAccepted {
 		c.queue.AddUrgent(keyOf(unit))
@@ -187,7 +192,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 }
 
 func (c *Controller) controlModuleChanged(before, after metav1.Object) {
-	c.index.Changed(before, after)
+	c.updateIndex(before, after)
 	var affected []types.NamespacedName
 	if controlModule, _ := after.(*v1alpha1.ControlModule); controlModule != nil {
 		affected = c.required.set(controlModule)
@@ -195,6 +200,12 @@ func (c *Controller) controlModuleChanged(before, after metav1.Object) {
 		affected = c.required.remove(keyOf(before))
 	}
 	c.addUrgent(affected)
+}
+
+func (c *Controller) updateIndex(before, after metav1.Object) {
+	if affected := c.index.Changed(before, after); len(affected) > 0 {
+		c.recheckSkipped(affected[0].Namespace)
+	}
 }
 
 // addUrgent queues Units before all others.
@@ -213,7 +224,7 @@ func (c *Controller) canHold(module types.NamespacedName) bool {
 }
 
 func (c *Controller) moduleChanged(before, after metav1.Object) {
-	c.index.Changed(before, after)
+	c.updateIndex(before, after)
 	former, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
 	if former == nil && current == nil || former != nil && current != nil && moduleOf(former).equal(moduleOf(current)) {

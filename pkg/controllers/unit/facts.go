@@ -23,6 +23,8 @@ type facts struct {
 	live bool
 	// invalid has a message for each tag that cannot work.
 	invalid []string
+	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
+	withoutHoldValue, writtenElsewhere []api.TagKey
 	// unsupervised is why the server may miss a fault of the Unit, or "".
 	unsupervised string
 	runtime      runtime
@@ -70,6 +72,8 @@ type runtime struct {
 	formers      []former
 	contestedFor time.Duration
 	established  bool
+	// skipped has the tags that get no hold value after STOP or ABORT from Idle, in the format of api.Order.
+	skipped string
 	// doubtful: a former runtime may have written hold values, and the server does not know.
 	doubtful bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.

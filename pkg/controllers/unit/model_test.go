@@ -437,6 +437,7 @@ func (m *model) write(w *world, d decided) bool {
 	if now := d.next.episode; now != w.unit.episode {
 		switch {
 		case now == 0 && (to == isa88.Running || to == isa88.Idle):
+		case now != 0 && from == isa88.Idle && (to == isa88.Stopping || to == isa88.Aborting):
 		case now != 0 && to == isa88.Holding && isa88.Holdable(from):
 		default:
 			m.fail(*w, "episode %d becomes %d from %s to %s", w.unit.episode, now, from, to)

@@ -18,6 +18,9 @@ func orderOf(unit *v1alpha1.Unit, r runtime) api.Order {
 		Writer: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
 		Alarms: continuedAlarms(unit),
 	}
+	if stoppedFromIdle(unit) {
+		order.Skipped = r.skipped
+	}
 	if r.doubtful && !r.established {
 		order.Commanded = commanded(unit)
 	}

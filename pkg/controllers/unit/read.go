@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 )
 
 // fewModules is the number of modules up to which each one is read. For more, one list of the namespace is faster.
@@ -54,6 +55,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	}
 	names := map[string]bool{}
 	var invalid []string
+	var withoutHoldValue []api.TagKey
 	seen := map[effective.Conflict]bool{}
 	for i := range controlModules.Items {
 		controlModule := &controlModules.Items[i]
@@ -67,6 +69,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		if c := meta.FindStatusCondition(controlModule.Status.Conditions, v1alpha1.ConditionReferencesResolved); c != nil && c.Reason == controlmodule.ReasonTagInvalid {
 			invalid = append(invalid, fmt.Sprintf("ControlModule %s: %s", controlModule.Name, c.Message))
 		}
+		withoutHoldValue = append(withoutHoldValue, effective.WithoutHoldValue(controlModule)...)
 		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
 		for _, conflict := range c.index.Conflicts(controlModule) {
 			if !seen[conflict] {
@@ -91,6 +94,10 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	}
 	f := c.factsOf(unit, modules)
 	f.live, f.invalid = true, invalid
+	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && leadsToRunning(last.Command) {
+		f.withoutHoldValue = withoutHoldValue
+		f.writtenElsewhere = c.index.WrittenElsewhere(key)
+	}
 	return f, nil
 }
 
@@ -137,6 +144,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		inState: c.unitAges.age(keyOf(unit), observedState{unit.UID, string(unit.Status.State), seconds(unit.Status.LastTransitionTime)}),
 	}
 	f.runtime = runtimeOf(c.runtimes.Report(keyOf(unit)), unit.Status.RuntimePodUID, c.clock.Since(c.started) < awaitLimit)
+	f.runtime.skipped = c.skippedOf(unit)
 	if f.runtime.inContact {
 		c.runtimesLost.forget(keyOf(unit))
 	} else {

@@ -198,7 +198,7 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 	return stored, nil
 }
 
-// announce logs a change of state and queues the Events.
+// announce logs a stored decision and queues the Events.
 func (c *Controller) announce(ctx context.Context, unit, stored *v1alpha1.Unit, d decision) {
 	c.newestUnits.remember(stored)
 	if before := unit.Status.State; before != stored.Status.State {
@@ -207,6 +207,8 @@ func (c *Controller) announce(ctx context.Context, unit, stored *v1alpha1.Unit, 
 			c.countHold(stored)
 		}
 	}
+	logCommand(ctx, unit, &d.status)
+	logHold(ctx, unit, d.status.Hold)
 	c.delayedEvents.add(stored, d.events)
 }
 
@@ -214,6 +216,7 @@ func (c *Controller) announce(ctx context.Context, unit, stored *v1alpha1.Unit, 
 func (c *Controller) forget(key types.NamespacedName) {
 	c.runtimes.Forget(key)
 	c.newestUnits.forget(key)
+	c.skipped.forget(key)
 	c.unitAges.forget(key)
 	c.losses.ages(key, nil)
 	c.runtimesLost.forget(key)

@@ -43,7 +43,8 @@ func (c *Controller) end(ctx context.Context, key types.NamespacedName, unit *v1
 	if !isActive(unit) || c.clock.Since(since) >= api.EndLimit {
 		return true, nil
 	}
-	if unit.Status.State == v1alpha1.UnitAborting {
+	// A Unit in Resetting may be Idle by now, and ABORT would write its hold values.
+	if unit.Status.State == v1alpha1.UnitAborting || unit.Status.State == v1alpha1.UnitResetting {
 		return false, nil
 	}
 	_, err := c.client.Units(key.Namespace).Command(ctx, key.Name, &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{

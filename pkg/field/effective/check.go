@@ -44,6 +44,8 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		return field.ErrorList{field.Invalid(path.Child("dataType"), r.DataType, "must be bool or an integer type for a watchdog")}
 	case t.Alarm != nil && r.DataType == v1alpha1.DataTypeString:
 		return field.ErrorList{field.Forbidden(path.Child("alarm"), "must be absent: the channel has dataType string, and a string has no limits")}
+	case t.Alarm != nil && t.Alarm.Deadband != nil && r.DataType == v1alpha1.DataTypeBool:
+		return field.ErrorList{field.Forbidden(path.Child("alarm", "deadband"), "must be absent: the channel has dataType bool. Use delay")}
 	}
 	var (
 		channel physical.Channel

@@ -44,12 +44,16 @@ func Stable(text string) string {
 
 // Bounded returns a stable text of at most Max bytes.
 func Bounded(text string) string {
-	text = Stable(text)
-	if len(text) <= Max {
+	return Cut(Stable(text), Max)
+}
+
+// Cut returns a text of at most limit bytes.
+func Cut(text string, limit int) string {
+	if len(text) <= limit {
 		return text
 	}
 
-	return strings.ToValidUTF8(text[:Max-len(more)], "") + more
+	return strings.ToValidUTF8(text[:limit-len(more)], "") + more
 }
 
 // Redacted returns a bounded text without the secrets of a bundle. Errors should not contain secrets. This is the last check (T-15).

@@ -71,6 +71,24 @@ func (c *Command) Create(ctx context.Context, name string, obj runtime.Object, v
 	if err := object.CheckRequestName(name, command.Name); err != nil {
 		return nil, err
 	}
+	if command.Spec.ID == "" {
+		command = command.DeepCopy()
+		command.Spec.ID = string(uuid.NewUUID())
+	}
+	result, err := c.submit(ctx, name, command, validate, options)
+	if !dryrun.IsDryRun(options.DryRun) {
+		logCommand(ctx, name, command.Spec, result, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// submit checks and records a command, and waits for its outcome.
+func (c *Command) submit(
+	ctx context.Context, name string, command *physical.UnitCommand, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (*physical.UnitCommand, error) {
 	if errs := validation.ValidateUnitCommand(command); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("UnitCommand"), name, errs)
 	}
@@ -78,17 +96,21 @@ func (c *Command) Create(ctx context.Context, name string, obj runtime.Object, v
 		return nil, err
 	}
 	spec := command.Spec
-	if spec.ID == "" {
-		spec.ID = string(uuid.NewUUID())
-	}
 	actor := actorOf(ctx)
+	var former *physical.UnitCommandRecord
 	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
+		former = obj.(*physical.Unit).Status.LastCommand.DeepCopy()
 		return accept(obj.(*physical.Unit), spec, actor, c.clock.Now())
 	})
 	if err != nil {
 		return nil, err
 	}
 	unit := changed.(*physical.Unit)
+	if former != nil && !dryrun.IsDryRun(options.DryRun) {
+		if current := findRecord(unit, former.ID); current != nil && current.Outcome != former.Outcome {
+			logSuperseded(ctx, name, current)
+		}
+	}
 	record := findRecord(unit, spec.ID)
 	if record != nil && record.Outcome == physical.CommandAccepted && !dryrun.IsDryRun(options.DryRun) {
 		if unit, record, err = c.await(ctx, unit, record); err != nil {
@@ -183,7 +205,7 @@ func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec phys
 		if reason == "" {
 			reason = "no reason was recorded"
 		}
-		return nil, refuse(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, allowedCommands(unit))
+		return nil, refuse(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, advice(unit, spec.Command))
 	}
 	return &physical.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name},
@@ -227,7 +249,7 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 		}
 	}
 	if !slices.ContainsFunc(states, func(state physical.UnitState) bool { return allows(state, spec.Command) }) {
-		return refuse(unit, "%s is not allowed in state %s; %s", spec.Command, status.State, allowedCommands(unit))
+		return refuse(unit, "%s is not allowed in state %s; %s", spec.Command, status.State, advice(unit, spec.Command))
 	}
 
 	if last != nil {
@@ -291,6 +313,14 @@ func allows(state physical.UnitState, command physical.UnitCommandName) bool {
 	}
 	_, ok := isa88.Next(isa88.State(state), isa88.Command(command))
 	return ok
+}
+
+// advice returns what a user can send instead of a refused command.
+func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
+	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
+		return "send STOP to write the hold values; " + allowedCommands(unit)
+	}
+	return allowedCommands(unit)
 }
 
 // allowedCommands lists the commands that the Unit's state allows, and explains the state.

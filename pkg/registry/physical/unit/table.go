@@ -2,10 +2,14 @@ package unit
 
 import (
 	"fmt"
+	"strings"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -18,7 +22,8 @@ func newTable(clock clock.PassiveClock) table {
 		{Name: "State", Description: "ISA-88 state.", Cell: func(u *physical.Unit) any { return string(u.Status.State) }},
 		{Name: "Since", Description: "Time since the last change of state.", Cell: func(u *physical.Unit) any { return since(table, u) }},
 		{Name: "Mode", Description: "ISA-88 mode.", Cell: func(u *physical.Unit) any { return string(u.Status.Mode) }},
-		{Name: "Hold", Description: "Why the Unit is held.", Cell: func(u *physical.Unit) any { return holdCause(u) }},
+		{Name: "Hold", Description: "Why the Unit is held, and why hold values are not confirmed.",
+			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{Name: "Alarms", Description: "Number of active alarms of tags.", Type: "integer", Cell: func(u *physical.Unit) any { return int64(u.Status.AlarmCount) }},
 		{Name: "Modules", Description: "IOModules that hold the Unit.", Wide: true, Cell: func(u *physical.Unit) any { return holdModules(u) }},
 		{Name: "Command", Description: "The last command, its sender and its outcome.", Wide: true, Cell: func(u *physical.Unit) any { return lastCommand(u) }},
@@ -28,10 +33,15 @@ func newTable(clock clock.PassiveClock) table {
 }
 
 func holdCause(u *physical.Unit) string {
-	if u.Status.Hold == nil {
-		return ""
+	var parts []string
+	if u.Status.Hold != nil {
+		parts = append(parts, string(u.Status.Hold.Cause))
 	}
-	return string(u.Status.Hold.Cause)
+	written := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+	if written != nil && written.Status != metav1.ConditionTrue {
+		parts = append(parts, written.Reason)
+	}
+	return strings.Join(parts, ",")
 }
 
 func holdModules(u *physical.Unit) string {

@@ -32,6 +32,14 @@ func TestTableOfUnits(t *testing.T) {
 			want: []any{"reactor", "Held", "60s", "Automatic", "IOModuleFault", int64(40), "plc1, plc2", "RESTART by ada: Refused", "reactor-0", "60m"},
 		},
 		{
+			name: "output without its hold value",
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
+				State: physical.UnitHeld, Mode: physical.UnitModeManual, Hold: &physical.UnitHold{Cause: "Operator"},
+				Conditions: []metav1.Condition{{Type: "HoldValuesWritten", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
+			}},
+			want: []any{"reactor", "Held", "<none>", "Manual", "Operator,HoldValuesNotKept", int64(0), "<none>", "<none>", "<none>", "60m"},
+		},
+		{
 			name: "idle",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle, Mode: physical.UnitModeManual}},
 			want: []any{"reactor", "Idle", "<none>", "Manual", "<none>", int64(0), "<none>", "<none>", "<none>", "60m"},

@@ -40,8 +40,7 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 	if err != nil {
 		return nil, false, err
 	}
-	old := &physical.UnitTags{ObjectMeta: metaOf(unit)}
-	obj, err := updated.UpdatedObject(ctx, old.DeepCopy())
+	obj, err := updated.UpdatedObject(ctx, &physical.UnitTags{ObjectMeta: metaOf(unit)})
 	if err != nil {
 		return nil, false, err
 	}
@@ -49,28 +48,37 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 	if !ok {
 		return nil, false, apierrors.NewBadRequest(fmt.Sprintf("not UnitTags: %T", obj))
 	}
-	if request.UID != "" && request.UID != unit.UID {
-		return nil, false, refuse(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
+	var outcomes []outcome
+	if err = t.check(ctx, unit, request, validate); err == nil {
+		outcomes, err = t.write(ctx, unit, request, options.DryRun)
 	}
-	if errs := validation.ValidateUnitTags(request); len(errs) > 0 {
-		return nil, false, apierrors.NewInvalid(physical.Kind("UnitTags"), name, errs)
+	if !dryrun.IsDryRun(options.DryRun) {
+		logWrites(ctx, name, request, outcomes, err)
 	}
-	if err := validate(ctx, request.DeepCopy(), old); err != nil {
-		return nil, false, err
-	}
-	if err := checkRunning(unit); err != nil {
-		return nil, false, err
-	}
-	if err := t.checkWrites(ctx, unit, request.Writes); err != nil {
-		return nil, false, err
-	}
-	if err := t.runtimes.Reach(ctx, unit); err != nil {
-		return nil, false, err
-	}
-	if err := t.write(ctx, unit, request, options.DryRun); err != nil {
+	if err != nil {
 		return nil, false, err
 	}
 	return &physical.UnitTags{ObjectMeta: metaOf(unit), Reason: request.Reason}, false, nil
+}
+
+// check returns why no value of a request may be sent, or nil.
+func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, admit rest.ValidateObjectUpdateFunc) error {
+	if request.UID != "" && request.UID != unit.UID {
+		return refuse(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
+	}
+	if errs := validation.ValidateUnitTags(request); len(errs) > 0 {
+		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
+	}
+	if err := admit(ctx, request.DeepCopy(), &physical.UnitTags{ObjectMeta: metaOf(unit)}); err != nil {
+		return err
+	}
+	if err := checkRunning(unit); err != nil {
+		return err
+	}
+	if err := t.checkWrites(ctx, unit, request.Writes); err != nil {
+		return err
+	}
+	return t.runtimes.Reach(ctx, unit)
 }
 
 // checkRunning refuses a write to a Unit that is not Running. In particular, users must not overwrite hold values.
@@ -188,8 +196,8 @@ func (t *Tags) profile(ctx context.Context, name string) (*v1alpha1.DeviceProfil
 }
 
 // write records the writes, sends them, and records their outcomes. After the first record it also continues if the client
-// disconnects, so that the outcomes are always recorded.
-func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) error {
+// disconnects, so that the outcomes are always recorded. It returns no outcomes if it sent nothing.
+func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]outcome, error) {
 	var at metav1.MicroTime
 	actor := actorOf(ctx)
 	uid := unit.UID
@@ -206,7 +214,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 		return err
 	})
 	if err != nil || dryrun.IsDryRun(dryRun) {
-		return err
+		return nil, err
 	}
 
 	ctx = context.WithoutCancel(ctx)
@@ -226,13 +234,13 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 		return nil
 	})
 	if failure := failureOf(unit, outcomes); failure != nil {
-		return failure
+		return outcomes, failure
 	}
 	// If the Unit no longer exists, the outcomes cannot be recorded.
 	if err != nil && !apierrors.IsNotFound(err) {
-		return apierrors.NewInternalError(fmt.Errorf("the values were written, but the server could not record it: %w", err))
+		return outcomes, apierrors.NewInternalError(fmt.Errorf("the values were written, but the server could not record it: %w", err))
 	}
-	return nil
+	return outcomes, nil
 }
 
 // recordPending adds writes to status.writes before they are sent. It returns their timestamp, which differs from those of

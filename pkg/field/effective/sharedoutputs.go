@@ -1,0 +1,90 @@
+package effective
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// TakenOutputs returns all tags of a Unit that have a hold value for an output of another tag. An output belongs to its oldest tag,
+// and to each other Unit for which inUse returns true.
+func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []api.TagKey {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.tagsWith(unit, func(o *output) bool {
+		if o.controlModule.Spec.Tags[o.tag].HoldValue == nil {
+			return false
+		}
+		return slices.ContainsFunc(x.writers[o.location], func(other *output) bool {
+			if !o.Overlaps(other.Output) {
+				return false
+			}
+			owner := other.writer().Unit
+			return byAge(other, o) < 0 || owner != unit.Name && inUse(owner)
+		})
+	})
+}
+
+// WrittenElsewhere returns the tags of a Unit whose endpoint and address a tag in another namespace writes, too.
+func (x *Index) WrittenElsewhere(unit types.NamespacedName) []api.TagKey {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	namespaces := sets.New[string]()
+	for key := range x.written {
+		if key.Namespace != unit.Namespace {
+			namespaces.Insert(key.Namespace)
+		}
+	}
+	return x.tagsWith(unit, func(o *output) bool {
+		name := o.controlModule.Spec.Tags[o.tag].IOModuleRef.Name
+		module := x.modules[types.NamespacedName{Namespace: unit.Namespace, Name: name}]
+		if hostPort, _ := Connection(&module.Spec); hostPort == "" {
+			return false // Each simulation is a separate device.
+		}
+		for namespace := range namespaces {
+			at := o.location
+			at.namespace = namespace
+			if slices.ContainsFunc(x.writers[at], func(other *output) bool { return o.Overlaps(other.Output) }) {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// tagsWith returns the tags of a Unit that have a matching output, in the order of Config.Tags.
+func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) []api.TagKey {
+	defer clear(x.channels)
+	var keys []types.NamespacedName
+	for key, controlModule := range x.controlModules {
+		if key.Namespace == unit.Namespace && controlModule.Spec.UnitRef.Name == unit.Name {
+			keys = append(keys, key)
+		}
+	}
+	slices.SortFunc(keys, byName)
+	var tags []api.TagKey
+	for _, key := range keys {
+		// x.written lacks the tags beyond maxConflicts.
+		for _, o := range x.outputsOf(x.controlModules[key]) {
+			if matches(o) {
+				tags = append(tags, o.writer().TagKey)
+			}
+		}
+	}
+	return slices.Compact(tags)
+}
+
+// WithoutHoldValue returns the tags that users can write and that HOLD does not write.
+func WithoutHoldValue(controlModule *v1alpha1.ControlModule) []api.TagKey {
+	var tags []api.TagKey
+	for _, tag := range tagsOf(controlModule) {
+		if tag.writes() && tag.HoldValue == nil && !tag.Watchdog {
+			tags = append(tags, tag.TagKey)
+		}
+	}
+	return tags
+}

@@ -62,7 +62,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	r := runtime.New(runtime.Options{
 		Open: func(m runtime.Module) (driver.Device, error) {
 			if m.Shared {
-				return viaProbes.open(m.Probe, m.UID), nil
+				return viaProbes.open(m.Probe, m.UID, &m.Spec), nil
 			}
 			return drivers.Open(m.Spec)
 		},

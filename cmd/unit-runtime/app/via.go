@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
@@ -27,7 +28,7 @@ type via struct {
 }
 
 // open returns the device of a module through its probe at address.
-func (p *probes) open(address, uid string) driver.Device {
+func (p *probes) open(address, uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := p.opened[address]
@@ -37,7 +38,7 @@ func (p *probes) open(address, uid string) driver.Device {
 		p.opened[address] = v
 	}
 	v.users++
-	return &viaDevice{Device: v.probe.Open(uid), closed: func() { p.release(address) }}
+	return &viaDevice{Device: v.probe.Open(uid, spec), closed: func() { p.release(address) }}
 }
 
 // release closes a probe that no module uses any longer.

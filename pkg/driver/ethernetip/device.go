@@ -1,16 +1,20 @@
 package ethernetip
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // attributeStatus is the status of the Identity object.
@@ -24,7 +28,10 @@ type device struct {
 	declared     []driver.Channel
 	// boolArrays are the paths of known BOOL arrays.
 	boolArrays sync.Map
-	release    func()
+	// answers is true if the device responded to the last request of this module.
+	answers atomic.Bool
+	tracker *silence.Tracker
+	release func()
 }
 
 // checkChannel returns an error if the channel can never be read.
@@ -40,7 +47,17 @@ func checkChannel(channel driver.Channel) error {
 
 // Check implements driver.Device. It reads the first declared channel and then the status of the Identity object, within one request
 // timeout. With identityOnly, it only reads the identity.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) {
+func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
+
+// otherCheck implements silence.Device.
+func (d *device) otherCheck(int, []driver.Channel) silence.Check {
+	if d.identityOnly || len(d.declared) == 0 {
+		return nil
+	}
+	return d.checkStatus
+}
+
+func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	if d.identityOnly {
 		id, err := d.endpoint.listIdentity(ctx, d)
 		if err != nil {
@@ -55,13 +72,16 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	channel := d.declared[0]
 	// The first element of an array is sufficient.
 	channel.Count = 0
-	_, err := driver.ReadOne(ctx, d, channel)
+	samples, err := d.readAll(ctx, []driver.Channel{channel})
+	if err == nil && samples[0].Err != nil {
+		err = samples[0].Err
+	}
 	refused, ok := errors.AsType[*driver.Error](err)
 	if err != nil && (!ok || !refused.Answered) {
 		return driver.Answer{}, err
 	}
 	// The device has responded. The status is additional information.
-	ctx, cancel := context.WithDeadline(ctx, started.Add(d.timeout))
+	ctx, cancel := context.WithDeadline(ctx, started.Add(call.Timeout(ctx, d.timeout)))
 	defer cancel()
 	answer, statusErr := d.checkStatus(ctx)
 	if statusErr != nil {
@@ -154,6 +174,9 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return partOfAttributeError(channel)
 	}
 	v, err := d.read(ctx, at, channel.DataType)
+	if assumed := assumedValue(at, cmp.Or(channel.DataType, driver.TypeOf(value))); assumed != nil && d.tracker.WritesUnread(ctx, err) {
+		v, err = assumed, nil
+	}
 	if err != nil {
 		return err
 	}
@@ -201,6 +224,16 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return &driver.Error{Reason: e.Reason, Answered: true, Err: fmt.Errorf("channel %q: the device cannot change one bit (Read-Modify-Write Tag): %w", channel.Name, e.Err)}
 	}
 	return err
+}
+
+// assumedValue returns a whole tag of type t without reading it, or nil. The device refuses a write with a wrong type.
+func assumedValue(at address.Address, t driver.DataType) *locatedValue {
+	code := uint16(attributeTypes[t])
+	e, ok := elementaryOf(code)
+	if !ok || t == driver.String || at.Attribute || at.Bit != address.NoBit || at.MayBeBool(t) {
+		return nil
+	}
+	return &locatedValue{address: at, place: at, dataType: t, tagRead: &tagRead{reading: reading{code: code, data: make([]byte, e.size)}}}
 }
 
 // checkString returns an error unless the structure has only the members of a string, LEN and DATA, because a text overwrites all members.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
@@ -674,9 +675,9 @@ func TestModuleWithoutTurnIsNotMeasured(t *testing.T) {
 		drv := newDriver()
 		a, b := open(t, drv, Config{Endpoint: dev.Endpoint()}), open(t, drv, Config{Endpoint: dev.Endpoint()})
 		mustCheck(t, a)
-		a.endpoint.turns <- struct{}{}
+		_ = a.endpoint.line.Acquire(t.Context(), line.Request{Class: line.Healthy})
 		mustFail(t, b, driver.ReasonNotMeasured)
-		<-a.endpoint.turns
+		a.endpoint.line.Release()
 		mustCheck(t, b)
 	})
 }

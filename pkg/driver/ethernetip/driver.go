@@ -2,6 +2,7 @@ package ethernetip
 
 import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // Driver opens devices. Devices with the same host:port and route share a connection.
@@ -48,6 +49,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		}
 		dev.declared = append(dev.declared, channel)
 	}
+	dev.tracker = silence.NewTracker(silence.Device{Timeout: dev.timeout, Read: dev.readAll, Check: dev.check, OtherCheck: dev.otherCheck})
 
 	k := key{address: address, route: string(route), identityOnly: c.IdentityOnly}
 	if c.IdentityOnly {

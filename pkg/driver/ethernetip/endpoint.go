@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 const (
@@ -38,8 +41,7 @@ type endpoint struct {
 	turnToConnect driver.Turn
 	// serial is our serial number as an originator of connections.
 	serial uint32
-	// turns has one element while an exchange runs.
-	turns chan struct{}
+	line   line.Line
 
 	// The following fields belong to the current exchange.
 	conn        net.Conn
@@ -76,14 +78,13 @@ func newEndpoint(address, path string, route []byte, d *Driver) *endpoint {
 		dial:     d.dial,
 		connects: d.connects,
 		serial:   d.serial,
-		turns:    make(chan struct{}, 1),
 	}
 }
 
 // Shutdown waits for the current exchange and closes the connection.
 func (e *endpoint) Shutdown() {
-	e.turns <- struct{}{}
-	defer func() { <-e.turns }()
+	_ = e.line.Acquire(context.Background(), line.Request{Class: line.Healthy})
+	defer e.line.Release()
 	if e.conn != nil && e.silentSince.IsZero() {
 		e.closeSession()
 	}
@@ -173,41 +174,55 @@ func (e *endpoint) listIdentity(ctx context.Context, d *device) (id identity, er
 // run waits for other exchanges to end and runs q. The timeout of d starts after the wait.
 func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 	waiting := time.Now()
-	waitCtx, cancel := context.WithTimeout(ctx, d.timeout*3/2)
+	timeout := call.Timeout(ctx, d.timeout)
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
+	waitCtx, cancel := context.WithTimeout(ctx, timeout*3/2)
 	defer cancel()
-	select {
-	case e.turns <- struct{}{}:
-	case <-waitCtx.Done():
+	request := line.Request{
+		Class:     line.ClassOf(ctx, q.writes, false),
+		Timeout:   timeout,
+		Risky:     silence.IsTrial(ctx) || !d.answers.Load(),
+		Interrupt: interrupt,
+	}
+	if e.line.Acquire(waitCtx, request) != nil {
 		if ctx.Err() != nil {
 			return driver.LinkError(ctx.Err(), "waiting for %s", e.address)
 		}
-		if err := e.recentFailure(d, waiting); err != nil {
+		if err := e.recentFailure(ctx, d, waiting); err != nil {
 			return err
 		}
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no turn on the line to %s", e.address)}
 	}
-	defer func() { <-e.turns }()
+	defer e.line.Release()
 	if err := ctx.Err(); err != nil {
 		return driver.LinkError(err, "waiting for %s", e.address)
 	}
-	if err := e.recentFailure(d, waiting); err != nil {
+	if err := e.recentFailure(ctx, d, waiting); err != nil {
 		return err
 	}
 
 	err := e.send(ctx, d, q)
-	if ctx.Err() == nil {
+	d.answers.Store(err == nil || err.Answered)
+	if ctx.Err() == nil && (err == nil || !silence.IsTrial(ctx)) {
 		e.recordResult(d, err)
 	}
 	if err == nil {
 		// A nil *driver.Error would be a non-nil error.
 		return nil
 	}
+	if interruption := line.Interruption(ctx, q.writes, err); interruption != nil {
+		return interruption
+	}
 	return err
 }
 
 // recentFailure returns the failure of another module on the same device, if it happened while d waited or immediately before. Otherwise
 // each module would need a timeout to find the same failure. A module never gets its own failure.
-func (e *endpoint) recentFailure(d *device, waiting time.Time) error {
+func (e *endpoint) recentFailure(ctx context.Context, d *device, waiting time.Time) error {
+	if driver.IsForHold(ctx) || silence.IsTrial(ctx) {
+		return nil
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f := e.failure
@@ -233,7 +248,15 @@ func (e *endpoint) recordResult(d *device, err *driver.Error) {
 
 // send connects if necessary and runs an exchange. The device may have closed an unused connection. Only then does send try once more.
 func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Error {
-	deadline := time.Now().Add(d.timeout)
+	timeout := call.Timeout(ctx, d.timeout)
+	deadline := time.Now().Add(timeout)
+	// step returns the deadline of the next request. For a hold, connecting does not use up the time of the later requests.
+	step := func() time.Time {
+		if driver.IsForHold(ctx) {
+			deadline = time.Now().Add(timeout)
+		}
+		return deadline
+	}
 	for {
 		used := e.conn != nil
 		sent := false
@@ -244,12 +267,20 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				}
 			}
 			if q.layer == overCIP {
-				if err = e.establish(ctx, deadline); err != nil {
+				if err = e.establish(ctx, step); err != nil {
+					return err
+				}
+			}
+			if q.writes {
+				if err = call.MayWrite(ctx); err != nil {
 					return err
 				}
 			}
 			sent = true
-			return q.do(ctx, deadline)
+			if silence.IsTrial(ctx) {
+				return q.do(ctx, time.Now().Add(silence.Wait(ctx, d.timeout)))
+			}
+			return q.do(ctx, step())
 		}()
 		if err == nil {
 			return nil
@@ -263,7 +294,7 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 		}
 		again := used && failure.Reason == driver.ReasonConnectionLost && (!sent || !q.writes || isForgotten(err))
 		if !typed || again {
-			e.afterFailure(d, sent, err)
+			e.afterFailure(timeout, sent, err)
 		}
 		if again && time.Now().Before(deadline) {
 			e.drop()
@@ -279,18 +310,18 @@ func isForgotten(err error) bool {
 	return ok && refused == statusInvalidSession
 }
 
-// silence is the error of a request without any reply.
-type silence struct{ error }
+// noReplyError is the error of a request without any reply.
+type noReplyError struct{ error }
 
 // Unwrap returns the cause.
-func (s silence) Unwrap() error { return s.error }
+func (s noReplyError) Unwrap() error { return s.error }
 
 // afterFailure closes the connection, except after the first timeout without any reply, because a late reply is recognized by its number.
 // After a second timeout, the device may have lost the connection.
-func (e *endpoint) afterFailure(d *device, sent bool, err error) {
-	_, silent := errors.AsType[silence](err)
+func (e *endpoint) afterFailure(timeout time.Duration, sent bool, err error) {
+	_, silent := errors.AsType[noReplyError](err)
 	silent = silent && sent && driver.LinkReason(err) == driver.ReasonTimeout
-	if silent && (e.silentSince.IsZero() || time.Since(e.silentSince) < d.timeout*19/10) {
+	if silent && (e.silentSince.IsZero() || time.Since(e.silentSince) < timeout*19/10) {
 		return
 	}
 	e.drop()
@@ -304,10 +335,10 @@ func (e *endpoint) afterFailure(d *device, sent bool, err error) {
 // connect dials and returns the deadline for the request.
 func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, err error) {
 	e.mu.Lock()
-	unreachable := e.unreachable
+	unreachable := e.unreachable && !driver.IsForHold(ctx)
 	e.mu.Unlock()
 
-	deadline = time.Now().Add(d.timeout)
+	deadline = time.Now().Add(call.Timeout(ctx, d.timeout))
 	waitCtx, cancel := context.WithDeadline(ctx, deadline)
 	place, err := e.connects.Acquire(waitCtx, e.address, unreachable, &e.turnToConnect)
 	cancel()
@@ -316,7 +347,7 @@ func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, 
 	}
 	defer place.Release()
 	if !unreachable {
-		deadline = time.Now().Add(d.timeout)
+		deadline = time.Now().Add(call.Timeout(ctx, d.timeout))
 	}
 
 	dialCtx, cancel := context.WithDeadline(ctx, deadline)
@@ -335,9 +366,9 @@ func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, 
 }
 
 // establish opens the session and the CIP connection if they are missing or too old.
-func (e *endpoint) establish(ctx context.Context, deadline time.Time) error {
+func (e *endpoint) establish(ctx context.Context, deadline func() time.Time) error {
 	if e.session == 0 {
-		f, err := e.roundTrip(ctx, frame{command: commandRegisterSession, data: []byte{1, 0, 0, 0}}, deadline, nil)
+		f, err := e.roundTrip(ctx, frame{command: commandRegisterSession, data: []byte{1, 0, 0, 0}}, deadline(), nil)
 		if err != nil {
 			return fmt.Errorf("registering a session: %w", err)
 		}
@@ -351,12 +382,12 @@ func (e *endpoint) establish(ctx context.Context, deadline time.Time) error {
 	}
 	if e.cip != nil {
 		// The device may already have closed it.
-		if _, err := e.unconnected(ctx, e.forwardClose(), deadline); err != nil {
+		if _, err := e.unconnected(ctx, e.forwardClose(), deadline()); err != nil {
 			return fmt.Errorf("closing an idle connection: %w", err)
 		}
 		e.cip = nil
 	}
-	return e.openConnection(ctx, deadline)
+	return e.openConnection(ctx, deadline())
 }
 
 // unconnected sends a CIP request without a CIP connection, for example to the connection manager.
@@ -471,7 +502,7 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 			if e.silentSince.IsZero() && !errors.Is(ctx.Err(), context.Canceled) {
 				e.silentSince = sent
 			}
-			return frame{}, silence{err}
+			return frame{}, noReplyError{err}
 		}
 		e.silentSince = time.Time{}
 		if answer.command == commandNOP {

@@ -66,6 +66,10 @@ func (l *locatedValue) isWord() bool {
 // Read implements driver.Device. It reads as many tags per packet as the connection allows, or single tags if the device refuses that.
 // Channels without a data type have the type in the device.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+	return d.tracker.Read(ctx, channels)
+}
+
+func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	samples := make([]driver.Sample, len(channels))
 	values := make([]*locatedValue, 0, len(channels))
 	indexes := make([]int, 0, len(channels))

@@ -13,6 +13,7 @@ import (
 	"github.com/goburrow/modbus"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
@@ -52,6 +53,7 @@ type device struct {
 	channels func() []declaredChannel
 	verify   bool
 	joins    joins
+	tracker  *silence.Tracker
 	plans    *plans
 	release  func()
 }
@@ -68,7 +70,36 @@ type request struct {
 }
 
 // Check implements driver.Device. It reads the first declared channel, or holding register 0.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) {
+func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
+
+// otherCheck implements silence.Device. It reads only addresses that users have named, because some devices stop working when they are
+// asked for a missing register.
+func (d *device) otherCheck(n int, channels []driver.Channel) silence.Check {
+	var others []request
+	for _, channel := range channels {
+		r, err := d.request(channel)
+		if err != nil || channel.Access == driver.AccessWrite || runOf(r) == runOf(d.probe) {
+			continue
+		}
+		if _, inModel := address.ModelOf(r.Table); !inModel {
+			others = append(others, r)
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	// Silent addresses are often neighbours, so take turns from the end and from the middle.
+	back := n/2 + n%2*(len(others)/2)
+	other := others[len(others)-1-back%len(others)]
+	return func(ctx context.Context) (driver.Answer, error) {
+		if _, err := d.read(ctx, other); !answered(err) {
+			return driver.Answer{}, err
+		}
+		return d.describeLoad(driver.Answer{Health: driver.HealthNormal}), nil
+	}
+}
+
+func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	var err error
 	if _, ok := address.ModelOf(d.probe.Table); ok {
 		err = d.checkModel(ctx)

@@ -427,13 +427,13 @@ func TestLateReplyRestoresTimeout(t *testing.T) {
 		mustCheck(t, d)
 		dev.DelayNext(timeout * 3 / 2)
 		mustFail(t, d, driver.ReasonTimeout)
-		if got := d.endpoint.slot(d); got != timeout/2 {
+		if got := d.endpoint.slot(t.Context(), d); got != timeout/2 {
 			t.Errorf("after a timeout: have a slot of %s, want half the timeout for each of two units", got)
 		}
 		// The late reply arrives after half of the neighbour's timeout.
 		_, _ = check(t, neighbour)
 		mustCheck(t, neighbour)
-		if got := d.endpoint.slot(d); got != timeout {
+		if got := d.endpoint.slot(t.Context(), d); got != timeout {
 			t.Errorf("after the late reply: have a slot of %s, want the whole timeout", got)
 		}
 	})

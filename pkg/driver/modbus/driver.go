@@ -2,9 +2,11 @@ package modbus
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // Driver opens devices. Devices with the same host:port share a connection.
@@ -79,6 +81,14 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 			return nil, err
 		}
 	}
+	dev.tracker = silence.NewTracker(silence.Device{
+		Timeout: dev.timeout,
+		Read:    dev.readAll,
+		Check:   dev.check,
+		OtherCheck: func(n int, wanted []driver.Channel) silence.Check {
+			return dev.otherCheck(n, slices.Concat(c.Channels, wanted))
+		},
+	})
 
 	e, release := d.endpoints.Acquire(at, func() *endpoint {
 		d.opened++

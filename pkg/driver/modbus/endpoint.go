@@ -11,6 +11,9 @@ import (
 	"github.com/goburrow/modbus"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 const (
@@ -37,17 +40,27 @@ type unit struct {
 	slow bool
 	// blockingTime is how long the unit blocked the line when it last did not respond. Gateways wait for a missing unit.
 	blockingTime time.Duration
-	// quietAt is when late replies can no longer come. Only Modbus RTU needs it, because its replies have no number.
-	quietAt time.Time
+	// answers is true if the unit responded to the last request. answersHolds ignores requests with less than the default timeout.
+	answers, answersHolds bool
+	// misses is the number of unanswered requests since the last response.
+	misses int
+	// missed has the last unanswered request of each function. Only Modbus RTU needs it, because its replies have no number.
+	missed map[byte]missedRequest
 	// models has its own lock.
 	models models
+}
+
+// missedRequest is a request whose reply may still come.
+type missedRequest struct {
+	sent    time.Time
+	timeout time.Duration
 }
 
 // endpoint is the connection to a host:port and the line behind it.
 //
 // A silent unit blocks the line for its timeout. These rules keep the other units connected, and still detect in time that the whole
 // endpoint is silent:
-//   - Units that responded last time go first.
+//   - Holds go first, and always get their full timeout. Units that responded last time go next.
 //   - After a unit has failed, all silent or doubtful units share one timeout.
 //   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout.
 //   - If a request gets no turn, that counts against the device only if nothing behind the endpoint responded meanwhile.
@@ -65,7 +78,7 @@ type endpoint struct {
 	connects *driver.ConnectLimit
 	// turnToConnect is the endpoint's position among all that wait for a place to connect.
 	turnToConnect driver.Turn
-	line          line
+	line          line.Line
 
 	// Only the holder of the line may use these fields.
 	framer      framer
@@ -97,9 +110,10 @@ type endpoint struct {
 	// unreachable is true if the last dial failed, or the connection was closed because of silence.
 	unreachable bool
 	dialFailure struct {
-		by  *device
-		at  time.Time
-		err *driver.Error
+		by   *device
+		at   time.Time
+		err  *driver.Error
+		hold bool
 	}
 }
 
@@ -122,7 +136,7 @@ func (e *endpoint) attach(d *device, id byte) *unit {
 	defer e.mu.Unlock()
 	u := e.units[id]
 	if u == nil {
-		u = &unit{id: id}
+		u = &unit{id: id, missed: map[byte]missedRequest{}}
 		e.units[id] = u
 	}
 	u.devices++
@@ -142,8 +156,8 @@ func (e *endpoint) detach(d *device, u *unit) {
 
 // Shutdown waits for the line and closes the connection.
 func (e *endpoint) Shutdown() {
-	_ = e.line.acquire(context.Background(), healthy, nil)
-	defer e.line.release()
+	_ = e.line.Acquire(context.Background(), line.Request{Class: line.Healthy})
+	defer e.line.Release()
 	e.drop()
 }
 
@@ -165,20 +179,31 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	if d.otherFraming() {
 		return driver.ConfigurationError("spec.modbus.framing is %s, but other modules at %s use another one. All modules of one endpoint need the same framing", e.framing, e.address)
 	}
-	if err := e.awaitQuiet(ctx, d.unit); err != nil {
+	if err := e.awaitQuiet(ctx, d, q); err != nil {
 		return err
 	}
+	q.optional = q.optional || silence.IsTrial(ctx)
+	ctx, interrupt := context.WithCancelCause(ctx)
+	defer interrupt(nil)
 	waiting := time.Now()
-	if err := e.takeTurn(ctx, d, waiting); err != nil {
+	if err := e.takeTurn(ctx, d, q, interrupt); err != nil {
 		return err
 	}
-	defer e.line.release()
-	if err := e.recentDialFailure(d, waiting); err != nil {
+	defer e.line.Release()
+	if err := e.recentDialFailure(ctx, d, waiting); err != nil {
+		return err
+	}
+	// The unit may have missed another request meanwhile.
+	if err := e.awaitQuiet(ctx, d, q); err != nil {
 		return err
 	}
 
 	err := e.send(ctx, d, q)
-	if d.closeAfterPoll && !q.more && !e.line.hasWaiters() {
+	e.recordAnswer(ctx, d, q, err)
+	if interruption := line.Interruption(ctx, q.writes, err); interruption != nil {
+		err = interruption
+	}
+	if d.closeAfterPoll && !q.more && !e.line.HasWaiters() {
 		e.drop()
 	}
 	return err
@@ -186,27 +211,32 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 
 // takeTurn waits for the line, as long as ctx leaves time for the request. Waiting does not count against the device, unless the whole
 // endpoint is silent meanwhile.
-func (e *endpoint) takeTurn(ctx context.Context, d *device, waiting time.Time) error {
+func (e *endpoint) takeTurn(ctx context.Context, d *device, q query, interrupt context.CancelCauseFunc) error {
+	waiting := time.Now()
+	hold := driver.IsForHold(ctx)
 	waitCtx, cancel := ctx, context.CancelFunc(func() {})
 	if deadline, ok := ctx.Deadline(); ok {
 		// With less than its full time, the request could time out although the device works.
-		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(d.timeout, time.Until(deadline)/2)))
+		waitCtx, cancel = context.WithDeadline(ctx, deadline.Add(-min(call.Timeout(ctx, d.timeout), time.Until(deadline)/2)))
 	}
 	defer cancel()
 	hopeless := func() bool {
-		return time.Since(e.listeningSince(waiting)) >= d.timeout*3/2 && e.nothingAnsweredSince(waiting)
+		return !hold && time.Since(e.listeningSince(waiting)) >= d.timeout*3/2 && e.nothingAnsweredSince(waiting)
 	}
 	var err error
 	for {
 		// A gateway still works on requests that have timed out, so requests to silent units would pile up.
-		if !e.awaitGateway(waitCtx, d.unit, hopeless) {
-			err = errHopeless
+		if !hold && !e.awaitGateway(waitCtx, d.unit, hopeless) {
+			err = line.ErrHopeless
 			break
 		}
-		if err = e.line.acquire(waitCtx, e.class(d.unit), hopeless); err != nil || !e.mustAwaitGateway(d.unit) {
+		request := e.lineRequest(ctx, d, q)
+		request.Hopeless = hopeless
+		request.Interrupt = interrupt
+		if err = e.line.Acquire(waitCtx, request); err != nil || hold || !e.mustAwaitGateway(d.unit) {
 			break
 		}
-		e.line.release()
+		e.line.Release()
 	}
 	switch {
 	case err == nil:
@@ -220,12 +250,12 @@ func (e *endpoint) takeTurn(ctx context.Context, d *device, waiting time.Time) e
 }
 
 // mustAwaitGateway reports whether u is silent and the gateway still works on older requests. A late reply can change this at any time.
-func (e *endpoint) mustAwaitGateway(u *unit) bool { return e.busyFor() > 0 && e.class(u) == suspect }
+func (e *endpoint) mustAwaitGateway(u *unit) bool { return e.busyFor() > 0 && e.isSuspect(u) }
 
 // awaitGateway waits while mustAwaitGateway is true. It returns false if ctx ends or waiting is hopeless.
 func (e *endpoint) awaitGateway(ctx context.Context, u *unit, hopeless func() bool) bool {
 	for e.mustAwaitGateway(u) {
-		if hopeless() || !sleepUntil(ctx, time.Now().Add(min(e.busyFor(), hopelessPeriod))) {
+		if hopeless() || !sleepUntil(ctx, time.Now().Add(min(e.busyFor(), line.LookPeriod))) {
 			return false
 		}
 	}
@@ -233,9 +263,22 @@ func (e *endpoint) awaitGateway(ctx context.Context, u *unit, hopeless func() bo
 }
 
 // awaitQuiet waits until late replies of the unit can no longer come.
-func (e *endpoint) awaitQuiet(ctx context.Context, u *unit) error {
+func (e *endpoint) awaitQuiet(ctx context.Context, d *device, q query) error {
+	u := d.unit
+	var quietAt time.Time
 	e.mu.Lock()
-	quietAt := u.quietAt
+	for function, missed := range u.missed {
+		if driver.IsForHold(ctx) {
+			// A hold waits only for replies that look like its own. The timeout of the missed request may be far too short or too long.
+			if function != q.pdu.FunctionCode {
+				continue
+			}
+			missed.timeout = min(max(missed.timeout, defaultTimeout), call.Timeout(ctx, d.timeout))
+		}
+		if at := missed.sent.Add(missed.timeout * 3 / 2); at.After(quietAt) {
+			quietAt = at
+		}
+	}
 	e.mu.Unlock()
 	if !sleepUntil(ctx, quietAt) {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("unit %d at %s may still respond to an older request", u.id, e.address)}
@@ -263,29 +306,61 @@ func sleepUntil(ctx context.Context, t time.Time) bool {
 func (e *endpoint) disconnectAfterPoll(d *device) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
-	if d.closeAfterPoll && e.line.acquire(ctx, healthy, nil) == nil {
+	if d.closeAfterPoll && e.line.Acquire(ctx, line.Request{Class: line.Healthy}) == nil {
 		e.drop()
-		e.line.release()
+		e.line.Release()
 	}
 }
 
-// class returns the queue in which u waits.
-func (e *endpoint) class(u *unit) int {
+func (e *endpoint) isSuspect(u *unit) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if u.suspect {
-		return suspect
+	return u.suspect
+}
+
+// lineRequest describes a query for the line.
+func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Request {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	suspect := d.unit.suspect
+	if driver.IsForHold(ctx) {
+		suspect = !d.unit.answersHolds
 	}
-	return healthy
+	return line.Request{
+		Class:   line.ClassOf(ctx, q.writes, suspect),
+		Timeout: call.Timeout(ctx, d.timeout),
+		Usual:   d.cost,
+		Misses:  d.unit.misses,
+		Risky:   !d.unit.answers || q.optional,
+	}
+}
+
+// recordAnswer records whether the unit responded, also if its request was interrupted.
+func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case answered(err):
+		d.unit.answers = true
+		d.unit.misses = 0
+		d.unit.answersHolds = true
+	case silence.Is(err) && !q.optional:
+		d.unit.answers = false
+		d.unit.misses++
+		d.unit.answersHolds = d.unit.answersHolds && call.Timeout(ctx, d.timeout) < defaultTimeout
+	}
 }
 
 // slot returns how long d may use the line.
-func (e *endpoint) slot(d *device) time.Duration {
+func (e *endpoint) slot(ctx context.Context, d *device) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if d.unit.slow || !d.unit.suspect && !e.inDoubt || e.framing == FramingRTU {
+	if e.framing == FramingRTU {
 		// In Modbus RTU, late replies have no number, so they cannot show that a unit is slow.
-		return d.timeout
+		return call.Timeout(ctx, d.timeout)
+	}
+	if d.unit.slow || !d.unit.suspect && !e.inDoubt || driver.IsForHold(ctx) {
+		return silence.Wait(ctx, d.timeout)
 	}
 	sharers := 0
 	for _, u := range e.units {
@@ -316,11 +391,14 @@ func (e *endpoint) listeningSince(t time.Time) time.Time {
 
 // recentDialFailure returns the dial failure of another device while d waited, or just before. It is valid for all devices of the endpoint,
 // so that they do not each wait for a timeout. A device never counts its own failure twice.
-func (e *endpoint) recentDialFailure(d *device, waiting time.Time) error {
+func (e *endpoint) recentDialFailure(ctx context.Context, d *device, waiting time.Time) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f := e.dialFailure
 	if !e.unreachable || f.err == nil || f.by == d {
+		return nil
+	}
+	if driver.IsForHold(ctx) && (!f.hold || f.at.Before(waiting) || f.by.timeout < d.timeout) {
 		return nil
 	}
 	if f.at.Before(waiting) && time.Since(f.at) > d.timeout/10 {
@@ -410,7 +488,7 @@ func (e *endpoint) busyFor() time.Duration {
 
 // send connects if necessary, and sends one request. A device may have closed an unused connection. Only then the request is sent again.
 func (e *endpoint) send(ctx context.Context, d *device, q query) error {
-	slot := e.slot(d)
+	slot := e.slot(ctx, d)
 	busy := e.busyFor()
 	deadline := time.Now().Add(slot + busy)
 	for {
@@ -436,6 +514,11 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			}
 			deadline = time.Now().Add(slot)
 		}
+		if q.writes {
+			if err := call.MayWrite(ctx); err != nil {
+				return err
+			}
+		}
 		sent := time.Now()
 		untouched, err := e.roundTrip(ctx, d, q, deadline, slot)
 		if err != nil && used && untouched && !q.writes && driver.LinkReason(err) == driver.ReasonConnectionLost {
@@ -447,14 +530,14 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			return nil
 		}
 		if !q.writes && errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) < slot*9/10 {
-			e.afterFailure(d, untouched, err)
+			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
 			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no time for a response: the line to %s was busy", e.address)}
 		}
 		failure := driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
 		if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
 			failure = exceptionError(exception)
 		} else {
-			e.afterFailure(d, untouched, err)
+			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
 		}
 		if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
 			e.recordResult(d, slot, time.Since(sent), failure)
@@ -465,18 +548,18 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 
 // afterFailure closes the connection, except after a clean timeout: late replies are recognized by their transaction ID, and other units
 // keep their connection. After two timeouts without any reply, it closes the connection too, because the peer may have lost it.
-func (e *endpoint) afterFailure(d *device, untouched bool, err error) {
-	silence := untouched && driver.LinkReason(err) == driver.ReasonTimeout
-	if silence && e.framing == FramingRTU {
+func (e *endpoint) afterFailure(timeout time.Duration, untouched bool, err error) {
+	silent := untouched && driver.LinkReason(err) == driver.ReasonTimeout
+	if silent && e.framing == FramingRTU {
 		// A late reply could be taken for the reply to a newer request.
 		e.drop()
 		return
 	}
-	if silence && time.Since(e.silentSince)-e.busyFor() < d.timeout*19/10 {
+	if silent && time.Since(e.silentSince)-e.busyFor() < timeout*19/10 {
 		return
 	}
 	e.drop()
-	if silence {
+	if silent {
 		e.mu.Lock()
 		e.unreachable = true
 		e.mu.Unlock()
@@ -486,10 +569,10 @@ func (e *endpoint) afterFailure(d *device, untouched bool, err error) {
 // connect dials and returns the deadline for the request.
 func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, err error) {
 	e.mu.Lock()
-	unreachable := e.unreachable
+	unreachable := e.unreachable && !driver.IsForHold(ctx)
 	e.mu.Unlock()
 
-	deadline = time.Now().Add(d.timeout)
+	deadline = time.Now().Add(call.Timeout(ctx, d.timeout))
 	waitCtx, cancel := context.WithDeadline(ctx, deadline)
 	place, err := e.connects.Acquire(waitCtx, e.address, unreachable, &e.turnToConnect)
 	cancel()
@@ -498,7 +581,7 @@ func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, 
 	}
 	defer place.Release()
 	if !unreachable {
-		deadline = time.Now().Add(d.timeout)
+		deadline = time.Now().Add(call.Timeout(ctx, d.timeout))
 	}
 
 	dialCtx, cancel := context.WithDeadline(ctx, deadline)
@@ -512,6 +595,7 @@ func (e *endpoint) connect(ctx context.Context, d *device) (deadline time.Time, 
 		if ctx.Err() == nil {
 			e.unreachable = true
 			e.dialFailure.by, e.dialFailure.at, e.dialFailure.err = d, time.Now(), failure
+			e.dialFailure.hold = driver.IsForHold(ctx)
 		}
 		return deadline, failure
 	}
@@ -553,7 +637,7 @@ func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, deadline t
 	if err != nil {
 		return true, err
 	}
-	transport := transporter{endpoint: e, ctx: ctx, deadline: deadline, slot: slot, timeout: d.timeout, unit: d.unit}
+	transport := transporter{endpoint: e, ctx: ctx, deadline: deadline, slot: slot, timeout: call.Timeout(ctx, d.timeout), unit: d.unit}
 	adu, err := transport.Send(request)
 	if err != nil {
 		return transport.read == 0, err
@@ -634,7 +718,7 @@ func (t *transporter) noReply(request []byte, sent time.Time) {
 	}
 	if e.framing == FramingRTU {
 		e.mu.Lock()
-		t.unit.quietAt = sent.Add(t.timeout * 3 / 2)
+		t.unit.missed[request[1]] = missedRequest{sent, t.timeout}
 		e.mu.Unlock()
 		return
 	}

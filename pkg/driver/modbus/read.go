@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
@@ -44,7 +45,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 	if !driver.IsReadOnce(ctx) {
 		d.endpoint.recordUse(d)
 	}
-	return d.readAll(ctx, channels)
+	return d.tracker.Read(ctx, channels)
 }
 
 func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -186,7 +187,7 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 // answersSmallerRead reports whether a device responds to the first channel of a block after it ignored the whole block. Some devices
 // ignore reads that are too long. If the device has answered this block before, the timeout is a problem of the link.
 func (d *device) answersSmallerRead(ctx context.Context, block []span, r request, err error) bool {
-	if len(block) == 1 || driver.ReasonOf(err) != driver.ReasonTimeout || ctx.Err() != nil || d.joins.wasReadWhole(r) {
+	if len(block) == 1 || driver.ReasonOf(err) != driver.ReasonTimeout || ctx.Err() != nil || d.joins.wasReadWhole(r) || silence.IsTrial(ctx) {
 		return false
 	}
 	_, err = d.fetch(ctx, blockRequest(block[:1]), purpose{more: true})

@@ -19,6 +19,7 @@ import (
 	"github.com/gopcua/opcua/uapolicy"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 const (
@@ -113,6 +114,8 @@ type channel struct {
 
 	id        atomic.Uint32
 	requestID atomic.Uint32
+	// withinChunk is true while only a part of a chunk has arrived.
+	withinChunk atomic.Bool
 
 	mu         sync.Mutex
 	current    *token
@@ -256,6 +259,15 @@ func readChunk(r io.Reader) (kind string, final byte, message []byte, err error)
 	return kind, header[3], message, nil
 }
 
+// chunkReader reads from the connection and sets withinChunk.
+type chunkReader struct{ channel *channel }
+
+// Read implements io.Reader.
+func (r chunkReader) Read(data []byte) (int, error) {
+	defer r.channel.withinChunk.Store(true)
+	return r.channel.conn.Read(data)
+}
+
 // read is the goroutine that receives messages. It ends with the connection.
 func (c *channel) read() {
 	defer close(c.done)
@@ -267,7 +279,8 @@ func (c *channel) read() {
 	}()
 	var sequence uint32
 	for {
-		kind, final, message, err := readChunk(c.conn)
+		kind, final, message, err := readChunk(chunkReader{c})
+		c.withinChunk.Store(false)
 		if err == nil {
 			err = c.receive(kind, final, message, &sequence)
 		}
@@ -536,6 +549,7 @@ func encode(request ua.Request, authentication *ua.NodeID, handle uint32, timeou
 // call sends a request and returns its reply after the header. The error is a ua.StatusCode if the server returned one, and otherwise an
 // error of the link.
 func (c *channel) call(ctx context.Context, request ua.Request, want uint32, authentication *ua.NodeID, timeout time.Duration) (*decoder, error) {
+	timeout = silence.Wait(ctx, timeout)
 	if err := c.renew(ctx, timeout); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package opcua
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
 )
 
 const (
@@ -56,6 +58,7 @@ type connection struct {
 	lost      *session
 	lostUntil time.Time
 	attempt   *attempt
+	hold      recentHold
 	checkedAt time.Time
 	// unreachable is true if the last attempt found no OPC UA server, or the session was closed because of silence.
 	unreachable bool
@@ -74,6 +77,11 @@ type attempt struct {
 	err  error
 	// connecting is closed once there is a place to connect.
 	connecting chan struct{}
+	started    time.Time
+	// timeout is the request timeout. forHold is true if it is that of a hold.
+	timeout time.Duration
+	forHold bool
+	cancel  context.CancelCauseFunc
 }
 
 func newConnection(o opener, credentials Credentials, connects *driver.ConnectLimit) *connection {
@@ -117,9 +125,7 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	}
 	a := c.attempt
 	if a == nil {
-		a = &attempt{done: make(chan struct{}), connecting: make(chan struct{})}
-		c.attempt = a
-		c.workers.Go(func() { c.open(a, c.unreachable) })
+		a = c.startAttempt()
 	}
 	unreachable := c.unreachable
 	c.mu.Unlock()
@@ -148,6 +154,26 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 	}
 }
 
+// startAttempt starts to open a session. The caller holds mu.
+func (c *connection) startAttempt() *attempt {
+	ctx, cancel := context.WithCancelCause(c.ctx)
+	a := &attempt{
+		done:       make(chan struct{}),
+		connecting: make(chan struct{}),
+		started:    time.Now(),
+		timeout:    cmp.Or(c.hold.current(), c.opener.config.Timeout),
+		forHold:    c.hold.current() > 0,
+		cancel:     cancel,
+	}
+	c.attempt = a
+	suspect := c.unreachable && !a.forHold
+	c.workers.Go(func() {
+		defer cancel(nil)
+		c.open(ctx, a, suspect)
+	})
+	return a
+}
+
 // checkCredentials closes the session if the credentials have changed or were removed. The caller holds mu.
 func (c *connection) checkCredentials() {
 	if c.opener.config.CredentialsKey == "" && c.opener.config.TrustedCertificateKey == "" && c.opener.applicationKey == "" {
@@ -168,13 +194,16 @@ func (c *connection) checkCredentials() {
 }
 
 // open opens a session for all calls that wait for a.
-func (c *connection) open(a *attempt, unreachable bool) {
-	ctx, cancel := context.WithTimeout(c.ctx, openBound*c.opener.config.Timeout)
+func (c *connection) open(ctx context.Context, a *attempt, unreachable bool) {
+	ctx, cancel := context.WithTimeout(ctx, openBound*a.timeout)
 	defer cancel()
 	secrets, err := readSecrets(c.opener.config, c.opener.hostPort, c.opener.applicationKey, c.credentials)
 	var s *session
 	if err == nil {
 		s, err = c.connect(ctx, a, unreachable, secrets)
+	}
+	if interruption, ok := errors.AsType[*driver.Error](context.Cause(ctx)); ok && err != nil {
+		err = interruption
 	}
 
 	c.mu.Lock()
@@ -204,6 +233,7 @@ func (c *connection) connect(ctx context.Context, a *attempt, unreachable bool, 
 	close(a.connecting)
 	lost := c.resumable()
 	opener := c.opener
+	opener.config.Timeout = a.timeout
 	opener.presented = c.recordCertificate
 	opener.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := place.Dial(ctx, c.opener.dial, network, address)
@@ -288,6 +318,12 @@ func (c *connection) drop(s *session, unreachable bool, cause error) {
 // do calls f with the session, within timeout in total. The server may have closed an unused session. Only then, and only if f is
 // repeatable, do calls f again with a new session.
 func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable bool, f func(context.Context, *session) error) error {
+	timeout = call.Timeout(ctx, timeout)
+	if driver.IsForHold(ctx) {
+		if err := c.connectForHold(ctx, timeout); err != nil {
+			return err
+		}
+	}
 	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
@@ -306,12 +342,12 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 		switch failure.Reason {
 		case driver.ReasonTimeout:
 			// A late reply is recognized by its ID. After two timeouts without any reply, close the connection, because the peer may have
-			// lost it.
-			if s.silentFor() >= timeout*19/10 {
+			// lost it. After a part of a reply, the next request of a hold would fail too.
+			if s.silentFor() >= max(timeout*19/10, c.holdTimeout()) || driver.IsForHold(ctx) && s.withinChunk.Load() {
 				c.drop(s, true, failure)
 			}
 			return failure
-		case driver.ReasonConfigurationError, driver.ReasonServerNotRunning:
+		case driver.ReasonConfigurationError, driver.ReasonServerNotRunning, driver.ReasonNotMeasured:
 			return failure
 		}
 		c.drop(s, false, failure)

@@ -11,6 +11,8 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
@@ -58,6 +60,7 @@ type device struct {
 	timeout    time.Duration
 	channels   []driver.Channel
 	now        func() time.Time
+	tracker    *silence.Tracker
 	release    func()
 }
 
@@ -67,7 +70,9 @@ var (
 )
 
 // Check implements driver.Device. It reads the server's state.
-func (d *device) Check(ctx context.Context) (driver.Answer, error) {
+func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
+
+func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	answer := driver.Answer{Health: driver.HealthNormal}
 	err := d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
 		samples, err := s.read(ctx, []attribute{{node: numeric(nodeServerState), id: ua.AttributeIDValue}}, d.timeout)
@@ -253,11 +258,21 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		}
 		return err
 	})
+	unread := a.Parts == nil && d.tracker.WritesUnread(ctx, err)
+	if unread {
+		request, err = unreadWrite(channel.DataType, value)
+	}
 	if err == nil {
 		err = d.connection.do(ctx, d.timeout, false, func(ctx context.Context, s *session) error {
 			// The namespace index may differ in another session.
 			at, err := d.locationOf(ctx, s, channel.Address, a)
 			if err != nil {
+				return err
+			}
+			if unread && at.parts != nil {
+				return deviceError(driver.ReasonNotSupported, "a part of a value cannot be written while the server ignores reads of it")
+			}
+			if err := call.MayWrite(ctx); err != nil {
 				return err
 			}
 			request.node = at.node

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // defaultApplicationURI is the application URI without a configured application.
@@ -78,6 +79,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		thumbprint: c.TrustedThumbprint, trustedKey: c.TrustedCertificateKey,
 	}
 	dev := &device{timeout: c.Timeout, channels: c.Channels, now: d.options.Now}
+	dev.tracker = silence.NewTracker(silence.Device{Timeout: c.Timeout, Read: dev.readValues, Check: dev.check})
 	dev.connection, dev.release = d.connections.Acquire(k, func() *connection {
 		return newConnection(opener{
 			config: c, applicationKey: d.options.ApplicationKey, hostPort: hostPort, dial: d.dial, application: d.application, now: d.options.Now, lifetime: d.options.TokenLifetime,

@@ -29,7 +29,7 @@ type channelRead struct {
 // Read implements driver.Device. It uses as few requests as the server allows, each within the device's timeout. Status and source time
 // come from the server.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	samples, err := d.readValues(ctx, channels)
+	samples, err := d.tracker.Read(ctx, channels)
 	if err == nil && slices.ContainsFunc(channels, func(c driver.Channel) bool { return c.WithProperties }) {
 		err = d.readProperties(ctx, channels, samples)
 	}
@@ -247,17 +247,21 @@ func (d *device) readSome(ctx context.Context, s *session, channels []driver.Cha
 // learnReads reads the server's limit for nodes per read, before the first read of several nodes.
 func (s *session) learnReads(ctx context.Context, n int, timeout time.Duration) error {
 	s.reads.mu.Lock()
-	defer s.reads.mu.Unlock()
-	if s.reads.learned {
-		return nil
+	learned := s.reads.learned
+	if !learned {
+		s.reads.batch = newBatch(firstRead, 0)
 	}
-	if s.reads.batch = newBatch(firstRead, 0); n == 1 {
+	// A hold must not wait for the request of another module.
+	s.reads.mu.Unlock()
+	if learned || n == 1 {
 		return nil
 	}
 	limit, err := s.read(ctx, []attribute{{node: numeric(nodeMaxNodesPerRead), id: ua.AttributeIDValue}}, timeout)
 	if err != nil && !isStatus(err) {
 		return err
 	}
+	s.reads.mu.Lock()
+	defer s.reads.mu.Unlock()
 	if err == nil {
 		switch n := limit[0].value.(type) {
 		case uint32:

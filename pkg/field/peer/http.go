@@ -75,6 +75,7 @@ func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool,
 				return conn, nil
 			},
 			ResponseHeaderTimeout:  cmp.Or(patience, connectTimeout),
+			ExpectContinueTimeout:  cmp.Or(patience, connectTimeout),
 			MaxResponseHeaderBytes: 16 << 10,
 			DisableKeepAlives:      !keep,
 			MaxIdleConnsPerHost:    1,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
@@ -18,46 +19,67 @@ import (
 )
 
 const (
-	// maxReads and maxWrites limit concurrent requests. Writes have their own limit, so that hold values do not wait for readers.
-	maxReads  = 64
-	maxWrites = 64
+	// maxRequests limits the concurrent requests of each kind: reads and writes, for holds and for others.
+	maxRequests = 64
 	// bodyTimeout is how long the body of a request may take.
 	bodyTimeout = 5 * time.Second
 )
 
+// slots have one element for each current request. Holds have their own, so that other requests cannot keep them out.
+type slots struct{ ordinary, hold chan struct{} }
+
+func newSlots() slots {
+	return slots{make(chan struct{}, maxRequests), make(chan struct{}, maxRequests)}
+}
+
 // handleDevices adds the handlers that use devices. The Units' runtimes need them for devices that accept fewer connections than they have
 // clients (P-14).
 func (p *Probe) handleDevices(mux *http.ServeMux) {
-	readSlots, writeSlots := make(chan struct{}, maxReads), make(chan struct{}, maxWrites)
+	reads := newSlots()
 	const module = "POST " + api.ModulesPath + "/{uid}/"
-	mux.HandleFunc(module+"check", serveDevice(p, "check", readSlots, func(ctx context.Context, uid string, r api.CheckRequest) (any, error) {
-		ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
-		defer cancel()
-		answer, err := p.checkShared(ctx, uid)
-		return api.CheckResponse{Reason: answer.Reason, Message: answer.Message, Health: answer.Health, Error: api.DeviceErrorOf(err)}, err
-	}))
-	mux.HandleFunc(module+"read", serveDevice(p, "read", readSlots, func(ctx context.Context, uid string, r api.ReadRequest) (any, error) {
-		if len(r.Channels) == 0 || len(r.Channels) > api.MaxDeviceChannels {
-			return nil, invalid(fmt.Sprintf("channels must be 1 to %d", api.MaxDeviceChannels))
-		}
-		ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
-		defer cancel()
-		samples, err := p.readShared(ctx, uid, r.Channels)
-		return api.ReadResponse{Samples: samples, Error: api.DeviceErrorOf(err)}, err
-	}))
-	mux.HandleFunc(module+"write", serveDevice(p, "write", writeSlots, func(ctx context.Context, uid string, r api.WriteRequest) (any, error) {
-		if r.Client == "" || len(r.Client) > maxClientName || r.Sequence == 0 {
-			return nil, invalid(fmt.Sprintf("client must have 1 to %d characters, and sequence must be 1 or more", maxClientName))
-		}
-		value, err := r.Value.Raw()
-		if err != nil {
-			return nil, invalid("value: " + err.Error())
-		}
-		ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
-		defer cancel()
-		err = p.writeShared(ctx, uid, r, value)
-		return api.WriteResponse{Error: api.DeviceErrorOf(err)}, err
-	}))
+	mux.HandleFunc(module+"check", serveDevice(p, "check", reads, p.serveCheck))
+	mux.HandleFunc(module+"identify", serveDevice(p, "identify", reads, p.serveIdentify))
+	mux.HandleFunc(module+"read", serveDevice(p, "read", reads, p.serveRead))
+	mux.HandleFunc(module+"write", serveDevice(p, "write", newSlots(), p.serveWrite))
+	mux.HandleFunc("GET "+api.PingPath, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+}
+
+func (p *Probe) serveCheck(ctx context.Context, to api.Target, r api.CheckRequest) (any, error) {
+	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
+	defer cancel()
+	answer, err := ask(ctx, p, to, driver.Device.Check)
+	return api.CheckResponse{Reason: answer.Reason, Message: answer.Message, Health: answer.Health, Error: api.DeviceErrorOf(err)}, err
+}
+
+func (p *Probe) serveIdentify(ctx context.Context, to api.Target, r api.CheckRequest) (any, error) {
+	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
+	defer cancel()
+	identity, err := ask(ctx, p, to, driver.Device.Identify)
+	return api.IdentifyResponse{Identity: identity, Error: api.DeviceErrorOf(err)}, err
+}
+
+func (p *Probe) serveRead(ctx context.Context, to api.Target, r api.ReadRequest) (any, error) {
+	if len(r.Channels) == 0 || len(r.Channels) > api.MaxDeviceChannels {
+		return nil, invalid(fmt.Sprintf("channels must be 1 to %d", api.MaxDeviceChannels))
+	}
+	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
+	defer cancel()
+	samples, err := p.readShared(ctx, to, r.Channels)
+	return api.ReadResponse{Samples: samples, Error: api.DeviceErrorOf(err)}, err
+}
+
+func (p *Probe) serveWrite(ctx context.Context, to api.Target, r api.WriteRequest) (any, error) {
+	if r.Client == "" || len(r.Client) > maxClientName || r.Sequence == 0 {
+		return nil, invalid(fmt.Sprintf("client must have 1 to %d characters, and sequence must be 1 or more", maxClientName))
+	}
+	value, err := r.Value.Raw()
+	if err != nil {
+		return nil, invalid("value: " + err.Error())
+	}
+	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
+	defer cancel()
+	err = p.writeShared(ctx, to, r, value)
+	return api.WriteResponse{Error: api.DeviceErrorOf(err)}, err
 }
 
 // maxClientName is the maximum length of a client's name.
@@ -65,11 +87,23 @@ const maxClientName = 128
 
 // serveDevice returns a handler that reads a request, calls do and sends the response. An *peer.Error of do becomes the status; do puts
 // errors of the device into its answer.
-func serveDevice[R any](p *Probe, verb string, slots chan struct{}, do func(ctx context.Context, uid string, r R) (answer any, err error)) http.HandlerFunc {
+func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Context, api.Target, R) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		connection := http.NewResponseController(w)
+		// A client sends the body of a write only when the probe asks for it. So a write is never older than this time.
+		working := &progress{shown: time.Now()}
+		ctx := call.WhileWanted(r.Context(), working.awaited)
+		slots := limit.ordinary
+		decode := json.Unmarshal
+		if r.Header.Get(api.HoldHeader) == "true" {
+			ctx = driver.ForHold(ctx)
+			slots = limit.hold
+		} else if verb == "write" {
+			// An unknown field could be a condition of the write.
+			decode = device.Decode
+		}
 		answer, err := func() (any, error) {
-			request, err := readRequest[R](w, r, connection)
+			request, err := readRequest[R](w, r, decode)
 			if err != nil {
 				return nil, err
 			}
@@ -80,7 +114,9 @@ func serveDevice[R any](p *Probe, verb string, slots chan struct{}, do func(ctx 
 			select {
 			case slots <- struct{}{}:
 				defer func() { <-slots }()
-				return do(r.Context(), r.PathValue("uid"), request)
+				stop := working.show(w)
+				defer stop()
+				return do(ctx, api.Target{UID: r.PathValue("uid"), Device: r.Header.Get(api.DeviceHeader)}, request)
 			default:
 				return nil, &peer.Error{Code: http.StatusServiceUnavailable, Reason: peer.ErrorBusy, Message: "too many requests at once"}
 			}
@@ -99,7 +135,8 @@ func serveDevice[R any](p *Probe, verb string, slots chan struct{}, do func(ctx 
 }
 
 // readRequest reads and decodes the body of a request.
-func readRequest[R any](w http.ResponseWriter, r *http.Request, connection *http.ResponseController) (request R, err error) {
+func readRequest[R any](w http.ResponseWriter, r *http.Request, decode func([]byte, any) error) (request R, err error) {
+	connection := http.NewResponseController(w)
 	_ = connection.SetReadDeadline(time.Now().Add(bodyTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, api.MaxDeviceRequest))
 	if err != nil {
@@ -110,7 +147,7 @@ func readRequest[R any](w http.ResponseWriter, r *http.Request, connection *http
 	}
 	// From here on, the server reads only to notice that the client disconnects.
 	_ = connection.SetReadDeadline(time.Time{})
-	if err := device.Decode(body, &request); err != nil {
+	if err := decode(body, &request); err != nil {
 		return request, invalid("the body: " + err.Error())
 	}
 	return request, nil
@@ -125,23 +162,31 @@ func withTimeout(ctx context.Context, milliseconds int64) (context.Context, cont
 	return context.WithTimeout(ctx, timeout)
 }
 
-// share returns the supervised device of a UID. The error is an *peer.Error if the config has no such module.
-func (p *Probe) share(ctx context.Context, uid string) (s *supervisor, joined context.Context, leave func(), err error) {
+// share returns the supervised device of a target. The error is an *peer.Error if the probe does not supervise that device.
+func (p *Probe) share(ctx context.Context, to api.Target) (s *supervisor, joined context.Context, leave func(), err error) {
+	uid := to.UID
 	p.mu.Lock()
 	s, refused := p.shared[uid], p.refused[uid]
 	p.mu.Unlock()
 	if s != nil {
+		if to.Device != "" && to.Device != api.DeviceOf(&s.module.Spec) {
+			return nil, nil, nil, notSupervised("this probe has other connection settings for module %s", s.module.Name)
+		}
 		if joined, leave, ok := s.sharing.join(ctx); ok {
 			return s, joined, leave, nil
 		}
 	}
 	switch state, known := p.states.find(uid); {
 	case refused != nil:
-		return nil, nil, nil, refused
+		return nil, nil, nil, notSupervised("this probe cannot use the module: %s", driver.CauseOf(refused))
 	case s != nil, known && state.UID == uid:
 		return nil, nil, nil, replacingError()
 	}
-	return nil, nil, nil, &peer.Error{Code: http.StatusNotFound, Reason: peer.ErrorNotFound, Message: fmt.Sprintf("this probe has no module with UID %q", uid)}
+	return nil, nil, nil, notSupervised("this probe has no module with UID %q", uid)
+}
+
+func notSupervised(format string, args ...any) *peer.Error {
+	return &peer.Error{Code: http.StatusNotFound, Reason: peer.ErrorNotFound, Message: printable(fmt.Sprintf(format, args...))}
 }
 
 // replacingError is the error of a request whose supervisor has ended. The next request uses the new one.
@@ -157,29 +202,30 @@ func replacingErrorIfEnded(s *supervisor, err error) error {
 	return err
 }
 
-func (p *Probe) checkShared(ctx context.Context, uid string) (driver.Answer, error) {
-	s, ctx, leave, err := p.share(ctx, uid)
+// ask makes a call that only reads. It takes turns with the device's checks and other readers, unless it is for a hold.
+func ask[A any](ctx context.Context, p *Probe, to api.Target, do func(driver.Device, context.Context) (A, error)) (answer A, err error) {
+	s, ctx, leave, err := p.share(ctx, to)
 	if err != nil {
-		return driver.Answer{}, err
+		return answer, err
 	}
 	defer leave()
-	if err := s.turns.beginRead(ctx); err != nil {
-		return driver.Answer{}, replacingErrorIfEnded(s, err)
+	defer func() { err = replacingErrorIfEnded(s, err) }()
+	if !driver.IsForHold(ctx) {
+		if err := s.turns.beginRead(ctx); err != nil {
+			return answer, err
+		}
+		defer func() { s.turns.endRead(err) }()
 	}
-	answer, err := func() (answer driver.Answer, err error) {
-		defer s.Recover(&err)
-		return s.device.Check(ctx)
-	}()
-	s.turns.endRead(err)
-	return answer, replacingErrorIfEnded(s, err)
+	defer s.Recover(&err)
+	return do(s.device, ctx)
 }
 
-func (p *Probe) readShared(ctx context.Context, uid string, channels []api.Channel) ([]api.Sample, error) {
+func (p *Probe) readShared(ctx context.Context, to api.Target, channels []api.Channel) ([]api.Sample, error) {
 	driverChannels := make([]driver.Channel, len(channels))
 	for i, c := range channels {
 		driverChannels[i] = c.Driver()
 	}
-	samples, err := p.readDevice(ctx, uid, driverChannels)
+	samples, err := p.readDevice(ctx, to, driverChannels)
 	if err != nil {
 		return nil, err
 	}
@@ -199,30 +245,17 @@ func (p *Probe) readValues(ctx context.Context, page *api.ChannelPage) []reading
 	}
 	p.mu.Unlock()
 	return reading.Channels(driver.ReadOnce(ctx), p.options.Clock, &spec, page.Items, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-		return p.readDevice(ctx, page.UID, channels)
+		return p.readDevice(ctx, api.Target{UID: page.UID}, channels)
 	})
 }
 
 // readDevice reads channels over the connection that supervises the device.
-func (p *Probe) readDevice(ctx context.Context, uid string, channels []driver.Channel) ([]driver.Sample, error) {
-	s, ctx, leave, err := p.share(ctx, uid)
-	if err != nil {
-		return nil, err
-	}
-	defer leave()
-	if err := s.turns.beginRead(ctx); err != nil {
-		return nil, replacingErrorIfEnded(s, err)
-	}
-	samples, err := func() (samples []driver.Sample, err error) {
-		defer s.Recover(&err)
-		return s.device.Read(ctx, channels)
-	}()
-	s.turns.endRead(err)
-	return samples, replacingErrorIfEnded(s, err)
+func (p *Probe) readDevice(ctx context.Context, to api.Target, channels []driver.Channel) ([]driver.Sample, error) {
+	return ask(ctx, p, to, func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) })
 }
 
-func (p *Probe) writeShared(ctx context.Context, uid string, r api.WriteRequest, value any) (err error) {
-	s, ctx, leave, err := p.share(ctx, uid)
+func (p *Probe) writeShared(ctx context.Context, to api.Target, r api.WriteRequest, value any) (err error) {
+	s, ctx, leave, err := p.share(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -232,8 +265,8 @@ func (p *Probe) writeShared(ctx context.Context, uid string, r api.WriteRequest,
 		return refused
 	}
 	defer done()
-	if ctx.Err() != nil {
-		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the client has stopped waiting")}
+	if err := call.MayWrite(ctx); err != nil {
+		return err
 	}
 	defer s.Recover(&err)
 	return s.device.Write(ctx, r.Channel.Driver(), value)

@@ -18,7 +18,7 @@ import (
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - while checks get no response, readers fail at once without asking the device.
 //
-// Writes do not wait here: a hold value is always sent.
+// Writes and the calls of a hold do not wait here: a hold value is always sent.
 type precedence struct {
 	// checkNow has one element if the next check should start at once.
 	checkNow chan struct{}

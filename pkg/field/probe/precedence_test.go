@@ -64,7 +64,7 @@ func TestReadersDoNotDelayFault(t *testing.T) {
 						time.Sleep(time.Duration(i) * 70 * time.Millisecond)
 						for ctx.Err() == nil {
 							callCtx, end := context.WithTimeout(ctx, 3*time.Second)
-							_, err := s.readShared(callCtx, "uid-a", []api.Channel{{Address: "holding:0"}})
+							_, err := s.readShared(callCtx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:0"}})
 							end()
 							if err == nil {
 								good.Add(1)
@@ -126,13 +126,13 @@ func TestUnansweredReadCausesNoFault(t *testing.T) {
 		defer cancel()
 		users.Go(func() {
 			for ctx.Err() == nil {
-				_, _ = s.readShared(ctx, "uid-a", []api.Channel{{Address: "holding:666"}})
+				_, _ = s.readShared(ctx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:666"}})
 			}
 		})
 		for range 20 {
 			time.Sleep(100 * time.Millisecond)
 			began := time.Now()
-			if _, err := s.readShared(ctx, "uid-a", []api.Channel{{Address: "holding:0"}}); err != nil || time.Since(began) > 2*time.Second {
+			if _, err := s.readShared(ctx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:0"}}); err != nil || time.Since(began) > 2*time.Second {
 				t.Errorf("other reader: have %v after %s, want no error within 2 s", err, time.Since(began))
 			}
 			if m := s.state(t, "a"); !online(m) || m.Stale {
@@ -158,7 +158,7 @@ func TestCheckDoesNotWaitForLongReads(t *testing.T) {
 		users.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			_, _ = s.readShared(ctx, "uid-a", []api.Channel{{Address: "holding:0"}})
+			_, _ = s.readShared(ctx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:0"}})
 		})
 		for range 50 {
 			time.Sleep(time.Second)

@@ -194,7 +194,7 @@ func TestOverloadedLineKeepsModulesOnline(t *testing.T) {
 				for ctx.Err() == nil {
 					next := time.Now().Add(time.Second)
 					request, cancel := context.WithTimeout(ctx, 4*time.Second)
-					_, _ = p.readShared(request, fmt.Sprintf("uid-%d", unit+1), []api.Channel{{Address: "holding:7"}})
+					_, _ = p.readShared(request, api.Target{UID: fmt.Sprintf("uid-%d", unit+1)}, []api.Channel{{Address: "holding:7"}})
 					cancel()
 					time.Sleep(time.Until(next))
 				}

@@ -17,6 +17,27 @@ const (
 // connect and 30 s for its response. The client may ask for a shorter time.
 const MaxDeviceTime = 45 * time.Second
 
+// While a probe works on a POST, it sends "102 Processing" every ProgressPeriod. A client gives up after MaxSilence without any response.
+const (
+	ProgressPeriod = 250 * time.Millisecond
+	MaxSilence     = 2 * time.Second
+)
+
+// Headers of a POST. A probe can use them even if it does not understand the whole body.
+const (
+	// HoldHeader is "true" for the calls of a hold (driver.ForHold).
+	HoldHeader = "Fieldplane-Hold"
+	// DeviceHeader is Target.Device. Without it, the client means the device that the probe has.
+	DeviceHeader = "Fieldplane-Device"
+)
+
+// PingPath responds to a GET at once, without content.
+const PingPath = "/v1/ping"
+
+// IdentifyPath is the path to ask the device of a module for its identity, by UID. The response to a POST of a CheckRequest is an
+// IdentifyResponse or an Error.
+func IdentifyPath(uid string) string { return devicePath(uid, "identify") }
+
 // CheckPath is the path to check the device of a module, by UID. The response to a POST is a CheckResponse or an Error.
 func CheckPath(uid string) string { return devicePath(uid, "check") }
 
@@ -63,6 +84,12 @@ type CheckResponse struct {
 	Message string        `json:"message,omitempty"`
 	Health  driver.Health `json:"health,omitempty"`
 	Error   *DeviceError  `json:"error,omitempty"`
+}
+
+// IdentifyResponse has an identity or an error.
+type IdentifyResponse struct {
+	Identity driver.Identity `json:"identity,omitzero"`
+	Error    *DeviceError    `json:"error,omitempty"`
 }
 
 // ReadRequest asks for the values of channels.

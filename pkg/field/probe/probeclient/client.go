@@ -65,6 +65,7 @@ type Client struct {
 	clock clock.Clock
 	// http opens a connection for each request. devices keeps its connection, because devices are read every second.
 	http, devices *http.Client
+	liveness      liveness
 }
 
 // New returns a client of the probe at address (host:port) in the namespace. It reads the credentials again for every connection.

@@ -2,12 +2,17 @@ package probeclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"strconv"
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
 )
@@ -19,18 +24,25 @@ const (
 	marginShare = 10
 )
 
-// Check checks the device of a module, by UID. Check, Read and Write return an *peer.Error if the probe rejects the request, and a
-// *peer.ConnectError if no connection was made.
-func (c *Client) Check(ctx context.Context, uid string) (*api.CheckResponse, error) {
+// Check checks the device of a module. Check, Read and Write return an *peer.Error if the probe rejects the request, a
+// *peer.ConnectError if no connection was made, and a *SilentError while the probe hangs.
+func (c *Client) Check(ctx context.Context, to api.Target) (*api.CheckResponse, error) {
 	answer := &api.CheckResponse{}
-	return post(ctx, c, api.CheckPath(uid), answer, func(milliseconds int64) any {
+	return post(ctx, c, api.CheckPath(to.UID), to.Device, answer, func(milliseconds int64) any {
 		return api.CheckRequest{TimeoutMilliseconds: milliseconds}
 	})
 }
 
-// Read reads channels of a module, by UID.
-func (c *Client) Read(ctx context.Context, uid string, channels []api.Channel) (*api.ReadResponse, error) {
-	answer, err := post(ctx, c, api.ReadPath(uid), &api.ReadResponse{}, func(milliseconds int64) any {
+// Identify asks the device of a module for its identity.
+func (c *Client) Identify(ctx context.Context, to api.Target) (*api.IdentifyResponse, error) {
+	return post(ctx, c, api.IdentifyPath(to.UID), to.Device, &api.IdentifyResponse{}, func(milliseconds int64) any {
+		return api.CheckRequest{TimeoutMilliseconds: milliseconds}
+	})
+}
+
+// Read reads channels of a module.
+func (c *Client) Read(ctx context.Context, to api.Target, channels []api.Channel) (*api.ReadResponse, error) {
+	answer, err := post(ctx, c, api.ReadPath(to.UID), to.Device, &api.ReadResponse{}, func(milliseconds int64) any {
 		return api.ReadRequest{Channels: channels, TimeoutMilliseconds: milliseconds}
 	})
 	if err == nil && answer.Error == nil && len(answer.Samples) != len(channels) {
@@ -39,20 +51,27 @@ func (c *Client) Read(ctx context.Context, uid string, channels []api.Channel) (
 	return answer, err
 }
 
-// Write writes a value to a module, by UID. It sets the timeout of the request and never sends it twice. After an error other than
+// Write writes a value to a module. It sets the timeout of the request and never sends it twice. After an error other than
 // *peer.Error and *peer.ConnectError, the value may or may not have been written.
-func (c *Client) Write(ctx context.Context, uid string, request api.WriteRequest) (*api.WriteResponse, error) {
-	return post(ctx, c, api.WritePath(uid), &api.WriteResponse{}, func(milliseconds int64) any {
+func (c *Client) Write(ctx context.Context, to api.Target, request api.WriteRequest) (*api.WriteResponse, error) {
+	return post(ctx, c, api.WritePath(to.UID), to.Device, &api.WriteResponse{}, func(milliseconds int64) any {
 		request.TimeoutMilliseconds = milliseconds
 		return request
 	})
 }
 
 // Close closes the connection that Check, Read and Write keep.
-func (c *Client) Close() { c.devices.CloseIdleConnections() }
+func (c *Client) Close() {
+	c.liveness.close()
+	c.devices.CloseIdleConnections()
+}
 
 // post sends a request. It calls request with the time that the probe may take.
-func post[A any](ctx context.Context, c *Client, path string, answer *A, request func(milliseconds int64) any) (*A, error) {
+func post[A any](ctx context.Context, c *Client, path, device string, answer *A, request func(milliseconds int64) any) (*A, error) {
+	if c.liveness.silent.Load() {
+		c.liveness.startPings(c.ping)
+		return nil, &SilentError{}
+	}
 	timeout := api.MaxDeviceTime
 	if deadline, ok := ctx.Deadline(); ok {
 		remaining := time.Until(deadline)
@@ -60,32 +79,56 @@ func post[A any](ctx context.Context, c *Client, path string, answer *A, request
 	}
 	ctx, cancel := context.WithTimeout(ctx, api.MaxDeviceTime+margin)
 	defer cancel()
-	body, err := json.Marshal(request(max(1, timeout.Milliseconds())))
+	message := request(max(1, timeout.Milliseconds()))
+	text, err := json.Marshal(message)
 	if err != nil {
 		return nil, err
 	}
-	httpRequest, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, bytes.NewReader(body))
+	ctx, stop := c.liveness.watch(ctx)
+	defer stop()
+	// The HTTP client cannot rewind this body, so it never sends a request twice.
+	body := &withdrawable{text: bytes.NewReader(text)}
+	httpRequest, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, body)
 	if err != nil {
 		return nil, err
 	}
-	// Without GetBody the HTTP client never sends a request twice.
-	httpRequest.GetBody = nil
+	httpRequest.ContentLength = int64(len(text))
 	httpRequest.Header.Set("Content-Type", "application/json")
-	response, err := c.devices.Do(httpRequest)
+	httpRequest.Header.Set(api.DeviceHeader, device)
+	httpRequest.Header.Set(api.HoldHeader, strconv.FormatBool(driver.IsForHold(ctx)))
+	_, writes := message.(api.WriteRequest)
+	if writes {
+		// Otherwise the write could wait in the buffers of a hanging probe, which would execute it much later.
+		httpRequest.Header.Set("Expect", "100-continue")
+	}
+	if err = c.exchange(httpRequest, answer); err == nil {
+		return answer, nil
+	}
+	withdrawn := body.withdraw()
+	if ctx.Err() != nil {
+		// The call may also have had too little time to find out whether the probe hangs.
+		c.liveness.startPings(c.ping)
+	}
+	if _, silent := errors.AsType[*SilentError](context.Cause(ctx)); silent {
+		return nil, &SilentError{MaybeWritten: writes && !withdrawn}
+	}
+	return nil, err
+}
+
+// exchange sends a request and decodes its response.
+func (c *Client) exchange(request *http.Request, answer any) error {
+	response, err := c.devices.Do(request)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, responseError(response)
+		return responseError(response)
 	}
 	// The response must be read to its end to keep the connection.
-	if err := peer.ReadResponse(response.Body, maxMessage, answer); err != nil {
-		if ctx.Err() != nil {
-			// The error would otherwise depend on how much of the response had arrived.
-			err = ctx.Err()
-		}
-		return nil, fmt.Errorf("the probe's response: %w", err)
+	if err := peer.ReadResponse(io.TeeReader(response.Body, &c.liveness), maxMessage, answer); err != nil {
+		// The error of a timeout would otherwise depend on how much of the response had arrived.
+		return fmt.Errorf("the probe's response: %w", cmp.Or(request.Context().Err(), err))
 	}
-	return answer, nil
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
@@ -31,9 +32,9 @@ func New(address string, client *probeclient.Client, name string) *Probe {
 	return &Probe{address: address, client: client, name: name}
 }
 
-// Open returns the device of a module, by UID.
-func (p *Probe) Open(uid string) driver.Device {
-	d := &device{probe: p, uid: uid, writing: make(chan struct{}, 1)}
+// Open returns the device of a module, by UID. The probe is unavailable while it has another device for the module than spec.
+func (p *Probe) Open(uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
+	d := &device{probe: p, target: api.Target{UID: uid, Device: api.DeviceOf(spec)}, writing: make(chan struct{}, 1)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
 }
@@ -43,8 +44,8 @@ func (p *Probe) Close() { p.client.Close() }
 
 // device is one module's device behind its probe.
 type device struct {
-	probe *Probe
-	uid   string
+	probe  *Probe
+	target api.Target
 	// writing has one element while a write is running, so that writes are sent in the order of their sequence numbers.
 	writing chan struct{}
 
@@ -60,7 +61,7 @@ var _ driver.Device = &device{}
 func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	ctx, cancel := d.withTimeout(ctx)
 	defer cancel()
-	answer, err := d.probe.client.Check(ctx, d.uid)
+	answer, err := d.probe.client.Check(ctx, d.target)
 	if err != nil {
 		return driver.Answer{}, d.driverError(err)
 	}
@@ -70,9 +71,18 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	return driver.Answer{Reason: answer.Reason, Message: answer.Message, Health: answer.Health}, nil
 }
 
-// Identify implements driver.Device. It is not supported, because the module's state has the identity.
-func (d *device) Identify(context.Context) (driver.Identity, error) {
-	return driver.Identity{}, &driver.Error{Reason: driver.ReasonNotSupported, Err: errors.New("the identity is in the module's state")}
+// Identify implements driver.Device. The probe asks the device now.
+func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
+	ctx, cancel := d.withTimeout(ctx)
+	defer cancel()
+	answer, err := d.probe.client.Identify(ctx, d.target)
+	if err != nil {
+		return driver.Identity{}, d.driverError(err)
+	}
+	if answer.Error != nil {
+		return driver.Identity{}, answer.Error.Driver()
+	}
+	return answer.Identity, nil
 }
 
 // Channels implements driver.Device. It is not supported, because the probe has already discovered the channels.
@@ -92,7 +102,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 		for i, c := range part {
 			apiChannels[i] = api.ChannelOf(c)
 		}
-		answer, err := d.probe.client.Read(ctx, d.uid, apiChannels)
+		answer, err := d.probe.client.Read(ctx, d.target, apiChannels)
 		if err != nil {
 			return nil, d.driverError(err)
 		}
@@ -125,7 +135,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	case <-ctx.Done():
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("not sent: earlier writes took all the time: %w", ctx.Err())}
 	}
-	answer, err := d.probe.client.Write(ctx, d.uid, api.WriteRequest{
+	answer, err := d.probe.client.Write(ctx, d.target, api.WriteRequest{
 		Client: d.probe.name, Sequence: d.probe.sequence.Add(1), Channel: api.ChannelOf(channel), Value: apiValue,
 	})
 	if err != nil {
@@ -167,6 +177,13 @@ func (d *device) driverError(err error) *driver.Error {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the module's probe is not known yet")}
 	}
 	probe := "the probe at " + d.probe.address
+	if silent, ok := errors.AsType[*probeclient.SilentError](err); ok {
+		reason := driver.ReasonProbeUnavailable
+		if silent.MaybeWritten {
+			reason = driver.ReasonTimeout
+		}
+		return &driver.Error{Reason: reason, Err: fmt.Errorf("%s: %w", probe, silent)}
+	}
 	if _, ok := errors.AsType[*peer.ConnectError](err); ok {
 		return &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: driver.LinkError(err, "%s cannot be reached", probe).Err}
 	}

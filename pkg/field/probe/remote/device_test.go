@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
@@ -59,7 +60,7 @@ func startProbe(t *testing.T, plc *modbustest.Device, wrap func(http.Handler) ht
 		client := probeclient.New(address, "site-a", ca.Credentials(t, pair), network.Dial, clock.RealClock{})
 		r := remote.New(address, client, t.Name())
 		t.Cleanup(r.Close)
-		d := r.Open("uid-a")
+		d := r.Open("uid-a", &config.Modules[0].Spec)
 		t.Cleanup(func() { _ = d.Close() })
 		return d
 	}, ca, server.Close
@@ -162,7 +163,10 @@ func TestErrorsBetweenClientAndProbe(t *testing.T) {
 			})
 		}, driver.ReasonNotMeasured, false},
 		{"a probe that hangs up", func(http.Handler) http.Handler {
-			return http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				panic(http.ErrAbortHandler)
+			})
 		}, driver.ReasonConnectionLost, true},
 		{"not a probe", func(http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("hello")) })
@@ -228,9 +232,11 @@ func TestAbandonedWriteIsNotExecutedAfterNextOne(t *testing.T) {
 				if strings.HasSuffix(r.URL.Path, "/write") && first {
 					// Delay the first write.
 					first = false
+					body, _ := io.ReadAll(r.Body)
 					close(arrived)
 					time.Sleep(300 * time.Millisecond)
 					r = r.WithContext(context.WithoutCancel(r.Context()))
+					r.Body = io.NopCloser(strings.NewReader(string(body)))
 				}
 				h.ServeHTTP(w, r)
 			})
@@ -260,7 +266,7 @@ func TestDeviceOfUnknownProbeIsNotMeasured(t *testing.T) {
 	client := probeclient.New("", "site-a", ca.Credentials(t, ca.Namespace(t, "site-a")), network.Dial, clock.RealClock{})
 	r := remote.New("", client, t.Name())
 	defer r.Close()
-	d := r.Open("uid-a")
+	d := r.Open("uid-a", &v1alpha1.IOModuleSpec{})
 	defer d.Close()
 	_, checkErr := d.Check(t.Context())
 	_, readErr := d.Read(t.Context(), []driver.Channel{{Address: "holding:0"}})

@@ -1,4 +1,4 @@
-package modbus
+package line
 
 import (
 	"context"
@@ -10,33 +10,33 @@ import (
 // Req: P-13 (a silent unit costs its neighbours only its timeout)
 func TestLineServesHealthyUnitsFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var l line
-		if err := l.acquire(t.Context(), healthy, nil); err != nil {
+		var l Line
+		if err := l.Acquire(t.Context(), Request{Class: Healthy}); err != nil {
 			t.Fatal(err)
 		}
-		var order []int
-		join := func(class int) {
+		var order []Class
+		join := func(class Class) {
 			go func() {
-				if err := l.acquire(t.Context(), class, nil); err != nil {
+				if err := l.Acquire(t.Context(), Request{Class: class}); err != nil {
 					t.Error(err)
 				}
 				order = append(order, class)
-				l.release()
+				l.Release()
 			}()
 			synctest.Wait()
 		}
-		join(suspect)
+		join(Suspect)
 		for range maxOvertakes + 2 {
-			join(healthy)
+			join(Healthy)
 		}
-		l.release()
+		l.Release()
 		synctest.Wait()
 
-		want := append(slices.Repeat([]int{healthy}, maxOvertakes), suspect, healthy, healthy)
+		want := append(slices.Repeat([]Class{Healthy}, maxOvertakes), Suspect, Healthy, Healthy)
 		if !slices.Equal(order, want) {
 			t.Errorf("have order %v, want %v", order, want)
 		}
-		if l.hasWaiters() {
+		if l.HasWaiters() {
 			t.Error("have waiters on an idle line, want none")
 		}
 	})
@@ -44,22 +44,22 @@ func TestLineServesHealthyUnitsFirst(t *testing.T) {
 
 func TestLineSurvivesCancelledWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var l line
-		if err := l.acquire(t.Context(), healthy, nil); err != nil {
+		var l Line
+		if err := l.Acquire(t.Context(), Request{Class: Healthy}); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		failed := make(chan error)
-		go func() { failed <- l.acquire(ctx, healthy, nil) }()
+		go func() { failed <- l.Acquire(ctx, Request{Class: Healthy}) }()
 		synctest.Wait()
 		cancel()
 		if err := <-failed; err == nil {
 			t.Error("have the line for a cancelled waiter, want an error")
 		}
-		l.release()
-		if err := l.acquire(t.Context(), suspect, nil); err != nil {
+		l.Release()
+		if err := l.Acquire(t.Context(), Request{Class: Suspect}); err != nil {
 			t.Error(err)
 		}
-		l.release()
+		l.Release()
 	})
 }

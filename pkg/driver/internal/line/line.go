@@ -1,0 +1,232 @@
+// Package line decides which request uses a connection next, for devices and serial buses that handle one request at a time.
+package line
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Class is the priority of a request.
+type Class int
+
+// Classes, from first to last. A suspect device did not respond last time.
+const (
+	HoldWrite Class = iota
+	HoldRead
+	// delayed is a Healthy request that has waited for a HoldSuspect. So holds of dead devices cannot take all the time.
+	delayed
+	HoldSuspect
+	Healthy
+	Suspect
+)
+
+// ClassOf returns the class of a request.
+func ClassOf(ctx context.Context, writes, suspect bool) Class {
+	switch hold := driver.IsForHold(ctx); {
+	case hold && suspect:
+		return HoldSuspect
+	case hold && writes:
+		return HoldWrite
+	case hold:
+		return HoldRead
+	case suspect:
+		return Suspect
+	default:
+		return Healthy
+	}
+}
+
+func (c Class) forHold() bool { return c <= HoldRead || c == HoldSuspect }
+
+const (
+	// maxOvertakes is how many requests in a row may overtake a later class. Without a limit, a busy gateway would never notice that a
+	// unit is back. It does not apply to HoldWrite.
+	maxOvertakes = 8
+	// deadAfter is the number of misses from which all devices are equal.
+	deadAfter = 4
+	// LookPeriod is how often a waiting request decides whether it gives up or interrupts the current one.
+	LookPeriod = 50 * time.Millisecond
+	// reservedFor is how long risky requests wait after a request of a hold. Otherwise one could start between any two outputs.
+	reservedFor = 200 * time.Millisecond
+)
+
+var (
+	// ErrHopeless means that Request.Hopeless returned true.
+	ErrHopeless    = errors.New("nothing on the line responds")
+	errInterrupted = errors.New("interrupted, because a hold needs the line")
+)
+
+// Request describes a request that needs the line.
+type Request struct {
+	Class Class
+	// Timeout is the request timeout. Usual is the time that the device is known to need, or zero.
+	Timeout, Usual time.Duration
+	// Risky is true if the request may well take its whole timeout.
+	Risky bool
+	// Misses is the number of requests in a row that the device did not answer.
+	Misses int
+	// Hopeless reports whether the request should stop waiting. It may be nil.
+	Hopeless func() bool
+	// Interrupt cancels the context of the request. It may be nil.
+	Interrupt context.CancelCauseFunc
+}
+
+// goesBefore reports whether r overtakes an older request. A device that has ignored one write must not wait for all dead ones.
+func (r Request) goesBefore(older Request) bool {
+	if r.Class == HoldSuspect && older.Class == HoldSuspect {
+		return r.Misses < min(older.Misses, deadAfter)
+	}
+	return r.Class < older.Class
+}
+
+// Interruption returns the error of a request that failed with err because a hold interrupted it, or nil. A write stays uncertain.
+func Interruption(ctx context.Context, writes bool, err error) error {
+	switch {
+	case !errors.Is(context.Cause(ctx), errInterrupted) || !driver.MaybeDone(err):
+		return nil
+	case writes:
+		return &driver.Error{Reason: driver.ReasonTimeout, Err: errInterrupted}
+	default:
+		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errInterrupted}
+	}
+}
+
+// Line is a lock with priorities. Its zero value is ready to use.
+type Line struct {
+	mu sync.Mutex
+	// current has had the line since started. It is nil if the line is free.
+	current *waiter
+	started time.Time
+	// waiting is in the order of arrival.
+	waiting       []*waiter
+	overtakes     int
+	reservedUntil time.Time
+}
+
+type waiter struct {
+	Request
+	turn chan struct{}
+}
+
+// Acquire waits for the line until ctx ends or waiting is hopeless.
+func (l *Line) Acquire(ctx context.Context, r Request) error {
+	w := &waiter{Request: r, turn: make(chan struct{})}
+	l.mu.Lock()
+	l.waiting = append(l.waiting, w)
+	l.mu.Unlock()
+	for !l.look(w) {
+		select {
+		case <-w.turn:
+		case <-ctx.Done():
+			l.leave(w)
+			return ctx.Err()
+		case <-time.After(LookPeriod):
+			if r.Hopeless != nil && r.Hopeless() {
+				l.leave(w)
+				return ErrHopeless
+			}
+		}
+	}
+	return nil
+}
+
+// look reports whether w has the line. It interrupts a request that has blocked a hold for too long.
+func (l *Line) look(w *waiter) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.grant()
+	current := l.current
+	if current == nil || current == w {
+		return current == w
+	}
+	if w.Class.forHold() && current.Interrupt != nil && time.Since(l.started) > patience(w.Request, current.Request) {
+		current.Interrupt(errInterrupted)
+	}
+	return false
+}
+
+// patience returns how long the current request may take while a hold waits.
+func patience(hold, current Request) time.Duration {
+	limit := driver.MinHoldTimeout
+	if current.Class <= HoldRead || current.Class == hold.Class {
+		// Otherwise the holds of two slow devices would interrupt each other for ever.
+		limit = max(limit, hold.Timeout)
+	}
+	// A request with exactly this timeout ends by itself.
+	return max(limit, current.Usual*3/2) + LookPeriod
+}
+
+// leave removes a waiter. If its turn came at the same moment, it passes the turn on.
+func (l *Line) leave(w *waiter) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waiting = slices.DeleteFunc(l.waiting, func(other *waiter) bool { return other == w })
+	if l.current == w {
+		l.current = nil
+	}
+	l.grant()
+}
+
+// Release gives the line to the next request.
+func (l *Line) Release() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.current.Class.forHold() {
+		l.reservedUntil = time.Now().Add(reservedFor)
+	}
+	for _, w := range l.waiting {
+		if l.current.Class == HoldSuspect && w.Class == Healthy && !w.Risky {
+			w.Class = delayed
+		}
+	}
+	if len(l.waiting) == 0 {
+		l.overtakes = 0
+	}
+	l.current = nil
+	l.grant()
+}
+
+// grant gives a free line to the next request. The caller holds mu.
+func (l *Line) grant() {
+	if l.current != nil {
+		return
+	}
+	now := time.Now()
+	next := -1
+	for i, w := range l.waiting {
+		excluded := w.Risky && w.Class > HoldRead && now.Before(l.reservedUntil)
+		if !excluded && (next < 0 || w.goesBefore(l.waiting[next].Request)) {
+			next = i
+		}
+	}
+	if next < 0 {
+		return
+	}
+	class := l.waiting[next].Class
+	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
+	switch {
+	case class == Suspect || class == HoldWrite || class == HoldRead && now.After(l.reservedUntil):
+		l.overtakes = 0
+	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
+		next = overtaken
+		l.overtakes = 0
+	case len(l.waiting) > 1:
+		l.overtakes++
+	}
+	l.current = l.waiting[next]
+	l.started = now
+	l.waiting = slices.Delete(l.waiting, next, next+1)
+	close(l.current.turn)
+}
+
+// HasWaiters reports whether requests wait for the line.
+func (l *Line) HasWaiters() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.waiting) > 0
+}

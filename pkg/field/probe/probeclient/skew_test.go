@@ -1,0 +1,65 @@
+package probeclient
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"reflect"
+	"sync/atomic"
+	"testing"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/peer"
+	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
+	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
+)
+
+// Req: S-16
+func TestUnknownFieldsOfResponsesAreIgnored(t *testing.T) {
+	ctx := t.Context()
+	to := api.Target{UID: "a"}
+	for message, request := range map[any]func(*Client) (any, error){
+		&api.List{}:             func(c *Client) (any, error) { return c.List(ctx) },
+		&api.Scan{}:             func(c *Client) (any, error) { return c.Scan(ctx) },
+		&api.ChannelPage{}:      func(c *Client) (any, error) { return c.Channels(ctx, "a", api.ChannelQuery{}) },
+		&api.CheckResponse{}:    func(c *Client) (any, error) { return c.Check(ctx, to) },
+		&api.IdentifyResponse{}: func(c *Client) (any, error) { return c.Identify(ctx, to) },
+		&api.ReadResponse{}:     func(c *Client) (any, error) { return c.Read(ctx, to, []api.Channel{{}}) },
+		&api.WriteResponse{}:    func(c *Client) (any, error) { return c.Write(ctx, to, api.WriteRequest{}) },
+		&peer.Error{Code: http.StatusNotFound}: func(c *Client) (any, error) {
+			_, refusal := c.Check(ctx, to)
+			return refusal, nil
+		},
+		&api.Event{Type: api.Snapshot}: func(c *Client) (last any, _ error) {
+			_ = c.Watch(ctx, func(u Update) { last = u })
+			return last, nil
+		},
+	} {
+		skewtest.Fill(message)
+		document, err := json.Marshal(message)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var response atomic.Pointer[[]byte]
+		response.Store(&document)
+		client := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if refusal, ok := message.(*peer.Error); ok {
+				w.WriteHeader(refusal.Code)
+			}
+			_, _ = w.Write(*response.Load())
+		})
+		t.Cleanup(client.Close)
+		want, err := request(client)
+		if err != nil || want == nil {
+			t.Fatalf("%T: %v, %v", message, want, err)
+		}
+		for path, variant := range skewtest.Variants(document) {
+			response.Store(&variant)
+			if have, err := request(client); err != nil || !reflect.DeepEqual(have, want) {
+				t.Errorf("%T at %s: have %+v, %v, want %+v", message, path, have, err, want)
+			}
+		}
+	}
+}

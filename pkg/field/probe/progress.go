@@ -1,0 +1,57 @@
+package probe
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
+)
+
+// progress shows a client that the probe still works on its request. It uses the real time, like the deadlines of the connection.
+type progress struct {
+	mu sync.Mutex
+	// shown is the start of the request, or the time of the last sign. It no longer changes after a gap.
+	shown time.Time
+}
+
+// awaited reports whether the client still waits. It gives up after a gap between two signs, for example while the probe was paused.
+func (p *progress) awaited() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.withoutGap(time.Now())
+}
+
+func (p *progress) withoutGap(now time.Time) bool {
+	return now.Sub(p.shown) < api.MaxSilence-api.ProgressPeriod
+}
+
+func (p *progress) record(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.withoutGap(now) {
+		p.shown = now
+	}
+}
+
+// show sends "102 Processing" regularly. The caller must not use w until it has called stop.
+func (p *progress) show(w http.ResponseWriter) (stop func()) {
+	done := make(chan struct{})
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(api.ProgressPeriod):
+				p.record(time.Now())
+				_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+				w.WriteHeader(http.StatusProcessing)
+			}
+		}
+	})
+	return func() {
+		close(done)
+		sending.Wait()
+	}
+}

@@ -1,0 +1,126 @@
+package probe
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
+	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
+)
+
+// filled returns a message with all fields.
+func filled(t *testing.T, message any) []byte {
+	t.Helper()
+	skewtest.Fill(message)
+	document, err := json.Marshal(message)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return document
+}
+
+// statusOf returns the status of a POST with one header.
+func statusOf(s *site, path string, body []byte, header, value string) int {
+	request := httptest.NewRequest(http.MethodPost, path, bytes.NewReader(body))
+	request.Header.Set(header, value)
+	response := httptest.NewRecorder()
+	s.Handler().ServeHTTP(response, request)
+	return response.Code
+}
+
+// Req: S-16
+func TestUnknownFieldsRefuseOnlyUsersWrites(t *testing.T) {
+	for path, message := range map[string]any{
+		api.CheckPath("uid-a"):    &api.CheckRequest{},
+		api.IdentifyPath("uid-a"): &api.CheckRequest{},
+		api.ReadPath("uid-a"):     &api.ReadRequest{},
+		api.WritePath("uid-a"):    new(write(1, "closed")),
+	} {
+		_, writes := message.(*api.WriteRequest)
+		for level, variant := range skewtest.Variants(filled(t, message)) {
+			for _, hold := range []bool{false, true} {
+				synctest.Test(t, func(t *testing.T) {
+					s, d, _ := shared(t)
+					written := false
+					d.read = func(context.Context, []driver.Channel) ([]driver.Sample, error) { return []driver.Sample{{}}, nil }
+					d.write = func(context.Context, driver.Channel, any) error {
+						written = true
+						return nil
+					}
+					code := statusOf(s, path, variant, api.HoldHeader, strconv.FormatBool(hold))
+					if (code == http.StatusOK) != (hold || !writes) || written != (hold && writes) {
+						t.Errorf("%s at %s, hold %t: status %d, written %t", path, level, hold, code, written)
+					}
+				})
+			}
+		}
+	}
+}
+
+// isMap reports whether the object at a path has keys of the user's choice.
+func isMap(path string) bool { return path == "$.profiles" || strings.HasSuffix(path, ".nodeSelector") }
+
+// Req: S-16
+func TestUnknownFieldsOfConfigAreReported(t *testing.T) {
+	settings := &v1alpha1.ProbeSettings{}
+	v1alpha1.SetDefaults_ProbeSettings(settings)
+	module := filled(t, &configfile.Module{Name: "a", UID: "uid-a", Spec: &v1alpha1.IOModuleSpec{Probe: settings}})
+	file := fmt.Appendf(nil, `{"profiles":{"1":%s},"modules":[%s]}`, filled(t, &v1alpha1.DeviceProfileSpec{}), module)
+	for path, variant := range skewtest.Variants(file) {
+		if isMap(path) {
+			continue
+		}
+		synctest.Test(t, func(t *testing.T) {
+			s, _, _ := shared(t)
+			s.until(t, "a", "Online", online)
+			if config, err := ParseConfig(variant); err != nil {
+				s.Refuse(err)
+			} else {
+				s.Apply(config)
+			}
+			time.Sleep(10 * time.Second)
+			state := s.state(t, "a")
+			former := online(state) && strings.Contains(s.Info().ConfigError, skewtest.Field)
+			unknown := !state.Found && strings.Contains(state.Message, skewtest.Field)
+			if !former && !unknown {
+				t.Errorf("%s: %+v", path, state)
+			}
+		})
+	}
+}
+
+// Req: S-16
+func TestProbeServesOnlyTheSameDevice(t *testing.T) {
+	for connection, want := range map[string]int{
+		`"endpoint":"tcp://a"`: http.StatusOK,
+		`"endpoint":"tcp://a:502","unitID":1,"wordOrder":"ABCD","maxConnections":1`: http.StatusOK,
+		`"endpoint":"tcp://b"`:                          http.StatusNotFound,
+		`"endpoint":"tcp://a","unitID":2`:               http.StatusNotFound,
+		`"endpoint":"tcp://a","wordOrder":"CDAB"`:       http.StatusNotFound,
+		`"endpoint":"tcp://a","addressing":"reference"`: http.StatusNotFound,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, d, _ := shared(t)
+			d.write = func(context.Context, driver.Channel, any) error { return nil }
+			meant := device.ParseModule(fmt.Appendf(nil, `{"spec":{"protocol":"modbus","modbus":{%s}}}`, connection), nil)
+			for _, path := range []string{api.CheckPath("uid-a"), api.WritePath("uid-a")} {
+				if have := statusOf(s, path, filled(t, new(write(1, "closed"))), api.DeviceHeader, api.DeviceOf(&meant.Spec)); have != want {
+					t.Errorf("%s with %s: have status %d, want %d", path, connection, have, want)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package drivers
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+)
+
+// poll reads once and waits for the rest of a second. It returns an error unless exactly the silent points are Bad.
+func (s site) poll(client driver.Device, channels []driver.Channel, silent []int) error {
+	next := time.After(time.Second)
+	samples, err := client.Read(s.within(callTime), channels)
+	<-next
+	for point, sample := range samples {
+		named := sample.Status.Bad() && !sample.Err.Answered && strings.Contains(sample.Err.Error(), channels[point].Address)
+		if named != slices.Contains(silent, point) || !named && sample.Value != int16(point) {
+			return fmt.Errorf("silent points %v, point %d: %+v", silent, point, sample)
+		}
+	}
+	return err
+}
+
+func (s site) settle(client driver.Device, channels []driver.Channel, silent []int, limit time.Duration) {
+	s.Helper()
+	for started := time.Now(); ; {
+		late := time.Since(started) > limit
+		if err := s.poll(client, channels, silent); err == nil || late {
+			s.must(err)
+			return
+		}
+	}
+}
+
+// Req: S-15
+func TestSilentAddressesDoNotHideOthers(t *testing.T) {
+	for seed := range uint64(16) {
+		overProtocols(t, fmt.Sprint(seed), func(s site) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			plc, channels := s.start(3+random.IntN(20), seed&1 != 0)
+			order := random.Perm(len(channels))
+			silent := order[:1+random.IntN(2)]
+			spec := plc.Spec()
+			if seed&2 != 0 {
+				// The check reads a silent point.
+				for _, point := range order {
+					declared := v1alpha1.Channel{Name: fmt.Sprint("p", point), Address: plc.Address(point), DataType: v1alpha1.DataTypeInt16}
+					spec.Channels = append(spec.Channels, declared)
+				}
+			}
+			client := s.open(spec)[0]
+			if seed&4 != 0 {
+				s.must(s.poll(client, channels, nil))
+			}
+			for _, point := range silent {
+				plc.OnRead(point, devices.IgnoreReads)
+			}
+			s.settle(client, channels, silent, 10*time.Second)
+			started := time.Now()
+			for range 40 {
+				s.must(s.poll(client, channels, silent))
+			}
+			if took := time.Since(started); took > 44*time.Second {
+				s.Errorf("40 reads with a period of 1s took %s", took)
+			}
+
+			plc.Blackhole(true)
+			for range 3 {
+				started = time.Now()
+				_, err := client.Read(s.within(callTime), channels)
+				if took := time.Since(started); err == nil || !s.viaProbe && took > time.Second {
+					s.Errorf("dead device: have %v after %s, want an error after one timeout", err, took)
+				}
+			}
+			plc.Blackhole(false)
+			s.settle(client, channels, silent, 6*time.Second)
+			plc.OnAllReads(devices.AnswerReads)
+			s.settle(client, channels, nil, 6*time.Second)
+		})
+	}
+}
+
+// Req: S-14, S-15
+func TestDeviceThatIgnoresAllReadsIsHeld(t *testing.T) {
+	overProtocols(t, "int16", func(s site) {
+		plc, channels := s.start(3, false)
+		plc.OnAllReads(devices.IgnoreReads)
+		client := s.open(plc.Spec())[0]
+		s.settle(client, channels, []int{0, 1, 2}, 8*time.Second)
+		s.must(client.Write(s.hold(), channels[1], int16(77)))
+		if have := plc.Value(1); have != 77 {
+			s.Errorf("have %v, want the hold value", have)
+		}
+	})
+}

@@ -203,6 +203,9 @@ func (c *Controller) explain(e evidence, f facts, module *v1alpha1.IOModule, con
 	case probeNodeLost:
 		return fmt.Sprintf("%s, so probe %s is lost", f.nodeLost, probe.Name)
 	case notLoaded:
+		if refusal := c.streams.configError(probe); refusal != "" {
+			return fmt.Sprintf("probe %s refuses its configuration: %#.200q. Use the image of the server's version", probe.Name, refusal)
+		}
 		return fmt.Sprintf("probe %s has not loaded the module's configuration yet", probe.Name)
 	case notMeasured:
 		return "not enough checks yet"

@@ -57,6 +57,8 @@ type stream struct {
 	// The lock of streams protects the following fields.
 	modules map[string]api.ModuleState
 	heard   hearing
+	// configError is why the probe has refused its newest config file.
+	configError string
 	// last is the time of the last answer, or of the start of the stream.
 	last time.Time
 }
@@ -176,9 +178,11 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	s.mu.Lock()
 	wasHeard := st.heard == hearsIt
 	before := st.modules
+	sameError := st.configError == update.Probe.ConfigError
+	st.configError = update.Probe.ConfigError
 	st.heard, st.last, st.modules = hearsIt, s.clock.Now(), update.Modules
 	s.mu.Unlock()
-	if !wasHeard {
+	if !wasHeard || !sameError {
 		s.changedAll(probe)
 		return
 	}
@@ -230,6 +234,16 @@ func (s *streams) silence(probe types.NamespacedName, pod types.UID) (time.Durat
 		return 0, false
 	}
 	return s.clock.Since(st.last), true
+}
+
+// configError returns why a probe has refused its newest config file, or "".
+func (s *streams) configError(probe types.NamespacedName) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if st := s.byPod[probe]; st != nil {
+		return st.configError
+	}
+	return ""
 }
 
 // look returns the last result of a pod for a module.

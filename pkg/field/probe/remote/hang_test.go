@@ -103,7 +103,8 @@ func TestSlowDeviceIsNoHangingProbe(t *testing.T) {
 		open, ca, _ := startProbe(t, plc, probe.wrap)
 		d := open(ca.Namespace(t, "site-a"))
 		probe.start(1500 * time.Millisecond)
-		if _, err := d.Read(t.Context(), []driver.Channel{{Address: "holding:0"}, {Address: "holding:400"}, {Address: "holding:800"}}); err != nil {
+		channels := []driver.Channel{{Address: "holding:0"}, {Address: "holding:400"}, {Address: "holding:800"}}
+		if _, err := d.Read(t.Context(), channels); err != nil {
 			t.Error(err)
 		}
 	})

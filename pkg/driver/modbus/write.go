@@ -135,7 +135,10 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 	}
 	r.DataType = driver.Uint16
 	value, err := d.read(ctx, r)
-	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered && e.Reason != driver.ReasonDeviceBusy || d.tracker.WritesUnread(ctx, err) {
+	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered && e.Reason != driver.ReasonDeviceBusy {
+		return nil
+	}
+	if d.tracker.WritesUnread(ctx, err) {
 		return nil
 	}
 	if err != nil {

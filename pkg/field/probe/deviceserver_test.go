@@ -184,7 +184,7 @@ func TestDeviceRequestsNeedSupervisedModule(t *testing.T) {
 		{"unknown module", api.ReadPath("uid-b"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}}, http.StatusNotFound, "NotFound"},
 		{"a module by its name", api.WritePath("a"), write(1, "x"), http.StatusNotFound, "NotFound"},
 		{"no module", api.WritePath(""), write(1, "x"), http.StatusNotFound, ""},
-		{"invalid module", api.ReadPath("uid-broken"), api.ReadRequest{Channels: []api.Channel{{Address: "x"}}}, http.StatusNotFound, "spec.modbus is missing"},
+		{"invalid module", api.CheckPath("uid-broken"), api.CheckRequest{}, http.StatusNotFound, "spec.modbus is missing"},
 		{"no channels", api.ReadPath("uid-a"), api.ReadRequest{}, http.StatusBadRequest, "Invalid"},
 		{"no JSON", api.ReadPath("uid-a"), "hello", http.StatusBadRequest, "Invalid"},
 		{"an unknown member", api.ReadPath("uid-a"), `{"chanels":[]}`, http.StatusBadRequest, "Invalid"},

@@ -132,7 +132,8 @@ func TestUnansweredReadCausesNoFault(t *testing.T) {
 		for range 20 {
 			time.Sleep(100 * time.Millisecond)
 			began := time.Now()
-			if _, err := s.readShared(ctx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:0"}}); err != nil || time.Since(began) > 2*time.Second {
+			_, err := s.readShared(ctx, api.Target{UID: "uid-a"}, []api.Channel{{Address: "holding:0"}})
+			if err != nil || time.Since(began) > 2*time.Second {
 				t.Errorf("other reader: have %v after %s, want no error within 2 s", err, time.Since(began))
 			}
 			if m := s.state(t, "a"); !online(m) || m.Stale {

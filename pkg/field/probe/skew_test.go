@@ -71,7 +71,9 @@ func TestUnknownFieldsRefuseOnlyUsersWrites(t *testing.T) {
 }
 
 // isMap reports whether the object at a path has keys of the user's choice.
-func isMap(path string) bool { return path == "$.profiles" || strings.HasSuffix(path, ".nodeSelector") }
+func isMap(path string) bool {
+	return path == "$.profiles" || strings.HasSuffix(path, ".nodeSelector") || strings.HasSuffix(path, ".texts")
+}
 
 // Req: S-16
 func TestUnknownFieldsOfConfigAreReported(t *testing.T) {

@@ -32,7 +32,10 @@ func TestCompactResponsesDoNotExhaustMemory(t *testing.T) {
 		{"removed names", `{"type":"Change","removed":[""`, `,""`, "]}\n", watch},
 		{"modules of a list", `{"modules":[{}`, ",{}", "]}", list},
 		{"channels of a page", `{"items":[{}`, ",{}", "]}", channels},
-		{"samples of a device", `{"samples":[{}`, ",{}", "]}", func(c *Client) error { _, err := c.Read(context.Background(), "u", nil); return err }},
+		{"samples of a device", `{"samples":[{}`, ",{}", "]}", func(c *Client) error {
+			_, err := c.Read(context.Background(), api.Target{UID: "u"}, nil)
+			return err
+		}},
 		{"devices of a scan", `{"devices":[{}`, ",{}", "]}", func(c *Client) error { _, err := c.Scan(context.Background()); return err }},
 		{"ranges of a page", `{"items":[{"range":{}}`, `,{"range":{}}`, "]}", channels},
 	} {

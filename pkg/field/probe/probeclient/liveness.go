@@ -54,6 +54,8 @@ func (l *liveness) recordSign() {
 // watch returns the context for a request. It ends with a *SilentError as its cause if nothing comes from the probe.
 func (l *liveness) watch(ctx context.Context) (watched context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	// A handshake is progress only for its own request.
+	var connected atomic.Bool
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		// Count the looks and not the time, because this program may be paused too.
@@ -63,7 +65,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 				return
 			}
 			quiet += lookPeriod
-			if l.signs.Load() != before {
+			if connected.Swap(false) || l.signs.Load() != before {
 				quiet = 0
 			}
 		}
@@ -72,12 +74,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 	})
 	trace := &httptrace.ClientTrace{
 		GotFirstResponseByte: l.recordSign,
-		GotConn: func(connection httptrace.GotConnInfo) {
-			if !connection.Reused {
-				// A handshake is progress, but only a response ends the silence.
-				l.signs.Add(1)
-			}
-		},
+		GotConn:              func(httptrace.GotConnInfo) { connected.Store(true) },
 		Got1xxResponse: func(int, textproto.MIMEHeader) error {
 			l.recordSign()
 			return nil

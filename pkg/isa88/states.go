@@ -141,3 +141,18 @@ func Holdable(s State) bool {
 	next, ok := Next(s, Hold)
 	return ok && next == Holding && s != Holding
 }
+
+// Holds reports whether outputs must have their hold values in a state.
+func Holds(s State) bool { return HoldOf(s) != "" }
+
+// HoldOf returns Held, Stopped or Aborted for these states and for those that lead to them, and otherwise "".
+func HoldOf(s State) State {
+	switch s {
+	case Holding, Stopping, Aborting:
+		return find(s).complete
+	case Held, Stopped, Aborted:
+		return s
+	default:
+		return ""
+	}
+}

@@ -84,7 +84,7 @@ func (c *child) kill9(t *testing.T) {
 func TestHoldSurvivesKill(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
-	c := startChild(t, config(plc.Endpoint(), speed))
+	c := startChild(t, configFile(plc.Endpoint(), speed))
 	c.order(t, api.Order{Revision: 1, State: isa88.Running})
 	c.wait(t, "read", func() bool { return c.tags(t)["stirrer/speed"].Status.Good() })
 
@@ -125,7 +125,7 @@ func TestLatchSurvivesKill(t *testing.T) {
 		t.Skip("takes longer than api.Contact")
 	}
 	plc, other := newDevice(t), newDevice(t)
-	both := strings.Replace(config(plc.Endpoint(), temperature, strings.Replace(speed, `"ioModule":"io"`, `"ioModule":"drive"`, 1)), `"modules":[`,
+	both := strings.Replace(configFile(plc.Endpoint(), temperature, strings.Replace(speed, `"ioModule":"io"`, `"ioModule":"drive"`, 1)), `"modules":[`,
 		fmt.Sprintf(`"modules":[{"name":"drive","uid":"drive-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q}}},`, other.Endpoint()), 1)
 	c := startChild(t, both)
 	ordered := time.Now()
@@ -162,10 +162,10 @@ func TestLatchSurvivesKill(t *testing.T) {
 func TestReloadsAndLossesLeakNoGoroutinesOrConnections(t *testing.T) {
 	plc := newDevice(t)
 	configs := []string{
-		config(plc.Endpoint(), temperature, speed),
-		strings.Replace(config(plc.Endpoint(), valve), `"endpoint"`, `"unitID":1,"closeAfterPoll":true,"endpoint"`, 1),
-		strings.Replace(config(plc.Endpoint(), valve, speed), `"uid":"io-1"`, `"uid":"io-2"`, 1),
-		config(plc.Endpoint()),
+		configFile(plc.Endpoint(), temperature, speed),
+		strings.Replace(configFile(plc.Endpoint(), valve), `"endpoint"`, `"unitID":1,"closeAfterPoll":true,"endpoint"`, 1),
+		strings.Replace(configFile(plc.Endpoint(), valve, speed), `"uid":"io-1"`, `"uid":"io-2"`, 1),
+		configFile(plc.Endpoint()),
 	}
 	p := start(t, configs[0])
 	p.wait(t, "read", func() bool { return p.tags(t)["tank/temperature"].Status.Good() })

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
 )
 
@@ -60,21 +61,21 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 	}
 	stalls := pod.NewStallDetector(clock.RealClock{})
 	r := runtime.New(runtime.Options{
-		Open: func(m runtime.Module) (driver.Device, error) {
+		Open: func(m config.Module) (driver.Device, error) {
 			if m.Shared {
 				return viaProbes.open(m.Probe, m.UID, &m.Spec), nil
 			}
 			return drivers.Open(m.Spec)
 		},
-		Clock:    clock.RealClock{},
-		Seed:     binary.BigEndian.Uint64(random[8:]),
-		BootID:   bootID,
-		PodUID:   o.PodUID,
-		NewID:    func() string { return string(uuid.NewUUID()) },
-		Paused:   stalls.LongestStall,
-		State:    runtime.NewStateFile(o.StateFile, clock.RealClock{}),
-		Log:      log,
-		Registry: registry,
+		Clock:     clock.RealClock{},
+		Seed:      binary.BigEndian.Uint64(random[8:]),
+		BootID:    bootID,
+		PodUID:    o.PodUID,
+		NewID:     func() string { return string(uuid.NewUUID()) },
+		Paused:    stalls.LongestStall,
+		StateFile: o.StateFile,
+		Log:       log,
+		Registry:  registry,
 	})
 
 	defer r.Stop()
@@ -90,8 +91,8 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		case <-serving.Done():
 		}
 	})
-	file := pod.ConfigFile[*runtime.Config]{
-		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: runtime.ParseConfig, Apply: r.Apply, Refuse: r.Refuse,
+	file := pod.ConfigFile[*config.Config]{
+		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: config.Parse, Apply: r.Apply, Refuse: r.Refuse,
 	}
 	return server.Serve(serving, pod.Program{
 		Namespace: o.Namespace, Credentials: credentials, Log: log,

@@ -203,7 +203,7 @@ func newDevice(t *testing.T) *modbustest.Device {
 	return d
 }
 
-func config(endpoint string, tags ...string) string {
+func configFile(endpoint string, tags ...string) string {
 	return fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{"name":"io","uid":"io-1","generation":1,
 		"spec":{"protocol":"modbus","probe":{"timeout":"10s"},"modbus":{"endpoint":%q}}}],"tags":[%s]}`, endpoint, strings.Join(tags, ","))
 }
@@ -218,7 +218,7 @@ const (
 func TestRuntimeReadsWritesAndHolds(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
-	p := start(t, config(plc.Endpoint(), temperature, speed, valve))
+	p := start(t, configFile(plc.Endpoint(), temperature, speed, valve))
 	p.wait(t, "read", func() bool { v := p.tags(t)["tank/temperature"]; return v.Status.Good() && text(v) == "21.5" })
 	if v := p.tags(t)["tank/valve"]; text(v) != "true" {
 		t.Errorf("valve %+v", v)
@@ -267,7 +267,7 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 	plc := newDevice(t)
 	plc.Unit(1).SetHolding(1, 0xFFFF)
 	bit := `{"controlModule":"stirrer","name":"run","ioModule":"io","address":"holding:1.3","dataType":"bool","access":"ReadWrite","period":"100ms","holdValue":"false"}`
-	p := start(t, config(plc.Endpoint(), bit))
+	p := start(t, configFile(plc.Endpoint(), bit))
 	hold := func(revision int64, condition func(api.Report) bool) {
 		t.Helper()
 		p.order(t, api.Order{Revision: revision, State: isa88.Holding, Episode: fmt.Sprint(revision)})
@@ -298,7 +298,7 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
-	p := start(t, config(plc.Endpoint(), speed))
+	p := start(t, configFile(plc.Endpoint(), speed))
 	p.order(t, api.Order{Revision: 5, State: isa88.Holding, Episode: "e1"})
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -336,13 +336,13 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	next(func(e api.TagEvent) bool { return len(e.Tags) == 1 && e.Tags[0].Status.Good() })
-	p.configure(t, config(plc.Endpoint(), temperature))
+	p.configure(t, configFile(plc.Endpoint(), temperature))
 	next(func(e api.TagEvent) bool {
 		return len(e.Removed) == 1 && len(e.Tags) == 1 && e.Tags[0].Name == "temperature"
 	})
 
 	p.stop(t)
-	p.configure(t, config(plc.Endpoint(), speed))
+	p.configure(t, configFile(plc.Endpoint(), speed))
 	plc.Unit(1).SetHolding(1, 99)
 	p.run(t)
 	p.wait(t, "written again", func() bool { return plc.Unit(1).Holding(1) == 0 })
@@ -438,7 +438,7 @@ func (p *program) report(t *testing.T) (report api.Report) {
 func TestStoppingRuntimeExecutesOrders(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
-	p := start(t, config(plc.Endpoint(), speed))
+	p := start(t, configFile(plc.Endpoint(), speed))
 	p.wait(t, "read", func() bool { return p.tags(t)["stirrer/speed"].Status.Good() })
 	p.order(t, api.Order{Revision: 1, State: isa88.Running})
 	p.kill()

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"runtime"
 	"slices"
 	"sync"
@@ -46,9 +45,7 @@ type fakeRuntime struct {
 	// refuse is the error of streams and orders, or nil.
 	refuse error
 	// hang: orders block until their context ends.
-	hang bool
-	// early is a version that does not know Order.Alarms.
-	early     bool
+	hang      bool
 	following int
 	closed    int
 	watches   int
@@ -97,9 +94,6 @@ func (f *fakeRuntime) Put(ctx context.Context, order api.Order) (*api.Report, er
 	f.mu.Lock()
 	f.orders = append(f.orders, order)
 	refuse, hang := f.refuse, f.hang
-	if f.early && order.Alarms != "" {
-		refuse = &api.Error{Code: http.StatusBadRequest, Message: `unknown field "alarms"`}
-	}
 	f.mu.Unlock()
 	if hang {
 		<-ctx.Done()
@@ -388,25 +382,6 @@ func TestNewOrderCancelsHangingOrder(t *testing.T) {
 		}
 		s.c.Tell(mixer(), order(3, isa88.Holding))
 		s.await("HOLD received", func() bool { orders := f.taken(); return orders[len(orders)-1].State == isa88.Holding })
-	})
-}
-
-// Until an upgrade ends, a Unit may have runtimes of two versions.
-//
-// Req: P-16b, U-02
-func TestEarlierRuntimeTakesOrderWithAlarms(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeRuntime("uid-of-mixer")
-		f.early = true
-		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		hold := order(1, isa88.Holding)
-		hold.Alarms = `[{"controlModule":"m","name":"p"}]`
-		s.c.Tell(mixer(), hold)
-		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.await("HOLD executed", func() bool {
-			report, _, inContact := s.report()
-			return inContact && report.Order != nil && report.Order.State == isa88.Holding
-		})
 	})
 }
 

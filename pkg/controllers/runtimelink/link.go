@@ -3,7 +3,6 @@ package runtimelink
 import (
 	"context"
 	"errors"
-	"net/http"
 	"reflect"
 	"sync"
 	"time"
@@ -216,11 +215,6 @@ func (l *link) sendOrder(ctx context.Context) error {
 	}
 
 	_, err := l.runtime.Put(ctx, order)
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Code == http.StatusBadRequest && order.Alarms != "" {
-		// Earlier versions of the runtime refuse orders with alarms. They must still hold, and stand down for their successor.
-		order.Alarms = ""
-		_, err = l.runtime.Put(ctx, order)
-	}
 
 	l.mu.Lock()
 	l.interrupt = nil

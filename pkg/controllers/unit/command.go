@@ -117,6 +117,11 @@ func (d *draft) executeIfReady() {
 		d.refuseCommand(c, "%s", joinSome(obstacles))
 		return
 	}
+	if d.runtime.inContact && d.awaitsPlan() {
+		// The command expires if the runtime does not load its configuration.
+		d.recheckIn(confirmationPause)
+		return
+	}
 	if len(overridden) > maxOverridden {
 		d.refuseCommand(c, "an override can ignore up to %d modules, but %d are not ready: %s", maxOverridden, len(overridden), joinSome(obstacles))
 		return
@@ -142,7 +147,7 @@ func (d *draft) obstacles() (obstacles []string, overridden []v1alpha1.Overridde
 		}
 		obstacles = append(obstacles, obstacle)
 		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, Since: storedTime(m.since)}
-		if m.state == v1alpha1.ModuleOnline && m.link.unreachable() {
+		if m.state == v1alpha1.ModuleOnline && m.link.failed() {
 			// See overrideApplies.
 			o.Since = nil
 		}
@@ -150,6 +155,8 @@ func (d *draft) obstacles() (obstacles []string, overridden []v1alpha1.Overridde
 	}
 	if reason, message := d.runtime.problem(d.unit); reason != "" {
 		obstacles = append(obstacles, message)
+	} else if obstacle := d.planObstacle(); obstacle != "" {
+		obstacles = append(obstacles, obstacle)
 	}
 	obstacles = append(obstacles, d.runtime.outOfRange(d.unit)...)
 	for _, f := range d.runtime.awaitedEnd(d.unit) {
@@ -169,7 +176,7 @@ func (m module) obstacle() string {
 		return fmt.Sprintf("%s was not measured after its specification changed", m.name)
 	case !m.confirmed:
 		return fmt.Sprintf("%s was not measured after the server started", m.name)
-	case m.link.unreachable():
+	case m.link.failed():
 		return m.link.describe(m.name)
 	default:
 		return ""

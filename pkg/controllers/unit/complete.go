@@ -23,6 +23,9 @@ func (d *draft) completeState() {
 	if !ok {
 		return
 	}
+	if isa88.Holds(next) && (d.awaitsPlan() || !d.reportsOnHold()) {
+		return
+	}
 	if next == isa88.Running && !d.mayRun() {
 		return
 	}
@@ -37,7 +40,7 @@ func (d *draft) mayRun() bool {
 		return false
 	}
 	var causes []v1alpha1.UnitHoldCause
-	wait := !d.runtime.inContact
+	wait := !d.runtime.inContact || d.awaitsPlan()
 	for _, m := range d.modules {
 		switch {
 		case d.overridden(m) || d.outOfService(m) || m.obstacle() == "":

@@ -2,7 +2,6 @@ package unit
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,12 +16,14 @@ import (
 
 // The reasons in conditions of a Unit; docs/reference/conditions.md explains them.
 const (
-	ReasonModulesOnline = "ModulesOnline"
-	ReasonNoModules     = "NoModules"
-	ReasonModuleFault   = "ModuleFault"
-	ReasonModuleOffline = "ModuleOffline"
-	ReasonModuleMissing = "ModuleMissing"
-	ReasonModuleUnknown = "ModuleUnknown"
+	ReasonModulesOnline    = "ModulesOnline"
+	ReasonNoModules        = "NoModules"
+	ReasonModuleFault      = "ModuleFault"
+	ReasonModuleOffline    = "ModuleOffline"
+	ReasonModuleMissing    = "ModuleMissing"
+	ReasonModuleUnknown    = "ModuleUnknown"
+	ReasonDeviceUnreadable = "DeviceUnreadable"
+	ReasonDeviceExchanged  = "DeviceExchanged"
 	// ReasonModuleOutOfService: all other modules are Online.
 	ReasonModuleOutOfService = "ModuleOutOfService"
 
@@ -39,6 +40,10 @@ const (
 	ReasonHoldValuesUnreachable = "HoldValuesUnreachable"
 	ReasonHoldValuesRefused     = "HoldValuesRefused"
 	ReasonHoldValuesNotKept     = "HoldValuesNotKept"
+	ReasonHoldValuesSent        = "HoldValuesSent"
+	ReasonHoldValuesSkipped     = "HoldValuesSkipped"
+	ReasonNoHoldValues          = "NoHoldValues"
+	ReasonHoldPlanOutdated      = "HoldPlanOutdated"
 
 	ReasonWatchdogRefused = "WatchdogRefused"
 
@@ -57,6 +62,7 @@ const (
 	ReasonHeldByLostDevice    = "HeldByLostDevice"
 	ReasonRuntimeLost         = "RuntimeLost"
 	ReasonOutputOverwritten   = "OutputOverwritten"
+	ReasonOutputRemoved       = "OutputRemoved"
 	ReasonHoldCauseAdded      = "HoldCauseAdded"
 	ReasonEquipmentRecovered  = "EquipmentRecovered"
 	ReasonStateChanged        = "StateChanged"
@@ -77,6 +83,9 @@ func holdReasons() map[v1alpha1.HoldCause]string {
 
 		v1alpha1.HoldCauseRuntimeLost:       ReasonRuntimeLost,
 		v1alpha1.HoldCauseOutputOverwritten: ReasonOutputOverwritten,
+		v1alpha1.HoldCauseOutputRemoved:     ReasonOutputRemoved,
+		v1alpha1.HoldCauseDeviceUnreadable:  ReasonDeviceUnreadable,
+		v1alpha1.HoldCauseDeviceExchanged:   ReasonDeviceExchanged,
 	}
 }
 
@@ -114,39 +123,16 @@ func (d *draft) setEquipmentHealthy() {
 }
 
 func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
-	reasons := [...]string{ReasonModuleMissing, ReasonModuleFault, ReasonModuleOffline, ReasonModuleUnknown, ReasonModuleOutOfService}
-	var texts [len(reasons)][]string
+	texts := map[string][]string{}
 	for _, m := range d.modules {
-		var kind int
-		text := m.describe()
-		switch {
-		case !m.found:
-			kind = 0
-		case d.outOfService(m):
-			kind = 4
-			text += ", out of service until " + time.Unix(m.outOfServiceUntil, 0).UTC().Format(time.RFC3339)
-		case m.state == v1alpha1.ModuleFault:
-			kind = 1
-		case m.state == v1alpha1.ModuleOffline:
-			kind = 2
-		case m.state == v1alpha1.ModuleUnknown:
-			kind = 3
-		default:
-			continue
-		}
+		reason, text := d.healthOf(m)
 		if d.overridden(m) {
 			text += ", overridden"
 		}
-		texts[kind] = append(texts[kind], text)
+		texts[reason] = append(texts[reason], text)
 	}
-	var all []string
-	reason := ""
-	for kind, found := range texts {
-		if len(found) > 0 && reason == "" {
-			reason = reasons[kind]
-		}
-		all = append(all, found...)
-	}
+	reason, all := mostSevere(texts, ReasonModuleMissing, ReasonModuleFault, ReasonModuleOffline, ReasonDeviceExchanged, ReasonDeviceUnreadable,
+		ReasonModuleUnknown, ReasonModuleOutOfService)
 	switch {
 	case reason == ReasonModuleUnknown:
 		return metav1.ConditionUnknown, reason, joinSome(all)
@@ -159,6 +145,39 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	default:
 		return metav1.ConditionTrue, ReasonModulesOnline, fmt.Sprintf("all %d required modules are Online", len(d.modules))
 	}
+}
+
+// healthOf returns the reason why a module is not healthy and a text, or "".
+func (d *draft) healthOf(m module) (reason, text string) {
+	switch {
+	case !m.found:
+		return ReasonModuleMissing, m.describe()
+	case d.outOfService(m):
+		return ReasonModuleOutOfService, m.describe() + ", out of service until " + time.Unix(m.outOfServiceUntil, 0).UTC().Format(time.RFC3339)
+	case m.state == v1alpha1.ModuleFault:
+		return ReasonModuleFault, m.describe()
+	case m.state == v1alpha1.ModuleOffline:
+		return ReasonModuleOffline, m.describe()
+	case m.link.problem == api.DeviceExchanged:
+		return ReasonDeviceExchanged, m.link.describe(m.name)
+	case m.link.problem.Holds():
+		return ReasonDeviceUnreadable, m.link.describe(m.name)
+	case m.state == v1alpha1.ModuleUnknown:
+		return ReasonModuleUnknown, m.describe()
+	default:
+		return "", ""
+	}
+}
+
+// mostSevere returns the first of reasons that has texts, or "", and the texts of all reasons in their order.
+func mostSevere(texts map[string][]string, reasons ...string) (first string, all []string) {
+	for _, reason := range reasons {
+		if first == "" && len(texts[reason]) > 0 {
+			first = reason
+		}
+		all = append(all, texts[reason]...)
+	}
+	return first, all
 }
 
 // problem returns the reason why the runtime is not ready, or "".
@@ -233,67 +252,6 @@ func (d *draft) setWatchdogFailed() {
 	message := "devices refuse their watchdog values and may go to their safe state: " + joinSome(failed)
 	if _, changed := d.setCondition(v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, ReasonWatchdogRefused, message); changed {
 		d.event(corev1.EventTypeWarning, ReasonWatchdogRefused, "%s; the Unit is %s", message, d.state())
-	}
-}
-
-// writesHoldValues reports whether outputs get their hold values in a state.
-func writesHoldValues(state isa88.State) bool {
-	switch state {
-	case isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted:
-		return true
-	default:
-		return false
-	}
-}
-
-// setHoldValuesWritten sets or removes the condition.
-func (d *draft) setHoldValuesWritten() {
-	state := d.state()
-	if !writesHoldValues(state) {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionHoldValuesWritten)
-		return
-	}
-	report, order := d.runtime.report, orderOf(d.unit, d.runtime)
-	// A report that ends a state is also valid for the next one.
-	next, _ := isa88.Completed(stateOf(d.unit))
-	completed := d.stateChanged && next == state && d.runtime.applied(d.unit)
-	if report.Order == nil || report.Order.UID != order.UID || report.Order.Episode != order.Episode || !completed && (d.stateChanged || report.Order.State != state) {
-		// There is no report for this state yet. Held keeps the condition of Holding.
-		if d.stateChanged && isa88.Transient(state) || meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionHoldValuesWritten) == nil {
-			d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionUnknown, ReasonHoldValuesPending, "the runtime has not reported yet")
-		}
-		return
-	}
-	var unreachable, refused, notKept []string
-	for _, write := range report.Outstanding {
-		text := fmt.Sprintf("%s/%s of %s", write.ControlModule, write.Name, write.IOModule)
-		switch {
-		case write.Unreachable:
-			unreachable = append(unreachable, text)
-		case write.Reason == api.ReasonNotKept:
-			notKept = append(notKept, fmt.Sprintf("%s (%s)", text, write.Message))
-		case write.Reason != "":
-			refused = append(refused, fmt.Sprintf("%s (%s)", text, write.Reason))
-		}
-	}
-	var was *metav1.Condition
-	var changed bool
-	switch {
-	case len(refused) > 0:
-		was, changed = d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, ReasonHoldValuesRefused, "refused: "+joinSome(slices.Concat(refused, notKept, unreachable)))
-	case len(notKept) > 0:
-		was, changed = d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, ReasonHoldValuesNotKept, "the device reports another value than the hold value: "+joinSome(notKept))
-	case len(unreachable) > 0:
-		was, changed = d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, ReasonHoldValuesUnreachable, "no path reaches the device. It gets its hold values when it is back: "+joinSome(unreachable))
-	case !report.Applied:
-		d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionUnknown, ReasonHoldValuesPending, "the runtime is writing them")
-		return
-	default:
-		d.setCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionTrue, ReasonHoldValuesTaken, "every device has its hold values")
-		return
-	}
-	if c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionHoldValuesWritten); changed && (was == nil || was.Reason != c.Reason) {
-		d.event(corev1.EventTypeWarning, c.Reason, "%s; the Unit is %s", c.Message, state)
 	}
 }
 

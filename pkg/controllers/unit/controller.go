@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/client-go/util/flowcontrol"
@@ -90,6 +92,7 @@ type Controller struct {
 	units          physicallisters.UnitLister
 	modules        physicallisters.IOModuleLister
 	controlModules physicallisters.ControlModuleLister
+	profiles       physicallisters.DeviceProfileLister
 	tracker        *failure.Tracker
 
 	required             *required
@@ -121,6 +124,7 @@ func New(o Options) *Controller {
 	c := &Controller{
 		client: o.Client, runtimes: o.Runtimes, evidence: o.Evidence, clock: o.Clock, wall: o.Wall, newEpisode: o.NewEpisode,
 		units: o.Units.Lister(), modules: o.Modules.Lister(), controlModules: o.ControlModules.Lister(), tracker: o.Tracker,
+		profiles:    o.Profiles.Lister(),
 		required:    newRequired(),
 		index:       effective.NewIndex(),
 		skipped:     newSkippedTags(),
@@ -137,7 +141,7 @@ func New(o Options) *Controller {
 		watch.OnChange(o.Units.Informer(), c.unitChanged),
 		watch.OnChange(o.ControlModules.Informer(), c.controlModuleChanged),
 		watch.OnChange(o.Modules.Informer(), c.moduleChanged),
-		watch.OnChange(o.Profiles.Informer(), c.updateIndex),
+		watch.OnChange(o.Profiles.Informer(), c.profileChanged),
 	}
 	o.Runtimes.OnChange(func(unit types.NamespacedName) {
 		c.queue.Add(unit)
@@ -196,6 +200,8 @@ func (c *Controller) controlModuleChanged(before, after metav1.Object) {
 	var affected []types.NamespacedName
 	if controlModule, _ := after.(*v1alpha1.ControlModule); controlModule != nil {
 		affected = c.required.set(controlModule)
+		// The hold plan may have changed.
+		c.queue.Add(contributionOf(controlModule).unit)
 	} else if before != nil {
 		affected = c.required.remove(keyOf(before))
 	}
@@ -205,6 +211,16 @@ func (c *Controller) controlModuleChanged(before, after metav1.Object) {
 func (c *Controller) updateIndex(before, after metav1.Object) {
 	if affected := c.index.Changed(before, after); len(affected) > 0 {
 		c.recheckSkipped(affected[0].Namespace)
+	}
+}
+
+// profileChanged queues the Units whose hold plan may depend on a profile.
+func (c *Controller) profileChanged(before, after metav1.Object) {
+	c.updateIndex(before, after)
+	// The error of a cache is always nil.
+	units, _ := c.units.Units(cmp.Or(after, before).GetNamespace()).List(labels.Everything())
+	for _, unit := range units {
+		c.queue.Add(keyOf(unit))
 	}
 }
 
@@ -227,7 +243,7 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	c.updateIndex(before, after)
 	former, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
-	if former == nil && current == nil || former != nil && current != nil && moduleOf(former).equal(moduleOf(current)) {
+	if former == nil && current == nil || watch.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current)) {
 		return
 	}
 	module := current

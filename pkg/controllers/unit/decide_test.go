@@ -845,12 +845,14 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 		{"all hold values written", true, nil, "True " + ReasonHoldValuesTaken, ""},
 		{"hold values pending", false, []api.HoldWrite{write("open", false, "")}, "Unknown " + ReasonHoldValuesPending, ""},
 		{"device lost", true, []api.HoldWrite{write("open", true, "Timeout")}, "False " + ReasonHoldValuesUnreachable, "dosing/open of valve"},
-		{"hold value refused", false, []api.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")}, "False " + ReasonHoldValuesRefused, "dosing/open of valve (IllegalAddress)"},
+		{"hold value refused", false, []api.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")}, "False " + ReasonHoldValuesRefused, "dosing/open of valve (not accepted: IllegalAddress)"},
 		{"device with another value", false, []api.HoldWrite{{ControlModule: "dosing", Name: "open", IOModule: "valve", Reason: api.ReasonNotKept, Message: "wrote 0, reads 35"}},
 			"False " + ReasonHoldValuesNotKept, "dosing/open of valve (wrote 0, reads 35)"},
 	} {
 		for _, state := range isa88.States() {
 			f := factsOf(unitIn(state))
+			f.holdPlan = "plan"
+			f.runtime.report.HoldPlan = "plan"
 			f.runtime.report.Outstanding = tc.outstanding
 			f.runtime.report.Applied = tc.applied
 			if isa88.Transient(state) {

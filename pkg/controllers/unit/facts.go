@@ -25,6 +25,8 @@ type facts struct {
 	invalid []string
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	withoutHoldValue, writtenElsewhere []api.TagKey
+	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
+	holdPlan string
 	// unsupervised is why the server may miss a fault of the Unit, or "".
 	unsupervised string
 	runtime      runtime

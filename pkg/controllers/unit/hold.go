@@ -45,7 +45,7 @@ func (d *draft) checkHold() {
 	}
 }
 
-// hold begins a hold with a new episode. The runtime writes the hold values once for each episode.
+// hold begins a hold with a new episode.
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	now := d.now
 	d.status.Hold = &v1alpha1.UnitHold{
@@ -126,6 +126,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 		}
 	}
 	causes = append(causes, d.lostDevices()...)
+	causes = append(causes, d.removedOutputs()...)
 	if latch := d.runtime.latch(d.unit); latch != nil {
 		causes = append(causes, latchCauses(latch)...)
 	}

@@ -40,27 +40,41 @@ type link struct {
 	reason  string
 	// lostFor is how long this process has seen the device lost.
 	lostFor time.Duration
+	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
+	problem api.DeviceProblem
+	detail  string
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
 func (l link) unreachable() bool { return l.lost && !l.answers }
 
-// describe returns a text about a device that the runtime cannot reach.
+// failed reports whether a Unit may not start with the device.
+func (l link) failed() bool { return l.unreachable() || l.problem != "" }
+
+// describe returns a text about a device that has failed.
 func (l link) describe(module string) string {
-	if l.reason == "" {
+	switch {
+	case l.problem == api.DeviceExchanged:
+		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane accept %[1]s", module, l.detail)
+	case !l.unreachable():
+		return fmt.Sprintf("no tag of %s can be read (%s)", module, l.detail)
+	case l.reason == "":
 		return "the runtime cannot reach " + module
+	default:
+		return fmt.Sprintf("the runtime cannot reach %s (%s)", module, l.reason)
 	}
-	return fmt.Sprintf("the runtime cannot reach %s (%s)", module, l.reason)
 }
 
 // linkOf returns the link that the runtime reported. If the runtime reads the device through its probe and the module is Unknown, the probe
 // is lost, not the device. Then spec.unknownHoldAfter applies.
 func linkOf(reported api.ModuleLink, m module) link {
 	return link{
-		connected: reported.Known && reported.Connected,
+		connected: reported.Known && reported.Connected && reported.Problem == "",
 		lost:      reported.Known && !reported.Connected && (reported.Via == "" || m.state != v1alpha1.ModuleUnknown),
 		answers:   reported.Answers,
 		reason:    reported.Reason,
+		problem:   reported.Problem,
+		detail:    notice.Printable(reported.ProblemMessage, maxAlarmText),
 	}
 }
 
@@ -87,21 +101,34 @@ func (c *Controller) addLinks(f *facts) {
 	}
 }
 
-// lostDevices returns a cause for each device that the runtime has lost. It skips devices that are out of service, overridden, or already
-// among the modules of the hold.
+// lostDevices returns a cause for each device that is lost, unreadable or exchanged. It skips devices that are out of service or overridden.
 func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range d.modules {
-		if hold := d.status.Hold; hold != nil && !isa88.Holdable(d.state()) && slices.Contains(hold.Modules, m.name) {
+		if !m.link.failed() || d.outOfService(m) || d.holdsOn(m.state) || d.lossOverridden(m) {
 			continue
 		}
-		if m.link.unreachable() && !d.outOfService(m) && !d.holdsOn(m.state) && !d.lossOverridden(m) && d.elapsed(m.lostLimit(), m.link.lostFor, nil) {
-			causes = append(causes, v1alpha1.UnitHoldCause{
-				Cause: v1alpha1.HoldCauseDeviceLost, Module: m.name, Message: notice.Bounded(m.link.describe(m.name)),
-			})
+		if cause := d.causeOfFailure(m); cause != "" {
+			causes = append(causes, v1alpha1.UnitHoldCause{Cause: cause, Module: m.name, Message: notice.Bounded(m.link.describe(m.name))})
 		}
 	}
 	return causes
+}
+
+// causeOfFailure returns the cause for a device that has failed, or "" if it is too early or the hold already names the device.
+func (d *draft) causeOfFailure(m module) v1alpha1.HoldCause {
+	switch hold := d.status.Hold; {
+	case m.link.problem == api.DeviceExchanged:
+		return v1alpha1.HoldCauseDeviceExchanged
+	case hold != nil && !isa88.Holdable(d.state()) && slices.Contains(hold.Modules, m.name):
+		return ""
+	case m.link.unreachable() && (m.link.problem.Holds() || d.elapsed(m.lostLimit(), m.link.lostFor, nil)):
+		return v1alpha1.HoldCauseDeviceLost
+	case m.link.problem.Holds():
+		return v1alpha1.HoldCauseDeviceUnreadable
+	default:
+		return ""
+	}
 }
 
 // lossOverridden reports whether an override covers the loss of the device. An override of an Online module for another reason does not.

@@ -16,13 +16,13 @@ func orderOf(unit *v1alpha1.Unit, r runtime) api.Order {
 	order := api.Order{
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
 		Writer: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
-		Alarms: continuedAlarms(unit),
+		Alarms: continuedAlarms(unit), Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
 	}
 	if stoppedFromIdle(unit) {
 		order.Skipped = r.skipped
 	}
-	if r.doubtful && !r.established {
-		order.Commanded = commanded(unit)
+	if isa88.Holds(order.State) {
+		order.Command = holdCommand(&unit.Status)
 	}
 	held := order.State == isa88.Holding || order.State == isa88.Held
 	hold := unit.Status.Hold

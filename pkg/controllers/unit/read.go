@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // fewModules is the number of modules up to which each one is read. For more, one list of the namespace is faster.
@@ -56,6 +57,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	names := map[string]bool{}
 	var invalid []string
 	var withoutHoldValue []api.TagKey
+	var members []*v1alpha1.ControlModule
 	seen := map[effective.Conflict]bool{}
 	for i := range controlModules.Items {
 		controlModule := &controlModules.Items[i]
@@ -63,6 +65,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		if contribution.unit != key {
 			continue
 		}
+		members = append(members, controlModule)
 		for _, name := range contribution.modules {
 			names[name] = true
 		}
@@ -98,6 +101,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		f.withoutHoldValue = withoutHoldValue
 		f.writtenElsewhere = c.index.WrittenElsewhere(key)
 	}
+	f.holdPlan = c.holdPlanOf(unit, members, func(name string) *v1alpha1.IOModule { return stored[name] })
 	return f, nil
 }
 
@@ -151,8 +155,38 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		f.runtime.lostFor = c.runtimesLost.age(keyOf(unit), observedState{uid: unit.UID})
 	}
 	c.addLinks(&f)
+	if isa88.Holds(stateOf(unit)) {
+		f.holdPlan = c.cachedHoldPlan(unit)
+	}
 	f.unsupervised = c.checkSupervision(unit, modules)
 	return f
+}
+
+// cachedHoldPlan returns the digest of a Unit's hold plan from the caches.
+func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
+	// A lister fails only for missing objects.
+	var members []*v1alpha1.ControlModule
+	for _, name := range c.required.controlModulesOf(keyOf(unit)) {
+		if controlModule, err := c.controlModules.ControlModules(unit.Namespace).Get(name); err == nil {
+			members = append(members, controlModule)
+		}
+	}
+	return c.holdPlanOf(unit, members, func(name string) *v1alpha1.IOModule {
+		module, _ := c.modules.IOModules(unit.Namespace).Get(name)
+		return module
+	})
+}
+
+// holdPlanOf returns the digest of a Unit's hold plan. moduleOf returns an IOModule, or nil.
+func (c *Controller) holdPlanOf(unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, moduleOf func(name string) *v1alpha1.IOModule) string {
+	tags := effective.Of(effective.Objects{Unit: unit, ControlModules: members}).Tags
+	return effective.HoldPlanOf(tags, func(name string) *v1alpha1.IOModuleSpec {
+		if module := moduleOf(name); module != nil {
+			profile, _ := c.profiles.DeviceProfiles(unit.Namespace).Get(effective.ProfileName(&module.Spec))
+			return &effective.WithProfile(module, profile).Spec
+		}
+		return nil
+	}).Digest
 }
 
 func seconds(t *metav1.Time) int64 {

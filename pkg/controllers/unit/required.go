@@ -18,6 +18,8 @@ type required struct {
 	// units counts the ControlModules that name a module, by Unit and module; modules has the same counts by module and Unit.
 	units   map[types.NamespacedName]map[string]int
 	modules map[types.NamespacedName]map[types.NamespacedName]int
+	// members has the names of the ControlModules of each Unit.
+	members map[types.NamespacedName]map[string]int
 	// sorted caches the results of modulesOf.
 	sorted map[types.NamespacedName][]string
 }
@@ -33,6 +35,7 @@ func newRequired() *required {
 		controlModules: map[types.NamespacedName]contribution{},
 		units:          map[types.NamespacedName]map[string]int{},
 		modules:        map[types.NamespacedName]map[types.NamespacedName]int{},
+		members:        map[types.NamespacedName]map[string]int{},
 		sorted:         map[types.NamespacedName][]string{},
 	}
 }
@@ -64,12 +67,14 @@ func (r *required) replace(key types.NamespacedName, after contribution) []types
 	var affected []types.NamespacedName
 	if known {
 		r.count(before, -1)
+		add(r.members, before.unit, key.Name, -1)
 		affected = append(affected, before.unit)
 	}
 	delete(r.controlModules, key)
 	if after.unit.Name != "" {
 		r.controlModules[key] = after
 		r.count(after, 1)
+		add(r.members, after.unit, key.Name, 1)
 		if !slices.Contains(affected, after.unit) {
 			affected = append(affected, after.unit)
 		}
@@ -121,4 +126,11 @@ func (r *required) unitsOf(module types.NamespacedName) []types.NamespacedName {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.Collect(maps.Keys(r.modules[module]))
+}
+
+// controlModulesOf returns the names of a Unit's ControlModules.
+func (r *required) controlModulesOf(unit types.NamespacedName) []string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Collect(maps.Keys(r.members[unit]))
 }

@@ -476,7 +476,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 	written := func(s *scene, _ []string) string {
 		order := s.runtime().Report.Order
 		switch {
-		case writesHoldValues(order.State):
+		case isa88.Holds(order.State):
 			return "hold values written"
 		case order.LetsUsersWrite(string(s.runtime().UID), s.runtime().Silent):
 			return "writes accepted"

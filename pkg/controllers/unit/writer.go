@@ -3,7 +3,6 @@ package unit
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -179,8 +178,8 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 
 func tagNames(keys []api.TagKey) string {
 	var names []string
-	for _, key := range keys[:min(len(keys), api.MaxOverwritten)] {
-		names = append(names, key.ControlModule+"/"+key.Name)
+	for _, key := range keys {
+		names = append(names, key.Path())
 	}
-	return strings.Join(names, ", ")
+	return joinSome(names)
 }

@@ -191,11 +191,11 @@ func (m *writerModel) deliver(w doubled, i int) doubled {
 	if r.is.latched && w.order.LatchAcknowledged == string(podUID(i)) && !isa88.Holdable(w.order.State) {
 		r.is.latched = false
 	}
-	if w.order.Commanded != "" && w.order.Writer == string(podUID(i)) {
+	if w.order.Doubtful && w.order.Commanded != "" && w.order.Writer == string(podUID(i)) {
 		// It finds outputs with values that no user wrote.
 		r.is.overwrites = r.is.overwrites || w.overwritten
 	}
-	if writesHoldValues(w.order.State) && !r.is.stoodDown {
+	if isa88.Holds(w.order.State) && !r.is.stoodDown {
 		// Every output has its hold value, as ordered.
 		r.is.overwrites, w.overwritten, w.commanded = false, false, false
 	}

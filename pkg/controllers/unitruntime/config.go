@@ -3,6 +3,7 @@ package unitruntime
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -17,7 +18,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -40,87 +40,86 @@ type config struct {
 	// text is the uncompressed size.
 	text          int
 	modules, tags int
+	// problem is set if the file has the former tags and modules.
+	problem problem
 }
 
 // tooLarge reports whether the file exceeds a limit.
 func (c config) tooLarge() bool { return len(c.file) > MaxConfigBytes || c.text > MaxUnpackedBytes }
 
-// configOf returns the config of a Unit: its tags and the existing modules that they refer to (P-14). The result is deterministic. former
-// is the ConfigMap in use, or nil.
-//
-// second is true if another runtime of the Unit may be connected to its devices.
-func (c *Controller) configOf(unit *v1alpha1.Unit, former *corev1.ConfigMap, second bool) (config, error) {
+// content is what a config file says about tags and devices. It decodes from the file.
+type content struct {
+	Unit     configfile.Unit            `json:"unit"`
+	Profiles configfile.Profiles        `json:"profiles"`
+	Modules  []configfile.RuntimeModule `json:"modules"`
+	Tags     []effective.Tag            `json:"tags"`
+	TagsFrom []effective.Source         `json:"tagsFrom"`
+}
+
+// configOf returns the config of a Unit: its tags and the existing modules that they refer to. The result is deterministic. former is the
+// ConfigMap in use, or nil. second is true if another runtime of the Unit may be connected to its devices.
+func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, former *corev1.ConfigMap, second bool) (config, error) {
 	// Decode it only if needed: it may have megabytes.
-	formerly := sync.OnceValue(func() map[types.UID]string { return formerVias(former) })
+	formerly := sync.OnceValue(func() content { return contentIn(former) })
+	wanted, err := c.contentOf(unit)
+	if err != nil {
+		return config{}, err
+	}
+	result, err := c.render(unit, wanted, formerly, second)
+	if err != nil || former == nil || bytes.Equal(result.file, fileIn(former)) || !untouched(former) {
+		return result, err
+	}
+	kept, err := c.keepsFormerPlan(ctx, unit, formerly(), wanted)
+	if err != nil || kept.reason == "" {
+		return result, err
+	}
+	result, err = c.render(unit, formerly(), formerly, second)
+	result.problem = kept
+	return result, err
+}
+
+// contentOf returns the present tags and modules of a Unit, without the paths to their devices.
+func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects, err := c.objectsOf(unit)
 	if err != nil {
-		return config{}, err
+		return content{}, err
 	}
 	configured := effective.Of(objects)
-	profiles, err := configfile.ProfilesOf(slices.Collect(maps.Values(objects.IOModules)), c.profiles.DeviceProfiles(unit.Namespace).Get)
-	if err != nil {
-		return config{}, err
+	result := content{Tags: configured.Tags, TagsFrom: configured.Sources}
+	for _, m := range configured.Modules {
+		entry := configfile.Module{Name: m.Name, UID: string(m.UID), Generation: m.Generation, Spec: &m.Spec, Baseline: m.Status.Baseline}
+		result.Modules = append(result.Modules, configfile.RuntimeModule{Module: entry})
 	}
-	var tags, sources, modules [][]byte
-	for _, tag := range configured.Tags {
-		line, err := json.Marshal(tag)
-		if err != nil {
-			return config{}, fmt.Errorf("ControlModule %s/%s: encode tag %s for the runtime: %w", unit.Namespace, tag.ControlModule, tag.Name, err)
-		}
-		tags = append(tags, line)
+	result.Profiles, err = configfile.ProfilesOf(slices.Collect(maps.Values(objects.IOModules)), c.profiles.DeviceProfiles(unit.Namespace).Get)
+	return result, err
+}
+
+// render returns the file for some content, with the present writer and the present paths to the devices.
+func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() content, second bool) (config, error) {
+	identity := configfile.Unit{
+		Name: unit.Name, UID: string(unit.UID), Generation: unit.Generation, Writer: string(unit.Status.RuntimePodUID), KeyValues: unit.Spec.KeyValues,
 	}
-	for _, source := range configured.Sources {
-		line, err := json.Marshal(source)
-		if err != nil {
-			return config{}, fmt.Errorf("ControlModule %s/%s: encode tagsFrom for the runtime: %w", unit.Namespace, source.ControlModule, err)
-		}
-		sources = append(sources, line)
-	}
-	for _, module := range configured.Modules {
-		entry := configfile.RuntimeModule{Module: configfile.Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &module.Spec}}
-		if module.Spec.Protocol != v1alpha1.ProtocolSimulation {
-			via, err := c.via(module.IOModule, formerly)
-			if err != nil {
-				return config{}, err
-			}
-			if c.facts.shared(work.Key(module), second) {
-				entry.Via = via
-			} else {
-				entry.Probe = via.Address
-			}
-		}
-		line, err := json.Marshal(entry)
-		if err != nil {
-			return config{}, fmt.Errorf("IOModule %s/%s: encode for the runtime: %w", unit.Namespace, module.Name, err)
-		}
-		modules = append(modules, line)
-	}
-	identity := configfile.Unit{Name: unit.Name, UID: string(unit.UID), Generation: unit.Generation, Writer: string(unit.Status.RuntimePodUID), KeyValues: unit.Spec.KeyValues}
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags
 	}
-	head, err := json.Marshal(identity)
-	if err != nil {
-		return config{}, err
+	modules := make([]configfile.RuntimeModule, len(from.Modules))
+	for i, m := range from.Modules {
+		modules[i] = c.withPaths(unit.Namespace, m.Module, formerly, second)
 	}
 	var file bytes.Buffer
-	file.WriteString(`{"unit":`)
-	file.Write(head)
-	if len(profiles) > 0 {
-		encoded, err := json.Marshal(profiles)
-		if err != nil {
-			return config{}, err
-		}
-		file.WriteString(`,"profiles":`)
-		file.Write(encoded)
+	err := writeMember(&file, `{"unit":`, identity)
+	if len(from.Profiles) > 0 {
+		err = errors.Join(err, writeMember(&file, `,"profiles":`, from.Profiles))
 	}
-	writeLines(&file, "modules", modules)
-	writeLines(&file, "tags", tags)
-	if len(sources) > 0 {
-		writeLines(&file, "tagsFrom", sources)
+	err = errors.Join(err, writeLines(&file, "modules", modules), writeLines(&file, "tags", from.Tags))
+	if len(from.TagsFrom) > 0 {
+		err = errors.Join(err, writeLines(&file, "tagsFrom", from.TagsFrom))
+	}
+	if err != nil {
+		return config{}, fmt.Errorf("encode the configuration of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
 	file.WriteString("}\n")
-	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(tags)}
+	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags)}
 	if len(result.file) > MaxConfigBytes {
 		result.file, err = pack(result.file)
 	}
@@ -186,28 +185,49 @@ func textIn(configMap *corev1.ConfigMap) []byte {
 	return text
 }
 
-// writeLines writes a member of the file, with one entry in each line.
-func writeLines(file *bytes.Buffer, member string, lines [][]byte) {
-	fmt.Fprintf(file, ",\n%q:[\n", member)
-	file.Write(bytes.Join(lines, []byte(",\n")))
-	file.WriteString("\n]")
+func writeMember(file *bytes.Buffer, prefix string, value any) error {
+	encoded, err := json.Marshal(value)
+	file.WriteString(prefix)
+	file.Write(encoded)
+	return err
 }
 
-// via returns the address of a module's probe. While the probe does not run, it returns the former address. If the runtime read the device
-// itself, it would take the connection that the next probe needs.
-func (c *Controller) via(module *v1alpha1.IOModule, formerly func() map[types.UID]string) (*configfile.Via, error) {
-	if name := module.Status.ProbePodName; name != "" {
-		pod, err := c.probePods.Pods(module.Namespace).Get(name)
-		if err != nil && !apierrors.IsNotFound(err) {
-			return nil, err
+// writeLines writes a member of the file, with one entry in each line.
+func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
+	fmt.Fprintf(file, ",\n%q:[\n", member)
+	separator := ""
+	for _, entry := range entries {
+		if err := writeMember(file, separator, entry); err != nil {
+			return err
 		}
-		if err == nil && probepod.IsProbe(pod) {
-			if address := addressOf(pod); address != "" {
-				return &configfile.Via{Address: address}, nil
-			}
-		}
+		separator = ",\n"
 	}
-	return &configfile.Via{Address: formerly()[module.UID]}, nil
+	file.WriteString("\n]")
+	return nil
+}
+
+// withPaths adds the address of a module's probe. While the probe does not run, it is the former address: if the runtime read the device
+// itself, it would take the connection that the next probe needs. A former module whose device has no probe any longer gets none.
+func (c *Controller) withPaths(namespace string, m configfile.Module, formerly func() content, second bool) configfile.RuntimeModule {
+	entry := configfile.RuntimeModule{Module: m}
+	// A lister fails only for missing objects.
+	module, err := c.modules.IOModules(namespace).Get(m.Name)
+	if err != nil || string(module.UID) != m.UID || !effective.SameDevice(&module.Spec, m.Spec) || m.Spec.Protocol == v1alpha1.ProtocolSimulation {
+		return entry
+	}
+	address := ""
+	if pod, err := c.probePods.Pods(namespace).Get(module.Status.ProbePodName); err == nil && probepod.IsProbe(pod) {
+		address = addressOf(pod)
+	}
+	if address == "" {
+		address = formerly().probeOf(m.UID)
+	}
+	if c.facts.shared(work.Key(module), second) {
+		entry.Via = &configfile.Via{Address: address}
+	} else {
+		entry.Probe = address
+	}
+	return entry
 }
 
 // addressOf returns the address of a probe's API, or "" if it does not run.
@@ -218,25 +238,28 @@ func addressOf(pod *corev1.Pod) string {
 	return net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(probepod.APIPort))
 }
 
-// formerVias returns the addresses in a config by module.
-func formerVias(former *corev1.ConfigMap) map[types.UID]string {
-	if former == nil {
-		return nil
+// contentIn decodes the config file in a ConfigMap. The result is empty if the ConfigMap is nil or invalid.
+func contentIn(configMap *corev1.ConfigMap) content {
+	var file content
+	if configMap == nil || json.Unmarshal(textIn(configMap), &file) != nil {
+		return content{}
 	}
-	var file struct {
-		Modules []configfile.RuntimeModule `json:"modules"`
-	}
-	if json.Unmarshal(textIn(former), &file) != nil {
-		return nil
-	}
-	vias := map[types.UID]string{}
-	for _, m := range file.Modules {
-		vias[types.UID(m.UID)] = m.Probe
-		if m.Via != nil {
-			vias[types.UID(m.UID)] = m.Via.Address
+	file.Modules = slices.DeleteFunc(file.Modules, func(m configfile.RuntimeModule) bool { return m.Spec == nil })
+	return file
+}
+
+// probeOf returns the address of a module's probe, or "".
+func (c content) probeOf(uid string) string {
+	for _, m := range c.Modules {
+		switch {
+		case m.UID != uid:
+		case m.Via != nil:
+			return m.Via.Address
+		default:
+			return m.Probe
 		}
 	}
-	return vias
+	return ""
 }
 
 // configHash returns the hash that the runtime reports when it has loaded the file.

@@ -8,6 +8,7 @@ package unitruntime
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -192,12 +193,13 @@ func (c *Controller) enqueue(units ...types.NamespacedName) {
 	}
 }
 
-// unitChanged ignores the status, except the pod of the runtime, whether it is ready, and whether the Unit is active.
+// unitChanged ignores the status, except the pod of the runtime, whether it is ready, and what the state requires of pod and config.
 func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 	ready := func(unit *v1alpha1.Unit) bool {
 		return meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
 	}
-	if watch.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) && isActive(before) == isActive(after) {
+	if watch.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) &&
+		isActive(before) == isActive(after) && planNeedsOf(before) == planNeedsOf(after) {
 		return
 	}
 	c.wake(c.facts.setUnit(work.Key(cmp.Or(after, before)), after != nil)...)
@@ -209,9 +211,10 @@ func (c *Controller) controlModuleChanged(before, after *v1alpha1.ControlModule)
 	}
 }
 
-// moduleChanged ignores the status, except the name of the probe.
+// moduleChanged ignores the status, except the name of the probe and the baseline.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
-	if !watch.SameSpec(before, after) || before.Status.ProbePodName != after.Status.ProbePodName {
+	if !watch.SameSpec(before, after) || before.Status.ProbePodName != after.Status.ProbePodName ||
+		!reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) {
 		c.setModule(work.Key(cmp.Or(after, before)), after)
 	}
 }

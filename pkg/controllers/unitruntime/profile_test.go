@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	program "github.com/fieldplane/fieldplane/pkg/field/runtime"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
 // Req: F-05, F-06. The config file has each profile and pattern once, however many modules and tags they stand for.
@@ -27,7 +27,7 @@ func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	}
 	p.put(unitNamed("energy"), meters)
 	p.settle("energy")
-	config, err := program.ParseConfig([]byte(p.config("energy")))
+	config, err := runtimeconfig.Parse([]byte(p.config("energy")))
 	if err != nil || len(config.Tags) != 0 || config.Modules["m0"].Err == nil {
 		t.Fatalf("without the profile: %d tags, module error %v, error %v", len(config.Tags), config.Modules["m0"].Err, err)
 	}
@@ -46,8 +46,8 @@ func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	if len(file) > 64<<10 {
 		t.Errorf("the file has %d bytes", len(file))
 	}
-	config, err = program.ParseConfig([]byte(file))
-	if err != nil || config.Unnamed > 0 || len(config.Tags) != 5000 {
+	config, err = runtimeconfig.Parse([]byte(file))
+	if err != nil || config.NotUnderstood != nil || len(config.Tags) != 5000 {
 		t.Fatalf("have %d tags, error %v", len(config.Tags), err)
 	}
 	tag := config.Tags[0]

@@ -101,11 +101,11 @@ func (c *Controller) ensureRuntime(ctx context.Context, unit *v1alpha1.Unit, con
 	if err != nil {
 		return 0, nil, err
 	}
-	config, err := c.configOf(unit, configMap, s.second)
+	config, err := c.configOf(ctx, unit, configMap, s.second)
 	if err != nil {
 		return 0, nil, err
 	}
-	p := problem{}
+	p := config.problem
 	if config.tooLarge() {
 		p = tooLarge(config, configMap != nil)
 		if configMap == nil {
@@ -147,6 +147,7 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 	}
 	maps.Copy(configMap.Labels, probepod.Labels(probepod.Unit))
 	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, probepod.UnitAnnotation, unit.Name)
+	metav1.SetMetaDataAnnotation(&configMap.ObjectMeta, probepod.ConfigHashAnnotation, configHash(file))
 	configMap.OwnerReferences = []metav1.OwnerReference{*hosted.Owner("Unit", unit)}
 }
 

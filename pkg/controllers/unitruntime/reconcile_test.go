@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
-	program "github.com/fieldplane/fieldplane/pkg/field/runtime"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
 // Req: P-14, P-15
@@ -116,16 +116,16 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 ],
 "tags":[
 {"controlModule":"inlet","name":"of-flow","ioModule":"flow","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"},
-{"controlModule":"outlet","name":"of-gone","ioModule":"gone","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"},
-{"controlModule":"outlet","name":"of-valve","ioModule":"valve","address":"holding:1","dataType":"uint16","access":"ReadWrite","period":"1s","scaling":{"factor":0.1},"unit":"bar","holdValue":"0","alarm":{"high":80,"response":"close V7"}}
+{"controlModule":"outlet","name":"of-valve","ioModule":"valve","address":"holding:1","dataType":"uint16","access":"ReadWrite","period":"1s","scaling":{"factor":0.1},"unit":"bar","holdValue":"0","alarm":{"high":80,"response":"close V7"}},
+{"controlModule":"outlet","name":"of-gone","ioModule":"gone","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"}
 ]}
 `
 	if got := p.config("mixer"); got != want {
 		t.Errorf("have config\n%swant\n%s", got, want)
 	}
 
-	is, err := program.ParseConfig([]byte(want))
-	if err != nil || is.Hash != configHash([]byte(want)) || is.Unnamed > 0 {
+	is, err := runtimeconfig.Parse([]byte(want))
+	if err != nil || is.Hash != configHash([]byte(want)) || is.NotUnderstood != nil {
 		t.Errorf("config rejected by the runtime: have %+v, error %v", is, err)
 	}
 	for _, tag := range is.Tags {
@@ -290,7 +290,7 @@ func TestLargeConfigIsCompressed(t *testing.T) {
 	if len(configMap.Data) != 0 || len(file) > MaxConfigBytes || p.pod("unit-runtime-mixer").Annotations[probepod.ConfigHashAnnotation] != configHash(file) {
 		t.Errorf("have a file of %d bytes and %d text entries", len(file), len(configMap.Data))
 	}
-	is, err := program.ParseConfig(file)
+	is, err := runtimeconfig.Parse(file)
 	if err != nil || len(is.Tags) != 20_000 || len(is.Modules) != 200 || is.Hash != configHash(file) {
 		t.Errorf("config rejected by the runtime: have error %v", err)
 	}

@@ -20,6 +20,8 @@ const (
 	ReasonRuntimeReplaced      = "RuntimeReplaced"
 	ReasonRuntimeMoving        = "RuntimeMoving"
 	ReasonRuntimeUnschedulable = "RuntimeUnschedulable"
+	ReasonOutputsLeaving       = "OutputsLeaving"
+	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
 
 // problem is the reason and message of a runtime that is not as wanted. The zero value means no problem.

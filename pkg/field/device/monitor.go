@@ -145,6 +145,13 @@ func (m *Monitor) State() State {
 	return State{Known: current != undetermined, Connected: current == connected, Failing: m.failing, Reason: m.reason, Message: m.message}
 }
 
+// Stalled reports whether the driver hangs in a call.
+func (m *Monitor) Stalled() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stalled()
+}
+
 func (m *Monitor) stalled() bool {
 	if m.callUntil.IsZero() {
 		return false

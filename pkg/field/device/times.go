@@ -27,6 +27,13 @@ func (m *Monitor) CallTime(channels int) time.Duration {
 	return m.callTime(channels)
 }
 
+// HoldCallTime is CallTime for a context of driver.ForHold.
+func (m *Monitor) HoldCallTime(channels int) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return callTime(max(m.settings.Timeout.Duration, driver.MinHoldTimeout), channels) + m.connectDelay + m.pace.Wait
+}
+
 func (m *Monitor) callTime(channels int) time.Duration {
 	return callTime(m.settings.Timeout.Duration, channels) + m.connectDelay + m.pace.Wait
 }

@@ -2,71 +2,15 @@ package runtime
 
 import (
 	"fmt"
-	"math"
 	"strings"
 	"testing"
 	"time"
-
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
-
-// Each sample is SECOND:VALUE. Each change is SECOND and "above", "below" or "end", with the second since which the value was outside.
-//
-// Req: U-02
-func TestAlarmDecision(t *testing.T) {
-	for _, tc := range []struct {
-		name      string
-		low, high float64
-		delay     time.Duration
-		samples   string
-		want      string
-	}{
-		{"inside", 2, 80, 10 * time.Second, "0:2 20:80 40:50", ""},
-		{"too high for the delay", 2, 80, 10 * time.Second, "0:50 1:81 5:82 10:81 11:90 12:95", "11 above since 1"},
-		{"too low for the delay", 2, 80, 10 * time.Second, "0:50 1:1 11:1", "11 below since 1"},
-		{"outside at the first value", 2, 80, 10 * time.Second, "3:81 12:81 13:81", "13 above since 3"},
-		{"back inside before the delay", 2, 80, 10 * time.Second, "0:81 9:80 10:81 19:81", ""},
-		{"inside for the delay", 2, 80, 10 * time.Second, "0:81 10:81 11:50 20:50 21:50 22:50", "10 above since 0, 21 end"},
-		{"outside again before the end", 2, 80, 10 * time.Second, "0:81 10:81 11:50 20:81 21:50 30:50 31:50", "10 above since 0, 31 end"},
-		{"from one limit to the other", 2, 80, 10 * time.Second, "0:81 5:1 10:1 11:81", "10 below since 0, 11 above since 0"},
-		{"without delay", 2, 80, 0, "0:50 1:81 2:50 3:1", "1 above since 1, 2 end, 3 below since 3"},
-		{"only a high limit", math.Inf(-1), 80, 0, "0:-1e300 1:81", "1 above since 1"},
-		{"a bool that must be false", math.Inf(-1), 0, 0, "0:0 1:1", "1 above since 1"},
-		{"reads slower than the delay", 2, 80, 10 * time.Second, "0:81 60:81 120:50 180:50", "60 above since 0, 180 end"},
-		{"an older value arrives late", 2, 80, 10 * time.Second, "20:81 15:81 29:81 30:81", "30 above since 20"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			start := time.Now()
-			a := alarm{limits: &alarmLimits{low: tc.low, high: tc.high, delay: tc.delay}}
-			var got []string
-			for _, sample := range strings.Fields(tc.samples) {
-				var at int
-				var value float64
-				if _, err := fmt.Sscanf(sample, "%d:%g", &at, &value); err != nil {
-					t.Fatal(err)
-				}
-				if !a.record(value, start.Add(time.Duration(at)*time.Second)) {
-					continue
-				}
-				change := fmt.Sprintf("%d %s", at, map[position]string{above: "above", below: "below"}[a.exceeded])
-				if a.active {
-					change += fmt.Sprintf(" since %.0f", a.since.Sub(start).Seconds())
-				} else {
-					change = fmt.Sprintf("%d end", at)
-				}
-				got = append(got, change)
-			}
-			if have := strings.Join(got, ", "); have != tc.want {
-				t.Errorf("have %q, want %q", have, tc.want)
-			}
-		})
-	}
-}
 
 // limited returns the entry of a tag with an alarm above 80.
 func limited(key, more string) string {
@@ -104,7 +48,7 @@ func TestAlarmsOfReport(t *testing.T) {
 		after(3 * time.Second)
 		s.wantAlarms("m/p above 80 bar for 12s")
 
-		// A value of Bad quality neither ends nor begins an alarm.
+		// A value of Bad quality does not end an alarm.
 		d.with(func(d *fakeDevice) {
 			d.refused["p"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 			d.values["p"] = int16(50)
@@ -187,7 +131,7 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 					t.Error("the runtime claims to know the alarms before its first order")
 				}
 				former := inJSON([]api.Alarm{
-					{TagKey: api.TagKey{ControlModule: "m", Name: "p"}, Message: "above 79 bar", Since: time.Now().Add(-time.Hour)},
+					{TagKey: api.TagKey{ControlModule: "m", Name: "p"}, Message: "above 79 bar", Response: "close V7", Since: time.Now().Add(-time.Hour)},
 					{TagKey: api.TagKey{ControlModule: "m", Name: "removed"}, Message: "above 1"},
 				})
 				order := api.Order{Revision: 1, State: tc.state, Alarms: former}
@@ -202,24 +146,6 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				s.wantAlarms(tc.later)
 			})
 		})
-	}
-}
-
-// A large config takes some time until its tags exist. The server may send the first order in this time.
-//
-// Req: U-02
-func TestOrderBeforeTagsResumesAlarms(t *testing.T) {
-	c, err := ParseConfig([]byte(configFile([]string{moduleEntry("io", 1)}, limited("m/p", ""))))
-	if err != nil {
-		t.Fatal(err)
-	}
-	v := newValues(clock.RealClock{})
-	v.resumeAlarms(`[{"controlModule":"m","name":"p","message":"above 80 bar"}]`)
-	for _, step := range []string{"first config", "same config"} {
-		v.apply(c.Tags, nil, nil)
-		if listed, count := v.listAlarms(); count != 1 || listed[0].Message != "above 80 bar" {
-			t.Errorf("%s: have %d alarms, %s, want that of the former runtime", step, count, inJSON(listed))
-		}
 	}
 }
 

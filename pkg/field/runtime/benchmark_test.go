@@ -20,6 +20,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -75,16 +77,16 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 			tags = append(tags, fmt.Sprintf(`{"controlModule":"m%d","name":"t%d","ioModule":"d%d",%s}`, i, j, i, tag(j)))
 		}
 	}
-	c, err := ParseConfig([]byte(configFile(modules, tags...)))
+	c, err := config.Parse([]byte(configFile(modules, tags...)))
 	if err != nil {
 		b.Fatal(err)
 	}
 	r := New(Options{
-		Open: func(m Module) (driver.Device, error) {
+		Open: func(m config.Module) (driver.Device, error) {
 			return device.Drivers{Modbus: modbus.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20))}.Open(m.Spec)
 		},
 		Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "id" },
-		State: NewStateFile(b.TempDir()+"/state.json", clock.RealClock{}), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
+		StateFile: b.TempDir() + "/state.json", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	b.Cleanup(r.Stop)
 	began := time.Now()
@@ -93,7 +95,7 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 		b.Fatal(failure)
 	}
 	for good := 0; good < benchDevices*benchTags; time.Sleep(50 * time.Millisecond) {
-		if good, _, _ = r.values.count(); time.Since(began) > time.Minute {
+		if good, _, _ = r.store.Count(); time.Since(began) > time.Minute {
 			b.Fatalf("%d tags are Good after a minute", good)
 		}
 	}
@@ -102,11 +104,11 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 	events := make(chan int, 1)
 	if follow {
 		go func() {
-			n, known := 0, sentTags{}
+			n, known := 0, values.SentTags{}
 			for ctx.Err() == nil {
-				changed, _ := r.values.changesSince(known)
+				changed, _ := r.store.ChangesSince(known)
 				n += len(inJSON(api.TagEvent{Type: api.TagChange, Tags: changed}))
-				time.Sleep(pace)
+				time.Sleep(100 * time.Millisecond)
 			}
 			events <- n
 		}()
@@ -117,7 +119,7 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 		cpu := processTime(b)
 		worst := 0
 		for end := time.Now().Add(measured); time.Now().Before(end); time.Sleep(250 * time.Millisecond) {
-			good, _, _ := r.values.count()
+			good, _, _ := r.store.Count()
 			worst = max(worst, benchDevices*benchTags-good)
 		}
 		b.ReportMetric(float64(processTime(b)-cpu)/float64(measured)*100, "%core")
@@ -143,15 +145,15 @@ func BenchmarkReload(b *testing.B) {
 	}
 	file := []byte(configFile(modules, tags...))
 	r := New(Options{
-		Open: func(m Module) (driver.Device, error) {
+		Open: func(m config.Module) (driver.Device, error) {
 			return device.Drivers{}.Open(m.Spec)
 		},
 		Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "id" },
-		State: NewStateFile(b.TempDir()+"/state.json", clock.RealClock{}), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
+		StateFile: b.TempDir() + "/state.json", Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	b.Cleanup(r.Stop)
 	for b.Loop() {
-		c, err := ParseConfig(file)
+		c, err := config.Parse(file)
 		if err != nil {
 			b.Fatal(err)
 		}

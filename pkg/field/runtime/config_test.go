@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
 // Req: P-14
 func TestParseConfig(t *testing.T) {
-	c, err := ParseConfig([]byte(configFile(
+	c, err := config.Parse([]byte(configFile(
 		[]string{
 			moduleEntry("io", 3, `{"protocol":"modbus","modbus":{"endpoint":"tcp://h:1"},"channels":[{"name":"x","address":"level","dataType":"float32","wordOrder":"CDAB"}]}`),
 			`{"name":"new","uid":"n","generation":1,"spec":{"protocol":"modbus"},"via":{"address":""}}`,
@@ -33,7 +34,7 @@ func TestParseConfig(t *testing.T) {
 		"new": "shared true, fallback true", "shared": "127.0.0.1:9443 shared true, fallback true",
 	} {
 		m := c.Modules[name]
-		_, fallback := m.fallback()
+		_, fallback := m.OtherPath()
 		if have := strings.TrimSpace(fmt.Sprintf("%s shared %t, fallback %t", m.Probe, m.Shared, fallback)); have != want || m.Err != nil {
 			t.Errorf("%s: have %q, want %q; %v", name, have, want, m.Err)
 		}
@@ -69,12 +70,12 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"number instead of text", `"unit":7`, "cannot unmarshal"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			config, err := ParseConfig([]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/bad", "io", c.more), tagEntry("m/good", "io", ""))))
+			parsed, err := config.Parse([]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/bad", "io", c.more), tagEntry("m/good", "io", ""))))
 			if err != nil {
 				t.Fatal(err)
 			}
-			bad, good := config.Tags[0], config.Tags[1]
-			if !strings.Contains(bad.Problem, c.message) || bad.readable() || bad.writable() || good.Problem != "" {
+			bad, good := parsed.Tags[0], parsed.Tags[1]
+			if !strings.Contains(bad.Problem, c.message) || bad.Readable() || bad.Writable() || good.Problem != "" {
 				t.Errorf("have %q, want %q; the other tag: %q", bad.Problem, c.message, good.Problem)
 			}
 		})
@@ -89,18 +90,18 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"named twice", moduleEntry("io", 1) + "," + moduleEntry("io", 2), "two modules"},
 	} {
 		t.Run("module: "+c.name, func(t *testing.T) {
-			config, err := ParseConfig([]byte(configFile([]string{c.module, moduleEntry("other", 1)})))
+			parsed, err := config.Parse([]byte(configFile([]string{c.module, moduleEntry("other", 1)})))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if e := config.Modules["io"].Err; e == nil || !strings.Contains(e.Error(), c.message) || config.Modules["other"].Err != nil {
+			if e := parsed.Modules["io"].Err; e == nil || !strings.Contains(e.Error(), c.message) || parsed.Modules["other"].Err != nil {
 				t.Errorf("have %v, want %q", e, c.message)
 			}
 		})
 	}
-	config, err := ParseConfig([]byte(configFile([]string{`{"uid":"u"}`}, `{"name":"x"}`, `7`, tagEntry("m/a", "io", ""), tagEntry("m/a", "io", ""))))
-	if err != nil || config.Unnamed != 3 || len(config.Tags) != 1 || !strings.Contains(config.Tags[0].Problem, "two tags") {
-		t.Errorf("%+v, %v", config, err)
+	parsed, err := config.Parse([]byte(configFile([]string{`{"uid":"u"}`}, `{"name":"x"}`, `7`, tagEntry("m/a", "io", ""), tagEntry("m/a", "io", ""))))
+	if err != nil || parsed.NotUnderstood == nil || len(parsed.Tags) != 1 || !strings.Contains(parsed.Tags[0].Problem, "two tags") {
+		t.Errorf("%+v, %v", parsed, err)
 	}
 }
 
@@ -110,7 +111,6 @@ func TestParseConfigRejectsInvalidFiles(t *testing.T) {
 		"empty file":               "",
 		"truncated file":           configFile(nil)[:20],
 		"two documents":            configFile(nil) + configFile(nil),
-		"an unknown member":        `{"unit":{"name":"a","uid":"b"},"modules":[],"tags":[],"x":1}`,
 		"no unit":                  `{"modules":[],"tags":[]}`,
 		"a unit without a uid":     `{"unit":{"name":"a"},"modules":[],"tags":[]}`,
 		"no modules":               `{"unit":{"name":"a","uid":"b"},"tags":[]}`,
@@ -118,7 +118,7 @@ func TestParseConfigRejectsInvalidFiles(t *testing.T) {
 		"a member in another case": `{"Unit":{"name":"a","uid":"b"},"modules":[],"tags":[]}`,
 		"JSON array":               `[]`,
 	} {
-		if _, err := ParseConfig([]byte(file)); err == nil {
+		if _, err := config.Parse([]byte(file)); err == nil {
 			t.Errorf("%s was accepted", name)
 		}
 	}
@@ -128,7 +128,7 @@ func FuzzConfigFilesNeverPanic(f *testing.F) {
 	f.Add([]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"scaling":{"factor":0.1},"holdValue":"0","access":"Write"`))))
 	f.Add([]byte(`{"unit":{"name":"a","uid":"b"},"modules":[{"name":"x","via":{}},null,7],"tags":[null,{"name":"x","controlModule":"y","period":1}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		c, err := ParseConfig(data)
+		c, err := config.Parse(data)
 		if err != nil {
 			return
 		}

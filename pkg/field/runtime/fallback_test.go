@@ -96,9 +96,15 @@ func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
 				if written := d.writes(); written != "" {
 					t.Errorf("written again: have %q, want none", written)
 				}
-				// The device may have restarted meanwhile.
+				// The other path also observes the output.
+				d.set("speed", int16(9))
+				after(10 * time.Second)
 				s.setPaths(nil, nil)
-				after(5 * time.Second)
+				if written := d.writes(); written != "speed=5" {
+					t.Errorf("after a difference: have %q, want speed=5", written)
+				}
+				d.set("speed", int16(9))
+				after(10 * time.Second)
 				if written := d.writes(); written != "speed=5" || s.holding() != "taken" {
 					t.Errorf("with the usual path again: have %q and state %s, want speed=5 and taken", written, s.holding())
 				}
@@ -234,8 +240,8 @@ func TestOnlyHoldValuesUseOtherPath(t *testing.T) {
 		if result, failure := s.write("m/speed", "900"); failure != nil || result.Done {
 			t.Errorf("%+v, %v", result, failure)
 		}
-		if written := s.device("uid-io").writes(); written != "" || s.opened["uid-io"] != 1 {
-			t.Errorf("have %q and %d connections, want no write and 1", written, s.opened["uid-io"])
+		if written := s.device("uid-io").writes(); written != "" {
+			t.Errorf("have %q, want no write", written)
 		}
 	})
 }
@@ -261,7 +267,7 @@ func TestOtherPathWaitsForHangingWrite(t *testing.T) {
 		}
 		d.with(func(d *fakeDevice) { d.writeHangs = nil })
 		close(stuck)
-		after(5 * time.Second)
+		after(11 * time.Second)
 		if written := d.writes(); written != "speed=900 speed=5" || s.holding() != "taken" {
 			t.Errorf("have %q and state %s, want speed=900 speed=5 and taken", written, s.holding())
 		}

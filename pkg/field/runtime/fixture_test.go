@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -41,7 +42,12 @@ type fakeDevice struct {
 	checks     int
 	inCall     int
 	closed     int
-	onWrite    func(address string, value any)
+	// lastRead is the number of channels in the last read.
+	lastRead int
+	// ignored are the addresses whose writes get no response.
+	ignored  map[string]bool
+	identity driver.Identity
+	onWrite  func(address string, value any)
 }
 
 func newFake() *fakeDevice {
@@ -97,6 +103,7 @@ func (f *fakeDevice) Read(ctx context.Context, channels []driver.Channel) ([]dri
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.lastRead = len(channels)
 	samples := make([]driver.Sample, len(channels))
 	for i, c := range channels {
 		if e := f.refused[c.Address]; e != nil {
@@ -127,6 +134,9 @@ func (f *fakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 	if e := f.refused[c.Address]; e != nil {
 		return e
 	}
+	if f.ignored[c.Address] {
+		return &driver.Error{Reason: driver.ReasonTimeout}
+	}
 	f.values[c.Address] = value
 	f.written = append(f.written, fmt.Sprintf("%s=%v", c.Address, value))
 	if f.onWrite != nil {
@@ -135,8 +145,12 @@ func (f *fakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 	return nil
 }
 
-func (f *fakeDevice) Identify(context.Context) (driver.Identity, error) {
-	return driver.Identity{}, errors.ErrUnsupported
+func (f *fakeDevice) Identify(ctx context.Context) (driver.Identity, error) {
+	defer f.leave()
+	err := f.enter(ctx, func() chan struct{} { return f.hangs })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.identity, err
 }
 
 func (f *fakeDevice) Channels(context.Context, int) (driver.ChannelList, error) {
@@ -155,6 +169,10 @@ func (f *fakeDevice) with(change func(*fakeDevice)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(f)
+}
+
+func (f *fakeDevice) set(address string, value any) {
+	f.with(func(f *fakeDevice) { f.values[address] = value })
 }
 
 func (f *fakeDevice) cut()     { f.with(func(f *fakeDevice) { f.link = linkDown }) }
@@ -183,6 +201,7 @@ type site struct {
 	stop                  func()
 	// pod is the UID of the program's pod.
 	pod string
+	log logr.Logger
 }
 
 // path is a path to a fake device, through its probe or direct.
@@ -229,7 +248,7 @@ func newSite(t *testing.T) *site {
 // boot starts the program with the existing state file.
 func (s *site) boot() {
 	s.Runtime = New(Options{
-		Open: func(m Module) (driver.Device, error) {
+		Open: func(m config.Module) (driver.Device, error) {
 			s.mu.Lock()
 			s.opened[m.UID]++
 			s.mu.Unlock()
@@ -253,9 +272,9 @@ func (s *site) boot() {
 			s.ids++
 			return fmt.Sprintf("latch-%d", s.ids)
 		},
-		State:    NewStateFile(s.state, clock.RealClock{}),
-		Log:      logr.Discard(),
-		Registry: prometheus.NewRegistry(),
+		StateFile: s.state,
+		Log:       s.log,
+		Registry:  prometheus.NewRegistry(),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -278,9 +297,9 @@ func (s *site) device(uid string) *fakeDevice {
 }
 
 // apply activates a config.
-func (s *site) apply(config string) {
+func (s *site) apply(file string) {
 	s.t.Helper()
-	c, err := ParseConfig([]byte(config))
+	c, err := config.Parse([]byte(file))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -336,7 +355,7 @@ func (s *site) write(key, value string) (api.WriteResult, *api.Error) {
 // tag returns a tag with its current value.
 func (s *site) tag(key string) api.TagValue {
 	s.t.Helper()
-	for _, v := range s.values.list(s.tags(), 0) {
+	for _, v := range s.store.List(s.Config().Tags) {
 		if v.ControlModule+"/"+v.Name == key {
 			return v
 		}

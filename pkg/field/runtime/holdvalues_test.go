@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -163,7 +164,7 @@ func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
 			d.refused["set"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("in local mode")}
 		})
 		s.order(2, isa88.Holding, "e")
-		after(30 * time.Second)
+		after(14 * time.Second)
 		report := s.Report()
 		if report.Applied || len(report.Outstanding) != 1 {
 			t.Fatal(inJSON(report))
@@ -198,7 +199,7 @@ func TestInvalidHoldValuesAreReported(t *testing.T) {
 		for _, w := range s.Report().Outstanding {
 			reported = append(reported, fmt.Sprintf("%s %s %v", w.Name, w.Reason, w.Unreachable))
 		}
-		if got := strings.Join(reported, ", "); got != "broken ConfigurationError true, gone ConfigurationError true, large InvalidValue false" {
+		if got := strings.Join(reported, ", "); got != "broken ConfigurationError true, large InvalidValue false, gone ConfigurationError true" {
 			t.Error(got)
 		}
 	})
@@ -215,6 +216,7 @@ func TestDeviceGetsHoldValuesAgainAfterShortFailure(t *testing.T) {
 		_, _ = io.writes(), drive.writes()
 		io.cut()
 		after(1100 * time.Millisecond)
+		io.set("set", int16(500))
 		io.restore()
 		after(2 * time.Second)
 		if got := io.writes() + drive.writes(); got != ioHolds {
@@ -265,7 +267,7 @@ func TestHoldValuesAreWrittenAgainAfterRestart(t *testing.T) {
 		after(5 * time.Second)
 		s.order(1, isa88.Running, "")
 		// The program is killed after it has stored the order and before it writes.
-		if err := NewStateFile(s.state, s.clock).Save(State{Order: &api.Order{UID: "unit-1", Revision: 2, State: isa88.Holding, Episode: "e"}}); err != nil {
+		if err := outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{Order: &api.Order{UID: "unit-1", Revision: 2, State: isa88.Holding, Episode: "e"}}); err != nil {
 			t.Fatal(err)
 		}
 		s.stop()

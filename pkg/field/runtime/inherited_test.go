@@ -134,9 +134,10 @@ func TestValuesOfSunSpecDevice(t *testing.T) {
 			t.Errorf("have %q, want the device has no value", message)
 		}
 		// The power of ten is read together with the tags, once for all of them.
-		group := s.links["io"].schedule.groups[0]
-		if len(group.batch.Channels) != len(group.tags)+1 {
-			t.Errorf("%d channels for %d tags", len(group.batch.Channels), len(group.tags))
-		}
+		io.with(func(d *fakeDevice) {
+			if d.lastRead != 7 {
+				t.Errorf("have %d channels for 6 readable tags, want 7", d.lastRead)
+			}
+		})
 	})
 }

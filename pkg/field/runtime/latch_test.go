@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -160,7 +161,7 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 func TestLatchWritesHoldValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
-		if err := NewStateFile(s.state, s.clock).Save(State{
+		if err := outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
 			Order: &api.Order{UID: "unit-1", Revision: 2, State: isa88.Running}, Latch: &api.Latch{ID: "l", Modules: []string{"drive"}},
 		}); err != nil {
 			t.Fatal(err)

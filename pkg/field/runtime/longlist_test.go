@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
 // Req: F-06. Equal devices share the settings of their tags, and a list that is too long is refused with a way out.
@@ -22,24 +23,21 @@ func TestHundredThousandTagsOfOneProfile(t *testing.T) {
 			modules = append(modules, strings.ReplaceAll(`{"name":"m#","uid":"m#","generation":1,"spec":{"protocol":"modbus","profileRef":{"name":"p"},"modbus":{"endpoint":"tcp://127.0.0.1:#1"}}}`, "#", strconv.Itoa(i)))
 			sources = append(sources, strings.ReplaceAll(`{"controlModule":"m#","ioModule":"m#","channels":["*"]}`, "#", strconv.Itoa(i)))
 		}
-		c, err := ParseConfig([]byte(`{"unit":{"name":"u","uid":"u"},"tags":[],"profiles":{"p":{"protocol":"modbus","channels":[` + strings.Join(channels, ",") +
+		c, err := config.Parse([]byte(`{"unit":{"name":"u","uid":"u"},"tags":[],"profiles":{"p":{"protocol":"modbus","channels":[` + strings.Join(channels, ",") +
 			`]}},"modules":[` + strings.Join(modules, ",") + `],"tagsFrom":[` + strings.Join(sources, ",") + `]}`))
-		if err != nil || len(c.Tags) != 100_000 || c.Unnamed > 0 {
+		if err != nil || len(c.Tags) != 100_000 || c.NotUnderstood != nil {
 			t.Fatalf("have %d tags, error %v", len(c.Tags), err)
 		}
-		first, other := c.tag(api.TagKey{ControlModule: "m0", Name: "c7"}), c.tag(api.TagKey{ControlModule: "m99", Name: "c7"})
-		if first.settings != other.settings || first.IOModule != "m0" || other.IOModule != "m99" || first.Address != "holding:7" {
+		first, other := c.Tag(api.TagKey{ControlModule: "m0", Name: "c7"}), c.Tag(api.TagKey{ControlModule: "m99", Name: "c7"})
+		if &first.Point != &other.Point || first.IOModule != "m0" || other.IOModule != "m99" || first.Address != "holding:7" {
 			t.Errorf("have %+v and %+v", first, other)
 		}
-		if c.tag(api.TagKey{ControlModule: "m0", Name: "c"}) != nil {
+		if c.Tag(api.TagKey{ControlModule: "m0", Name: "c"}) != nil {
 			t.Error("found a tag that does not exist")
 		}
 
 		s := serve(t)
-		s.mu.Lock()
-		s.config = c
-		s.mu.Unlock()
-		s.values.apply(c.Tags, nil, nil)
+		s.Apply(c)
 		if code, body := s.do(t, s.controllers, http.MethodGet, api.TagsPath+"?tags=m7/c10*&tags=*/c5", nil); code != http.StatusOK || strings.Count(body, `"name"`) != 11+100 {
 			t.Errorf("a part of the tags: have %d %.200s, want m7/c10, m7/c100 to m7/c109 and the c5 of each module", code, body)
 		}

@@ -74,22 +74,11 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_unpublished_tags",
 			Help: "Tags that spec.metrics selects, and that are not published because of the limit.",
-		}, func() float64 {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if r.config == nil {
-				return 0
-			}
-			return float64(r.config.Unpublished)
-		}),
+		}, func() float64 { return float64(r.Config().Unpublished) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_since_order_seconds",
 			Help: "Time since the last order of the controllers, or since the start of the program.",
-		}, func() float64 {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			return r.clock.Now().Sub(r.lastContact).Seconds()
-		}))
+		}, func() float64 { return r.outputs.SinceOrder().Seconds() }))
 	return m
 }
 
@@ -116,12 +105,12 @@ func (c *siteCollector) Describe(descs chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *siteCollector) Collect(out chan<- prometheus.Metric) {
-	good, uncertain, bad := c.runtime.values.count()
+	good, uncertain, bad := c.runtime.store.Count()
 	for quality, n := range map[string]int{"Good": good, "Uncertain": uncertain, "Bad": bad} {
 		out <- prometheus.MustNewConstMetric(c.tags, prometheus.GaugeValue, float64(n), quality)
 	}
 	count := map[string]int{"Connected": 0, "Lost": 0, "Unknown": 0}
-	for _, m := range c.runtime.Report().Modules {
+	for _, m := range c.runtime.devices.Report() {
 		switch {
 		case !m.Known:
 			count["Unknown"]++

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -128,8 +130,8 @@ func TestWaitingWritesAreNotSentAfterHold(t *testing.T) {
 		if report := s.order(2, isa88.Holding, "e"); report.Applied {
 			t.Error("have an applied order during an earlier write, want it not applied")
 		}
-		if took := time.Since(began); took > drainTime {
-			t.Errorf("have a response after %s, want at most drainTime", took)
+		if took := time.Since(began); took > outputs.DrainTime {
+			t.Errorf("have a response after %s, want at most outputs.DrainTime", took)
 		}
 		after(time.Second)
 		if s.Report().Applied {
@@ -140,13 +142,18 @@ func TestWaitingWritesAreNotSentAfterHold(t *testing.T) {
 		io.with(func(d *fakeDevice) { d.writeHangs = nil })
 		close(hangs)
 		after(10 * time.Second)
-		if first := <-results; !first.Uncertain {
-			t.Errorf("write in the driver: have %+v, want Uncertain", first)
-		}
-		for range 2 {
-			if result := <-results; result.Done || result.Uncertain {
-				t.Errorf("waiting write: have %+v, want neither Done nor Uncertain", result)
+		uncertain := 0
+		for range 3 {
+			result := <-results
+			if result.Done {
+				t.Errorf("have %+v, want no write that is Done", result)
 			}
+			if result.Uncertain {
+				uncertain++
+			}
+		}
+		if uncertain != 1 {
+			t.Errorf("have %d Uncertain writes, want only the one in the driver", uncertain)
 		}
 		if got := io.writes(); got != "set=60" {
 			t.Errorf("written: have %q, want set=60", got)
@@ -253,7 +260,7 @@ func TestOrderOfDeletedUnitIsRemoved(t *testing.T) {
 		s.order(100, isa88.Held, "e")
 		after(5 * time.Second)
 		_ = io.writes()
-		c, err := ParseConfig([]byte(plantConfig()))
+		c, err := config.Parse([]byte(plantConfig()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -297,7 +304,7 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 		after(5 * time.Second)
 		stored := func(step, want string) {
 			t.Helper()
-			state, err := NewStateFile(s.state, s.clock).Load()
+			state, err := outputs.NewStateFile(s.state, s.options.Clock).Load()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -342,11 +349,11 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 func TestStateFile(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		path := filepath.Join(t.TempDir(), "state.json")
-		f := NewStateFile(path, s.clock)
+		f := outputs.NewStateFile(path, s.options.Clock)
 		if state, err := f.Load(); err != nil || state.Order != nil {
 			t.Errorf("before the first save: %+v, %v", state, err)
 		}
-		want := State{Order: &api.Order{UID: "u", Revision: 1 << 60, State: isa88.Running}, Latch: &api.Latch{ID: "l", Modules: []string{"a"}}}
+		want := outputs.State{Order: &api.Order{UID: "u", Revision: 1 << 60, State: isa88.Running}, Latch: &api.Latch{ID: "l", Modules: []string{"a"}}}
 		if err := f.Save(want); err != nil {
 			t.Fatal(err)
 		}

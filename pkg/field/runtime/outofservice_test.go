@@ -40,7 +40,7 @@ func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := s.device("uid-drive")
-		drive.refused["speed"] = linkDown
+		drive.ignored = map[string]bool{"speed": true}
 		config := func(generation int, spec string) string {
 			return configFile([]string{moduleEntry("drive", generation, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}`+spec+`}`)},
 				tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`))
@@ -55,7 +55,7 @@ func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 		if r := s.Report(); !r.Applied || len(r.Outstanding) != 1 {
 			t.Errorf("have %s, want an applied order", inJSON(r))
 		}
-		drive.with(func(f *fakeDevice) { delete(f.refused, "speed") })
+		drive.with(func(f *fakeDevice) { delete(f.ignored, "speed") })
 		after(2 * time.Second)
 		if got := drive.writes(); got != "speed=0" {
 			t.Errorf("have %q, want speed=0", got)

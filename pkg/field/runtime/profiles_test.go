@@ -28,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
 const profilesDir = "../../../artifacts/profiles"
@@ -312,7 +313,7 @@ func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string) ma
 	if err != nil {
 		t.Fatal(err)
 	}
-	config, err := ParseConfig(file)
+	parsed, err := config.Parse(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,21 +322,21 @@ func valuesOf(t *testing.T, profile *v1alpha1.DeviceProfile, endpoint string) ma
 	},
 		driver.NewConnectLimit(1), t.TempDir(), 1)
 	r := New(Options{
-		Open: func(m Module) (driver.Device, error) { return drivers.Open(m.Spec) }, Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "latch" },
-		State: NewStateFile(filepath.Join(t.TempDir(), "state.json"), clock.RealClock{}), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
+		Open: func(m config.Module) (driver.Device, error) { return drivers.Open(m.Spec) }, Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "latch" },
+		StateFile: filepath.Join(t.TempDir(), "state.json"), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); r.Run(ctx) }()
 	defer func() { cancel(); <-ended; r.Stop() }()
-	r.Apply(config)
+	r.Apply(parsed)
 
 	values := map[string]string{}
 	for deadline := time.Now().Add(20 * time.Second); len(values) < len(profile.Spec.Channels); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("have only %d of %d values: %v", len(values), len(profile.Spec.Channels), values)
 		}
-		for _, tag := range r.values.list(r.tags(), 0) {
+		for _, tag := range r.store.List(r.Config().Tags) {
 			if tag.Status == driver.StatusBadWaitingForInitialData || tag.Status == driver.StatusBadNoCommunication {
 				continue
 			}

@@ -48,7 +48,7 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 				// Before and after the runtime knows the device's ranges.
 				for range 2 {
 					result, failure := s.write(c.tag, c.value)
-					if failure != nil || result.Done != (c.owner == "") || !strings.HasSuffix(result.Message, c.owner) || !result.Done && result.Reason != reasonOutOfRange {
+					if failure != nil || result.Done != (c.owner == "") || !strings.HasSuffix(result.Message, c.owner) || !result.Done && result.Reason != "OutOfRange" {
 						t.Errorf("have %+v, %v, want %q", result, failure, c.owner)
 					}
 					if got := io.writes(); (got != "") != result.Done {
@@ -77,7 +77,7 @@ func TestHoldValueOutsideRangeIsWrittenAtHold(t *testing.T) {
 		}
 		s.order(1, isa88.Holding, "e")
 		after(5 * time.Second)
-		if got := io.writes(); got != "other=0 speed=0" || !s.Report().Applied {
+		if got := io.writes(); got != "speed=0 other=0" || !s.Report().Applied {
 			t.Errorf("written at HOLD: %q, %s", got, inJSON(s.Report()))
 		}
 	})
@@ -120,7 +120,7 @@ func TestTagInheritsUnitFromDevice(t *testing.T) {
 				s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
 					tagEntry("m/pressure", "io", c.tag)))
 				after(5 * time.Second)
-				if tags := s.values.list(s.tags(), 0); len(tags) != 1 || tags[0].Unit != c.want {
+				if tags := s.store.List(s.Config().Tags); len(tags) != 1 || tags[0].Unit != c.want {
 					t.Errorf("have %+v, want the unit %q", tags, c.want)
 				}
 			})
@@ -143,7 +143,7 @@ func TestUnitIsKeptAfterConfigChange(t *testing.T) {
 		s.apply(configFile([]string{opcua, moduleEntry("other", 1)}, tag, tagEntry("m/other", "other", "")))
 		io.with(func(d *fakeDevice) { d.link = nil })
 		after(time.Minute)
-		if tags := s.values.list(s.tags(), 0); !slices.ContainsFunc(tags, func(t api.TagValue) bool { return t.Name == "pressure" && t.Unit == "bar" }) {
+		if tags := s.store.List(s.Config().Tags); !slices.ContainsFunc(tags, func(t api.TagValue) bool { return t.Name == "pressure" && t.Unit == "bar" }) {
 			t.Errorf("have %+v, want the unit bar", tags)
 		}
 	})

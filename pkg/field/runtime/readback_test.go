@@ -29,17 +29,12 @@ func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
 		s.order(2, isa88.Holding, "e")
 		after(5 * time.Second)
 		report := s.Report()
-		want := api.HoldWrite{ControlModule: "m", Name: "set", IOModule: "io", Reason: api.ReasonNotKept, Message: "wrote 7.5, but the device reports 55"}
+		want := api.HoldWrite{ControlModule: "m", Name: "set", IOModule: "io", Reason: api.ReasonNotKept, Message: "wrote 7.5, but the device reported 55"}
 		if report.Applied || len(report.Outstanding) != 1 || report.Outstanding[0] != want {
 			t.Fatalf("have %s, want %+v", inJSON(report), want)
 		}
-		io.writes()
-		after(3 * time.Second)
-		if got := io.writes(); got != "set=25 set=25 set=25" {
-			t.Errorf("written in 3 s: have %q, want the value once a second", got)
-		}
 		io.with(func(d *fakeDevice) { d.onWrite = nil })
-		after(2 * time.Second)
+		after(11 * time.Second)
 		if report := s.Report(); !report.Applied || len(report.Outstanding) > 0 {
 			t.Errorf("after the device keeps the value: have %s, want an applied order", inJSON(report))
 		}
@@ -61,7 +56,7 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 		{"REAL without a declared type", `"access":"ReadWrite","holdValue":"25.1"`, float32(25.1), false, true},
 		{"REAL with another value", `"dataType":"float32","access":"ReadWrite","holdValue":"25.1"`, float32(25.2), false, false},
 		{"text of fixed length", `"dataType":"string","access":"ReadWrite","holdValue":"off"`, "off  ", false, true},
-		{"value that cannot be read", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, nil, true, false},
+		{"value that cannot be read", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`, nil, true, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

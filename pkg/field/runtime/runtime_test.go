@@ -240,13 +240,13 @@ func TestHangingDeviceBlocksNothing(t *testing.T) {
 			}
 		}
 		quick("an order", 100*time.Millisecond, func() { s.order(1, isa88.Running, "") })
-		quick("the tags", time.Millisecond, func() { _ = s.values.list(s.tags(), 0) })
+		quick("the tags", time.Millisecond, func() { _ = s.store.List(s.Config().Tags) })
 		quick("a write to another device", time.Millisecond, func() {
 			if result, failure := s.write("m/b", "5"); failure != nil || !result.Done {
 				t.Errorf("%+v, %v", result, failure)
 			}
 		})
-		quick("a reload without it", device.EndWait+100*time.Millisecond, func() { s.apply(configFile([]string{moduleEntry("other", 1)}, tags...)) })
+		quick("a reload without it", device.EndWait+100*time.Millisecond, func() { s.apply(configFile([]string{moduleEntry("other", 1)}, tags[1])) })
 		quick("a hold", 100*time.Millisecond, func() { s.order(2, isa88.Holding, "e") })
 		after(time.Second)
 		if got := other.writes(); got != "b=5 b=0" {

@@ -19,6 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/peer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/server"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -100,11 +102,11 @@ func TestAccessToAPI(t *testing.T) {
 			{"the controllers write", s.controllers, "PUT", api.TagsPath, writes, 200},
 			{"the controllers read", s.controllers, "GET", api.TagsPath, "", 200},
 			{"invalid order", s.controllers, "PUT", api.UnitPath, `{"uid":`, 400},
-			{"an order of a newer protocol", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "{", `{"more":1,`, 1), 400},
+			{"an order of a newer protocol", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "{", `{"more":1,`, 1), 200},
 			{"two orders", s.controllers, "PUT", api.UnitPath, order + order, 400},
 			{"an order for another Unit", s.controllers, "PUT", api.UnitPath, strings.Replace(order, "unit-1", "unit-2", 1), 409},
-			{"a very long body", s.controllers, "PUT", api.UnitPath, `{"uid":"` + strings.Repeat("x", maxBody) + `"}`, 413},
-			{"too many writes", s.controllers, "PUT", api.TagsPath, `{"uid":"unit-1","writes":[` + strings.Repeat(`{},`, maxWrites) + `{}]}`, 400},
+			{"a very long body", s.controllers, "PUT", api.UnitPath, `{"uid":"` + strings.Repeat("x", server.MaxBody) + `"}`, 413},
+			{"too many writes", s.controllers, "PUT", api.TagsPath, `{"uid":"unit-1","writes":[` + strings.Repeat(`{},`, server.MaxWrites) + `{}]}`, 400},
 			{"invalid watch", s.namespace, "GET", api.TagsPath + "?watch=perhaps", "", 400},
 			{"invalid method", s.namespace, "DELETE", api.TagsPath, "", 405},
 			{"invalid path", s.namespace, "GET", "/v1/secrets", "", 404},
@@ -276,14 +278,14 @@ func TestNumberOfWatchesIsLimited(t *testing.T) {
 		s.apply(configFile(nil))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		for i := range maxWatches + 1 {
+		for i := range server.MaxWatches + 1 {
 			request, _ := http.NewRequestWithContext(ctx, "GET", s.address+api.UnitPath+"?watch=true", nil)
 			response, err := s.namespace.Do(request)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer func() { _ = response.Body.Close() }()
-			if want := map[bool]int{false: 200, true: 503}[i == maxWatches]; response.StatusCode != want {
+			if want := map[bool]int{false: 200, true: 503}[i == server.MaxWatches]; response.StatusCode != want {
 				t.Fatalf("watch %d: have %d, want %d", i, response.StatusCode, want)
 			}
 		}
@@ -298,7 +300,7 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 	s := &site{state: f.TempDir() + "/state.json", devices: map[string]*fakeDevice{}, opened: map[string]int{}}
 	s.boot()
 	f.Cleanup(func() { s.stop() })
-	c, err := ParseConfig([]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","holdValue":"0"`))))
+	c, err := config.Parse([]byte(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"access":"ReadWrite","dataType":"int16","holdValue":"0"`))))
 	if err != nil {
 		f.Fatal(err)
 	}

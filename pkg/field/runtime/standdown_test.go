@@ -2,12 +2,12 @@ package runtime
 
 import (
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/go-logr/logr/funcr"
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
@@ -135,8 +135,8 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 		{"hold value without a previous runtime", api.Order{}, 500, 25, "", false},
 		{"another value", api.Order{Doubled: true}, 500, 26, "", false},
 		{"a user writes the hold value", api.Order{Doubled: true}, 500, 25, "7.5", false},
-		{"hold value at first, but a user wrote another one", api.Order{Commanded: commanded}, 25, 25, "", true},
-		{"user's value at first", api.Order{Commanded: commanded}, 500, 500, "", false},
+		{"hold value at first, but a user wrote another one", api.Order{Commanded: commanded, Doubtful: true}, 25, 25, "", true},
+		{"user's value at first", api.Order{Commanded: commanded, Doubtful: true}, 500, 500, "", false},
 		{"hold value at first without a user's write", api.Order{}, 25, 25, "", false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -166,19 +166,6 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 	}
 }
 
-// Devices may pad a text of fixed length.
-//
-// Req: S-07, S-11
-func TestPaddedTextEqualsHoldValue(t *testing.T) {
-	hold := "off"
-	tag := &Tag{settings: &settings{HoldValue: &hold}}
-	for raw, want := range map[string]bool{"off": true, "off  ": true, "on": false} {
-		if got := tag.isHoldValue(raw); got != want {
-			t.Errorf("%q: %t", raw, got)
-		}
-	}
-}
-
 // A hanging server may send an old order late.
 //
 // Req: S-11
@@ -202,16 +189,19 @@ func TestDelayedOrderDoesNotReduceContact(t *testing.T) {
 // Req: S-11
 func TestRuntimeStandsDownWhileStoringOrder(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		s.restartAsPod("own")
-		io, _ := plant(s)
-		s.config.Unit.Writer = "own"
 		// A failure to store the order is logged.
-		s.options.State = NewStateFile(filepath.Join(t.TempDir(), "none", "state.json"), clock.RealClock{})
+		s.state = filepath.Join(t.TempDir(), "none", "state.json")
 		s.log = funcr.New(func(_, text string) {
-			if strings.Contains(text, "Could not store") {
-				s.noticeSuccessor(&Config{Unit: configfile.Unit{Writer: "successor"}})
+			if strings.Contains(text, "Could not store the order") {
+				go s.outputs.SetUnit(configfile.Unit{UID: "unit-1", Writer: "successor"})
+				for !s.outputs.StoodDown() {
+					runtime.Gosched()
+				}
 			}
 		}, funcr.Options{})
+		s.restartAsPod("own")
+		io, _ := plant(s)
+		s.outputs.SetUnit(configfile.Unit{UID: "unit-1", Writer: "own"})
 		s.putOrder(api.Order{Revision: 1, State: isa88.Holding, Writer: "own"})
 		after(5 * time.Second)
 		if got := io.writes(); !s.Report().StoodDown || got != "" {

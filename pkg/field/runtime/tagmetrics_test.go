@@ -1,7 +1,6 @@
 package runtime
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,48 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 )
-
-// Req: I-06
-func TestSelectTags(t *testing.T) {
-	var tags []*Tag
-	for _, key := range []api.TagKey{{ControlModule: "pump", Name: "speed"}, {ControlModule: "pump-2", Name: "speed"}, {ControlModule: "tank", Name: "Level/raw (m)"}} {
-		tags = append(tags, &Tag{TagKey: key})
-	}
-	for _, tc := range []struct {
-		patterns []string
-		want     string
-	}{
-		{nil, ""},
-		{[]string{"*"}, "pump/speed pump-2/speed tank/Level/raw (m)"},
-		{[]string{"pump/*"}, "pump/speed"},
-		{[]string{"*/speed"}, "pump/speed pump-2/speed"},
-		{[]string{"tank/Level/raw (m)", "pump/speed"}, "pump/speed tank/Level/raw (m)"},
-		{[]string{"tank/*(m)"}, "tank/Level/raw (m)"},
-		{[]string{"pump", "speed", "ump/speed", "pump/spee", "pump/.*"}, ""},
-	} {
-		var got []string
-		selected, more := selectTags(tags, tc.patterns)
-		for _, key := range selected {
-			got = append(got, key.ControlModule+"/"+key.Name)
-		}
-		if strings.Join(got, " ") != tc.want || more != 0 {
-			t.Errorf("%q: have %q and %d more, want %q", tc.patterns, got, more, tc.want)
-		}
-	}
-}
-
-// Req: I-06
-func TestPublishedTagsAreLimited(t *testing.T) {
-	var tags []*Tag
-	for i := range maxPublished + 3 {
-		tags = append(tags, &Tag{TagKey: api.TagKey{ControlModule: "line", Name: fmt.Sprintf("%05d", i)}})
-	}
-	if selected, more := selectTags(tags, []string{"*"}); len(selected) != maxPublished || more != 3 {
-		t.Errorf("have %d tags and %d more, want %d and 3", len(selected), more, maxPublished)
-	}
-}
 
 // Req: I-06
 func TestTagValuesAsMetrics(t *testing.T) {

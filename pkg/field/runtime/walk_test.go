@@ -175,7 +175,7 @@ func (w *walker) check() {
 	if latched {
 		w.latch = report.Latch.ID
 	}
-	_, holds := holdClass(w.state)
+	holds := isa88.Holds(w.state)
 	silent := time.Since(w.ordered)
 
 	lost := false
@@ -197,7 +197,8 @@ func (w *walker) check() {
 				}
 			})
 			for _, o := range report.Outstanding {
-				if o.IOModule == name {
+				// A corrected difference is reported for five more seconds.
+				if o.IOModule == name && (o.Reason != api.ReasonNotKept || w.since(name) > 10*time.Second) {
 					w.t.Errorf("outstanding: %+v", o)
 				}
 			}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -34,7 +33,7 @@ func TestWatchdogNeedsFirstOrderInEachState(t *testing.T) {
 				// From here on, there are no orders.
 				after(2500 * time.Millisecond)
 				want := "alive=1 alive=2 alive=3"
-				if _, holds := holdClass(state); holds {
+				if isa88.Holds(state) {
 					want = "speed=0 " + want
 				}
 				if got := drive.writes(); got != want {
@@ -84,7 +83,7 @@ func TestWatchdogStopsIfHoldValueIsRefused(t *testing.T) {
 		})
 		_ = drive.writes()
 		s.order(2, isa88.Holding, "e")
-		after(20 * time.Second)
+		after(14 * time.Second)
 		if got := drive.writes(); got != "" {
 			t.Errorf("have writes %q, want none", got)
 		}
@@ -143,24 +142,8 @@ func TestUsersCannotWriteWatchdogs(t *testing.T) {
 		defer s.keepAlive()()
 		driveWithWatchdog(s)
 		s.order(1, isa88.Running, "")
-		if result, refused := s.write("m/alive", "7"); refused != nil || result.Done || result.Reason != reasonNotWritable {
+		if result, refused := s.write("m/alive", "7"); refused != nil || result.Done || result.Reason != "NotWritable" {
 			t.Errorf("%+v, %v", result, refused)
 		}
 	})
-}
-
-// Req: S-12
-func TestWatchdogValuesStayWithinTheirType(t *testing.T) {
-	for dataType, c := range map[driver.DataType]struct {
-		count uint64
-		want  string
-	}{
-		driver.Bool: {1, "false"}, driver.Int8: {1<<7 - 1, "0"}, driver.Uint8: {1<<8 - 2, "255"}, driver.Int16: {1<<15 - 1, "0"}, driver.Uint16: {1<<16 - 2, "65535"}, driver.Int32: {1<<31 - 2, "2147483647"},
-		driver.Uint32: {1<<32 - 1, "0"}, driver.Int64: {1<<63 - 1, "0"}, driver.Uint64: {1<<64 - 1, "0"},
-	} {
-		w := watchdog{tag: &Tag{settings: &settings{Point: reading.Point{Channel: driver.Channel{DataType: dataType}}}}, count: c.count}
-		if got := w.value(); got != c.want {
-			t.Errorf("%s after %d: have %s, want %s", dataType, c.count, got, c.want)
-		}
-	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -125,7 +126,7 @@ func hold(t *testing.T, address string) {
 	tag := func(name, members string) string {
 		return fmt.Sprintf(`{"controlModule":"line","name":%q,"ioModule":"io","access":"ReadWrite",%s}`, name, members)
 	}
-	config, err := runtime.ParseConfig([]byte(fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{"name":"io","uid":"io-1","generation":1,
+	config, err := runtimeconfig.Parse([]byte(fmt.Sprintf(`{"unit":{"name":"mixer","uid":"unit-1","generation":1},"modules":[{"name":"io","uid":"io-1","generation":1,
 		"spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://%s"},"channels":[
 			{"name":"state","address":"holding:20","dataType":"string","count":8},{"name":"speed","address":"holding:2","dataType":"float32","wordOrder":"CDAB"}]}}],
 		"tags":[%s]}`, address, strings.Join([]string{
@@ -139,9 +140,9 @@ func hold(t *testing.T, address string) {
 	}
 	drivers := device.Drivers{Modbus: modbus.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20))}
 	r := runtime.New(runtime.Options{
-		Open:  func(m runtime.Module) (driver.Device, error) { return drivers.Open(m.Spec) },
+		Open:  func(m runtimeconfig.Module) (driver.Device, error) { return drivers.Open(m.Spec) },
 		Clock: clock.RealClock{}, BootID: "boot", NewID: func() string { return "id" },
-		State: runtime.NewStateFile(filepath.Join(t.TempDir(), "state.json"), clock.RealClock{}), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
+		StateFile: filepath.Join(t.TempDir(), "state.json"), Log: logr.Discard(), Registry: prometheus.NewRegistry(),
 	})
 	defer r.Stop()
 	r.Apply(config)

@@ -3,7 +3,10 @@
 package api
 
 import (
+	"cmp"
+	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -46,7 +49,7 @@ type Order struct {
 	// State of the Unit. The runtime accepts users' values only in Running. In Holding, Held, Stopping and Aborting it writes every hold
 	// value and nothing else.
 	State isa88.State `json:"state"`
-	// Episode identifies the hold. The runtime writes the hold values once per episode, and again to devices that come back.
+	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`
 	// Command is the ID of the last HOLD, STOP or ABORT, or empty. A new one makes the runtime write all hold values again.
 	Command string `json:"command,omitempty"`
@@ -63,26 +66,44 @@ type Order struct {
 	// Doubled is true while a previous writer may still run. The writer then reports outputs that change to their hold value without its
 	// own write.
 	Doubled bool `json:"doubled,omitempty"`
-	// Commanded has the last values that users have written since the Unit runs, as JSON of a []TagWrite. A new writer reports the tags
-	// that have their hold value instead.
+	// Commanded has the last values that users have written since the Unit runs, as JSON of a []TagWrite. A new writer compares the
+	// outputs with them.
 	Commanded string `json:"commanded,omitempty"`
+	// Doubtful is true if a previous writer may have written hold values. The writer then reports the tags of Commanded that have theirs.
+	Doubtful bool `json:"doubtful,omitempty"`
 	// Alarms has the alarms in the status of the Unit, as JSON of a []Alarm. A runtime that has just started continues them until it has
 	// read their tags.
 	Alarms string `json:"alarms,omitempty"`
 	// Heard is the RuntimeInfo.Uptime in the last report that the server received. The age of the order counts from then, by the runtime's
 	// own clock. So a delayed order is old when it arrives.
 	Heard time.Duration `json:"heard,omitempty"`
+	// Partial is set by the runtime if the order has fields that it does not know. Such an order allows no users' values.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// SkippedTags returns the tags in Skipped.
+func (o *Order) SkippedTags() map[TagKey]bool {
+	var keys []TagKey
+	// Ignore invalid JSON: it has no tags.
+	_ = json.Unmarshal([]byte(o.Skipped), &keys)
+	skipped := make(map[TagKey]bool, len(keys))
+	for _, key := range keys {
+		skipped[key] = true
+	}
+	return skipped
 }
 
 // LetsUsersWrite reports whether the order allows the runtime of a pod to write users' values.
 func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
-	return o.State == isa88.Running && o.Writer == pod && !o.Contested && age <= Contact
+	return o.State == isa88.Running && o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
 }
 
 // SameTask reports whether the runtime does the same for both orders.
 func (o *Order) SameTask(other *Order) bool {
 	order := *o
-	order.Revision, order.Alarms = other.Revision, other.Alarms
+	order.Revision = other.Revision
+	order.Alarms = other.Alarms
+	order.Commanded = other.Commanded
 	return order == *other
 }
 
@@ -96,10 +117,15 @@ type Report struct {
 	Runtime RuntimeInfo `json:"runtime"`
 	// Order is the current order, or nil.
 	Order *Order `json:"order,omitempty"`
-	// Applied is true once the order is complete. For Holding, Stopping and Aborting, every device has then confirmed its hold values,
-	// except for the Unreachable ones in Outstanding. These follow when the device is back.
+	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs.
 	Applied bool `json:"applied"`
-	// Outstanding are the hold values that their devices have not confirmed.
+	// HoldPlan is the digest of the hold plan in force. It is empty if no tag has a hold value.
+	HoldPlan string `json:"holdPlan,omitempty"`
+	// Confirmed is the number of outputs that show their hold value now.
+	Confirmed int `json:"confirmed,omitempty"`
+	// Sent are the outputs that cannot be read, and whose devices have accepted their hold value.
+	Sent []TagKey `json:"sent,omitempty"`
+	// Outstanding are all other outputs while the Unit holds.
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
 	// Watchdogs are the watchdog tags whose device answers but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
@@ -123,10 +149,10 @@ type Report struct {
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
 }
 
-// Alarm is a tag whose value is outside the limits of its alarm.
+// Alarm is a tag that is outside its limits or has a bad measurement, or an output that differs from what was written.
 type Alarm struct {
 	TagKey
-	// Message names the limit, for example "above 80 bar", or "true" for a bool. It never has the value, because the controllers store it.
+	// Message names the limit, for example "above 80 bar", or "true" for a bool. It does not follow the value: the controllers store it.
 	Message string `json:"message"`
 	// Priority is High, Medium or Low.
 	Priority string `json:"priority"`
@@ -174,12 +200,15 @@ type RuntimeInfo struct {
 // ReasonNotKept means that the device confirmed a hold value but then reports another one.
 const ReasonNotKept = "NotKept"
 
+// ReasonSkipped means that the tag is in Order.Skipped.
+const ReasonSkipped = "Skipped"
+
 // HoldWrite is a hold value or watchdog that its device has not confirmed, or that is out of range.
 type HoldWrite struct {
 	ControlModule string `json:"controlModule"`
 	Name          string `json:"name"`
 	IOModule      string `json:"ioModule"`
-	// Unreachable is true if the device is lost or out of service. It gets the value when it comes back.
+	// Unreachable is true if the hold does not wait for the output: it is skipped, or its device is lost, exchanged or out of service.
 	Unreachable bool `json:"unreachable,omitempty"`
 	// Reason and Message explain why the device did not confirm the value. They are empty during the first attempts.
 	Reason  string `json:"reason,omitempty"`
@@ -210,7 +239,25 @@ type ModuleLink struct {
 	// Via is "probe" if the runtime uses the device through its probe, because the device accepts fewer connections than it has clients.
 	// Otherwise it is empty.
 	Via string `json:"via,omitempty"`
+	// Problem is why the Unit must not rely on the device although it may answer, or empty. ProblemMessage has the details.
+	Problem        DeviceProblem `json:"problem,omitempty"`
+	ProblemMessage string        `json:"problemMessage,omitempty"`
 }
+
+// DeviceProblem is why a Unit must not start with a device.
+type DeviceProblem string
+
+const (
+	// DeviceWithoutValues means that the last read of each tag failed.
+	DeviceWithoutValues DeviceProblem = "NoValues"
+	// DeviceUnreadable means that this has lasted for the fault time of the module and 5 s more.
+	DeviceUnreadable DeviceProblem = "Unreadable"
+	// DeviceExchanged means that the device reports an identity that its module does not allow.
+	DeviceExchanged DeviceProblem = "Exchanged"
+)
+
+// Holds reports whether the problem holds a running Unit. An unknown problem does.
+func (p DeviceProblem) Holds() bool { return p != "" && p != DeviceWithoutValues }
 
 // TagList is the response to a GET of TagsPath, sorted by ControlModule and name.
 type TagList struct {
@@ -277,6 +324,14 @@ type TagEvent struct {
 type TagKey struct {
 	ControlModule string `json:"controlModule"`
 	Name          string `json:"name"`
+}
+
+// Path returns CONTROLMODULE/TAG.
+func (k TagKey) Path() string { return k.ControlModule + "/" + k.Name }
+
+// Compare sorts tags by ControlModule and name.
+func (k TagKey) Compare(other TagKey) int {
+	return cmp.Or(strings.Compare(k.ControlModule, other.ControlModule), strings.Compare(k.Name, other.Name))
 }
 
 // WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current order is for the same UID, its

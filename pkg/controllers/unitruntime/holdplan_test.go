@@ -1,0 +1,80 @@
+package unitruntime
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+)
+
+// Req: S-16
+func TestFormerHoldPlanStaysWhileItIsNeeded(t *testing.T) {
+	module := modbusModule("drive", "tcp://192.0.2.1", 0)
+	dosing := controlModule("dosing", "mixer", "drive")
+	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
+	dosing.Spec.Tags[0].HoldValue = ptr.To("0")
+	editTag := func(edit func(*v1alpha1.Tag)) func(*plant) {
+		return func(p *plant) { p.put(next(dosing, func(c *v1alpha1.ControlModule) { edit(&c.Spec.Tags[0]) })) }
+	}
+	editModule := func(edit func(*v1alpha1.IOModule)) func(*plant) {
+		return func(p *plant) { p.put(next(module, edit)) }
+	}
+	missing := &v1alpha1.DeviceProfileReference{Name: "missing"}
+	edits := []struct {
+		name, reason string
+		apply        func(*plant)
+	}{
+		{"renamed", "", editTag(func(tag *v1alpha1.Tag) { tag.Name = "speed" })},
+		{"another hold value", "", editTag(func(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("1") })},
+		{"no hold value", ReasonOutputsLeaving, editTag(func(tag *v1alpha1.Tag) { tag.HoldValue = nil })},
+		{"another address", ReasonOutputsLeaving, editTag(func(tag *v1alpha1.Tag) { tag.Address = "holding:2" })},
+		{"another device", ReasonOutputsLeaving, editModule(func(m *v1alpha1.IOModule) { m.Spec.Modbus.UnitID = ptr.To[int32](2) })},
+		{"no ControlModule", ReasonOutputsLeaving, func(p *plant) { p.remove(dosing) }},
+		{"no IOModule", ReasonHoldPlanIncomplete, func(p *plant) { p.remove(module) }},
+		{"no profile", ReasonHoldPlanIncomplete, editModule(func(m *v1alpha1.IOModule) { m.Spec.ProfileRef = missing })},
+	}
+	both := []string{ReasonOutputsLeaving, ReasonHoldPlanIncomplete}
+	for _, c := range []struct {
+		state   v1alpha1.UnitState
+		written metav1.ConditionStatus
+		keptFor []string
+	}{
+		{v1alpha1.UnitIdle, "", nil},
+		{v1alpha1.UnitRunning, "", both},
+		{v1alpha1.UnitHolding, metav1.ConditionUnknown, both},
+		{v1alpha1.UnitHolding, metav1.ConditionFalse, both[1:]},
+		{v1alpha1.UnitHeld, metav1.ConditionTrue, both[1:]},
+		{v1alpha1.UnitStopped, metav1.ConditionUnknown, both[1:]},
+	} {
+		for _, edit := range edits {
+			t.Run(fmt.Sprintf("%s %s, %s", c.state, c.written, edit.name), func(t *testing.T) {
+				p := newPlant(t)
+				plan := func() string {
+					p.settle("mixer")
+					parsed, err := runtimeconfig.Parse([]byte(p.config("mixer")))
+					require.NoError(t, err)
+					return parsed.HoldPlan
+				}
+				unit := unitNamed("mixer")
+				unit.Status.State = c.state
+				if c.written != "" {
+					unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: c.written}}
+				}
+				p.put(unit, module, dosing)
+				former := plan()
+				edit.apply(p)
+				kept := slices.Contains(c.keptFor, edit.reason)
+				assert.Equal(t, kept, plan() == former)
+				condition, _ := p.deployed("mixer")
+				assert.Equal(t, kept, condition == "False "+edit.reason, condition)
+			})
+		}
+	}
+}

@@ -1,0 +1,169 @@
+// Package alarms decides which tags have an alarm: their value is outside their limits, or their measurement is bad (U-02, S-15).
+package alarms
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+)
+
+// pace is the minimum time between two changes of the reported alarms. Each change is stored in the Unit's status.
+const pace = time.Second
+
+// List has the alarms of a Unit.
+type List struct {
+	clock clock.PassiveClock
+	store *values.Store
+	log   logr.Logger
+
+	mu sync.Mutex
+	// byTag has the tags with limits. ofOutputs are the alarms of outputs that differ.
+	byTag     map[api.TagKey]*alarm
+	ofOutputs []api.Alarm
+	// running is true while the Unit is Running. resumed is true after the first order.
+	running, resumed bool
+	// active are the alarms at updatedAt, the most urgent first. Reports share the slice, so it is replaced but never changed.
+	active    []api.Alarm
+	updatedAt time.Time
+}
+
+// New returns a List that observes a store.
+func New(store *values.Store, c clock.PassiveClock, log logr.Logger) *List {
+	l := &List{clock: c, store: store, log: log}
+	store.AddObserver(l.observe)
+	return l
+}
+
+// Apply sets the limits of a new config.
+func (l *List) Apply(c *config.Config) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	byTag := map[api.TagKey]*alarm{}
+	for _, t := range c.Tags {
+		if t.Alarm != nil {
+			a := cmp.Or(l.byTag[t.TagKey], &alarm{})
+			a.setLimits(limitsOf(t.Alarm), l.store.Current(t.TagKey))
+			byTag[t.TagKey] = a
+		}
+	}
+	l.byTag = byTag
+}
+
+// armed reports whether the limits of an alarm apply now. a may be nil.
+func (l *List) armed(a *alarm) bool { return a != nil && (l.running || !a.limits.whileRunning) }
+
+func (l *List) observe(readings []values.Reading) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, read := range readings {
+		a := l.byTag[read.Tag.TagKey]
+		if number, ok := read.Value.Number(); ok && l.armed(a) {
+			a.record(number, read.At)
+		}
+	}
+}
+
+// SetRunning sets whether the Unit is Running. Alarms that apply only then end at once when it no longer is.
+func (l *List) SetRunning(running bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.running != running {
+		l.running = running
+		l.update()
+	}
+}
+
+// Resume continues the alarms of the former runtime, in the format of api.Order. Only the first call has an effect.
+func (l *List) Resume(encoded string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.resumed {
+		return
+	}
+	l.resumed = true
+	var former []api.Alarm
+	// Ignore invalid JSON: it has no alarms.
+	_ = json.Unmarshal([]byte(encoded), &former)
+	for _, f := range former {
+		// An alarm with another response is that of an output.
+		if a := l.byTag[f.TagKey]; l.armed(a) && f.Response == a.limits.response {
+			a.resume(f, l.clock.Now())
+		}
+	}
+	l.update()
+}
+
+// Update updates the reported alarms, at most once a second. It reports whether they changed.
+func (l *List) Update(ofOutputs []api.Alarm) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ofOutputs = ofOutputs
+	return l.clock.Since(l.updatedAt) >= pace && l.update()
+}
+
+// Report sets the alarms of a report.
+func (l *List) Report(report *api.Report) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	report.Alarms = l.active[:min(len(l.active), api.MaxAlarms)]
+	report.AlarmCount = len(l.active)
+	report.AlarmsKnown = l.resumed && !report.StoodDown
+}
+
+// update finds bad measurements and lists the active alarms. It reports whether they changed. The caller holds the lock.
+func (l *List) update() bool {
+	l.updatedAt = l.clock.Now()
+	active := slices.Clone(l.ofOutputs)
+	for key, a := range l.byTag {
+		current := l.store.Current(key)
+		switch {
+		case !l.armed(a):
+			a.end()
+		case current.Status.Bad() && !current.Waiting:
+			a.move(bad, l.updatedAt)
+		}
+		if a.active {
+			active = append(active, api.Alarm{
+				TagKey: key, Message: a.describe(current), Priority: string(a.limits.priority), Response: a.limits.response, Since: a.since,
+			})
+		}
+	}
+	for i := range active {
+		active[i].Since = active[i].Since.UTC().Truncate(time.Second)
+	}
+	slices.SortFunc(active, compareUrgency)
+	if slices.Equal(active, l.active) {
+		return false
+	}
+	l.logMissing("Alarm ended", l.active, active)
+	l.logMissing("Alarm began", active, l.active)
+	l.active = active
+	return true
+}
+
+// logMissing logs the alarms that another sorted list does not have.
+func (l *List) logMissing(event string, list, other []api.Alarm) {
+	for _, a := range list {
+		if _, found := slices.BinarySearchFunc(other, a, compareUrgency); !found {
+			l.log.Info(event, "tag", a.Path(), "message", a.Message, "priority", a.Priority)
+		}
+	}
+}
+
+// compareUrgency sorts alarms by priority, then the oldest first.
+func compareUrgency(a, b api.Alarm) int {
+	return cmp.Or(
+		v1alpha1.AlarmPriority(a.Priority).Rank()-v1alpha1.AlarmPriority(b.Priority).Rank(),
+		a.Since.Compare(b.Since), a.Compare(b.TagKey), strings.Compare(a.Message, b.Message))
+}

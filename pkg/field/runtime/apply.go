@@ -1,0 +1,106 @@
+package runtime
+
+import (
+	"os"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// configs has the config in force, and a newer one that cannot replace it. It does not change.
+type configs struct {
+	current *config.Config
+	// waiting takes effect when the Unit is Idle. It may be nil.
+	waiting *config.Config
+	// err is the error of the newest config file, or nil.
+	err error
+}
+
+// Config returns the config in force. It is empty before the first valid one.
+func (r *Runtime) Config() *config.Config { return r.configs.Load().current }
+
+// Apply activates a config. If it is not understood or its hold plan is incomplete, the former one stays in force until the Unit is Idle.
+func (r *Runtime) Apply(c *config.Config) {
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
+	r.outputs.SetUnit(c.Unit)
+	former := r.formerConfig()
+	err := c.CheckReplaces(former)
+	if err != nil && former.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
+		r.keep(configs{current: former, waiting: c, err: err})
+		return
+	}
+	r.activate(configs{current: c, err: c.NotUnderstood})
+}
+
+// Refuse reports the error of a new config file. The former config stays in force.
+func (r *Runtime) Refuse(err error) {
+	r.applyMu.Lock()
+	defer r.applyMu.Unlock()
+	former := r.formerConfig()
+	if former != r.Config() {
+		r.outputs.SetUnit(former.Unit)
+	}
+	r.keep(configs{current: former, err: err})
+}
+
+// applyWaiting activates a waiting config if the Unit is Idle.
+func (r *Runtime) applyWaiting() {
+	if r.outputs.State() != isa88.Idle || !r.applyMu.TryLock() {
+		return
+	}
+	defer r.applyMu.Unlock()
+	if c := r.configs.Load().waiting; c != nil {
+		r.activate(configs{current: c, err: c.NotUnderstood})
+	}
+}
+
+func (r *Runtime) keep(next configs) {
+	r.metrics.configErrors.Inc()
+	r.options.Log.Error(next.err, "The config file cannot be used; the previous config stays active")
+	r.activate(next)
+}
+
+// activate puts a config in force. The caller holds applyMu.
+func (r *Runtime) activate(next configs) {
+	defer r.changes.Notify()
+	if next.current == r.Config() || r.outputs.StoodDown() {
+		r.configs.Store(&next)
+		return
+	}
+	r.devices.Apply(next.current, func(set *values.Set) {
+		r.outputs.Apply(set)
+		r.alarms.Apply(set.Config)
+		r.trends.Apply(set.Config)
+		r.configs.Store(&next)
+	})
+	r.saveConfig(next.current)
+}
+
+// savedConfigPath is the path of the copy of the config in force. It keeps the hold plan through a restart of the program.
+func (r *Runtime) savedConfigPath() string { return r.options.StateFile + ".config" }
+
+func (r *Runtime) saveConfig(c *config.Config) {
+	next := r.savedConfigPath() + ".next"
+	err := os.WriteFile(next, c.File, 0o600)
+	if err == nil {
+		err = os.Rename(next, r.savedConfigPath())
+	}
+	if err != nil {
+		r.metrics.stateErrors.Inc()
+		r.options.Log.Error(err, "Could not store a copy of the config")
+	}
+}
+
+// formerConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
+func (r *Runtime) formerConfig() *config.Config {
+	if r.Config().Hash == "" {
+		// A missing copy cannot be parsed.
+		data, _ := os.ReadFile(r.savedConfigPath())
+		if saved, err := config.Parse(data); err == nil {
+			return saved
+		}
+	}
+	return r.Config()
+}

@@ -1,0 +1,140 @@
+// Package config reads the config file of a Unit's runtime: its modules, its tags and its hold plan (P-14, S-16).
+package config
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/wildcard"
+)
+
+// Config is one version of the config file. It does not change after Parse.
+type Config struct {
+	// File is the content of the file, and Hash its SHA-256 in hexadecimal.
+	File []byte
+	Hash string
+	Unit configfile.Unit
+	// Modules are the devices by name.
+	Modules map[string]Module
+	// Tags are sorted by ControlModule and name.
+	Tags []*Tag
+	// Outputs are the tags with a hold value, in the order in which HOLD writes them. HoldPlan is the digest of their plan.
+	Outputs  []*Tag
+	HoldPlan string
+	// NotUnderstood is the error of the first part that this version cannot decode, or nil.
+	NotUnderstood error
+	// Published are the tags whose values are published as metrics. Unpublished is the number of selected tags beyond the limit.
+	Published   []api.TagKey
+	Unpublished int
+	// KeyValues are the tags that describe the Unit best.
+	KeyValues []api.TagKey
+}
+
+// Tag returns a tag, or nil.
+func (c *Config) Tag(key api.TagKey) *Tag {
+	i, exists := slices.BinarySearchFunc(c.Tags, key, func(t *Tag, key api.TagKey) int { return t.Compare(key) })
+	if !exists {
+		return nil
+	}
+	return c.Tags[i]
+}
+
+// CheckReplaces returns an error if c is not understood, or if it still declares an output of former but cannot write it.
+func (c *Config) CheckReplaces(former *Config) error {
+	if c.NotUnderstood != nil {
+		return c.NotUnderstood
+	}
+	for _, t := range c.Outputs {
+		old := former.Tag(t.TagKey)
+		if old != nil && old.HoldValue != nil && former.problemOf(old) == "" && c.problemOf(t) != "" {
+			return fmt.Errorf("tag %s: %s", t.Path(), c.problemOf(t))
+		}
+	}
+	return nil
+}
+
+// problemOf returns why a tag or its module cannot be used, or "".
+func (c *Config) problemOf(t *Tag) string {
+	if err := c.Module(t.IOModule).Err; err != nil {
+		return driver.CauseOf(err)
+	}
+	return t.Problem
+}
+
+// Module returns a module. If it does not exist, its Err is set.
+func (c *Config) Module(name string) Module {
+	m, exists := c.Modules[name]
+	if !exists {
+		m.Err = driver.ConfigurationError("IOModule %q does not exist in the runtime's configuration", name)
+	}
+	return m
+}
+
+// Module is a device.
+type Module struct {
+	device.Module
+	// Shared modules are used through their probe, because the device accepts fewer connections than it has clients.
+	Shared bool
+	// Probe is the host:port of the module's probe, or empty if it is not known.
+	Probe string
+}
+
+// SameConnection reports whether two entries use the same connection to the same device.
+func (m Module) SameConnection(o Module) bool {
+	return m.Shared == o.Shared && (!m.Shared || m.Probe == o.Probe) && m.Same(o.Module)
+}
+
+// SameValues reports whether values of one entry are still valid for the other.
+func (m Module) SameValues(o Module) bool {
+	a, b := m.Spec.Modbus, o.Spec.Modbus
+	return m.SameDevice(o.Module) && (a == nil || b == nil || a.WordOrder == b.WordOrder)
+}
+
+// OtherPath returns the entry for the other path to the device: the runtime's own connection for a shared module, the probe for all others.
+func (m Module) OtherPath() (other Module, exists bool) {
+	exists = m.Shared || m.Probe != ""
+	m.Shared = !m.Shared
+	return m, exists
+}
+
+// maxPublished is the maximum number of tags whose values are published. It limits the load on the metrics collector.
+const maxPublished = 2000
+
+// selectTags returns the first maxPublished tags that a pattern matches, and how many more match.
+func selectTags(tags []*Tag, patterns []string) (selected []api.TagKey, more int) {
+	if len(patterns) == 0 {
+		return nil, 0
+	}
+	matching := Matching(tags, patterns)
+	for _, t := range matching[:min(len(matching), maxPublished)] {
+		selected = append(selected, t.TagKey)
+	}
+	return selected, len(matching) - len(selected)
+}
+
+// Matching returns the tags that a pattern matches, or all without patterns.
+func Matching(tags []*Tag, patterns []string) []*Tag {
+	if len(patterns) == 0 {
+		return tags
+	}
+	var matching []*Tag
+	for _, t := range tags {
+		if wildcard.Patterns(patterns).Match(t.Path()) {
+			matching = append(matching, t)
+		}
+	}
+	return matching
+}
+
+// ByModule groups tags by the name of their module, and keeps their order.
+func ByModule(tags []*Tag) map[string][]*Tag {
+	groups := map[string][]*Tag{}
+	for _, t := range tags {
+		groups[t.IOModule] = append(groups[t.IOModule], t)
+	}
+	return groups
+}

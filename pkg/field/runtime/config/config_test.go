@@ -1,0 +1,62 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// Req: I-06
+func TestSelectTags(t *testing.T) {
+	var tags []*Tag
+	for _, key := range []api.TagKey{{ControlModule: "pump", Name: "speed"}, {ControlModule: "pump-2", Name: "speed"}, {ControlModule: "tank", Name: "Level/raw (m)"}} {
+		tags = append(tags, &Tag{TagKey: key})
+	}
+	for _, tc := range []struct {
+		patterns []string
+		want     string
+	}{
+		{nil, ""},
+		{[]string{"*"}, "pump/speed pump-2/speed tank/Level/raw (m)"},
+		{[]string{"pump/*"}, "pump/speed"},
+		{[]string{"*/speed"}, "pump/speed pump-2/speed"},
+		{[]string{"tank/Level/raw (m)", "pump/speed"}, "pump/speed tank/Level/raw (m)"},
+		{[]string{"tank/*(m)"}, "tank/Level/raw (m)"},
+		{[]string{"pump", "speed", "ump/speed", "pump/spee", "pump/.*"}, ""},
+	} {
+		var got []string
+		selected, more := selectTags(tags, tc.patterns)
+		for _, key := range selected {
+			got = append(got, key.ControlModule+"/"+key.Name)
+		}
+		if strings.Join(got, " ") != tc.want || more != 0 {
+			t.Errorf("%q: have %q and %d more, want %q", tc.patterns, got, more, tc.want)
+		}
+	}
+}
+
+// Req: I-06
+func TestPublishedTagsAreLimited(t *testing.T) {
+	var tags []*Tag
+	for i := range maxPublished + 3 {
+		tags = append(tags, &Tag{TagKey: api.TagKey{ControlModule: "line", Name: fmt.Sprintf("%05d", i)}})
+	}
+	if selected, more := selectTags(tags, []string{"*"}); len(selected) != maxPublished || more != 3 {
+		t.Errorf("have %d tags and %d more, want %d and 3", len(selected), more, maxPublished)
+	}
+}
+
+// Devices may pad a text of fixed length.
+//
+// Req: S-07, S-11
+func TestPaddedTextEqualsHoldValue(t *testing.T) {
+	hold := "off"
+	tag := &Tag{settings: &settings{HoldValue: &hold}}
+	for raw, want := range map[string]bool{"off": true, "off  ": true, "on": false} {
+		if got := tag.IsHoldValue(raw); got != want {
+			t.Errorf("%q: %t", raw, got)
+		}
+	}
+}

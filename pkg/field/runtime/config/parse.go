@@ -1,0 +1,199 @@
+package config
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	kjson "sigs.k8s.io/json"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// maxUnpacked is the maximum size of an uncompressed config file in bytes.
+const maxUnpacked = 16 << 20
+
+var errUnnamed = errors.New("an entry has no name")
+
+// Parse reads a config file, which is a configfile.Runtime, optionally compressed with gzip. The error concerns the whole file. An error
+// of one entry is in its Module or Tag.
+func Parse(data []byte) (*Config, error) {
+	text, err := unpack(data)
+	if err != nil {
+		return nil, fmt.Errorf("config file: %w", err)
+	}
+	var file configfile.Runtime
+	unknown, err := kjson.UnmarshalStrict(text, &file)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("config file: %w", err)
+	case file.Unit == nil || file.Unit.Name == "" || file.Unit.UID == "":
+		return nil, errors.New(`config file: "unit" must have a name and a UID`)
+	case file.Modules == nil || file.Tags == nil:
+		return nil, errors.New(`config file: "modules" or "tags" is missing; for none, write []`)
+	}
+	sum := sha256.Sum256(data)
+	c := &Config{File: data, Hash: hex.EncodeToString(sum[:]), Unit: *file.Unit, Modules: map[string]Module{}}
+	c.noteUnknown("config file", errors.Join(unknown...))
+	c.addModules(file.Modules, file.Profiles)
+	channels := c.channels()
+	c.addTags(file.Tags, channels)
+	c.addSources(file.TagsFrom, channels)
+	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
+	for i, t := range c.Tags {
+		t.Index = i
+	}
+	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)
+	for _, text := range c.Unit.KeyValues {
+		controlModule, name, _ := strings.Cut(text, "/")
+		c.KeyValues = append(c.KeyValues, api.TagKey{ControlModule: controlModule, Name: name})
+	}
+	return c, nil
+}
+
+// unpack returns the text of a config file. Files that are too large for a ConfigMap are compressed with gzip.
+func unpack(data []byte) ([]byte, error) {
+	if !bytes.HasPrefix(data, []byte{0x1f, 0x8b}) {
+		return data, nil
+	}
+	unpacked, err := gzip.NewReader(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(unpacked, maxUnpacked+1))
+	if err == nil && len(text) > maxUnpacked {
+		err = fmt.Errorf("the uncompressed file exceeds %d MiB", maxUnpacked>>20)
+	}
+	return text, err
+}
+
+// noteUnknown records the first error of decoding. err may be nil.
+func (c *Config) noteUnknown(part string, err error) {
+	if err != nil && c.NotUnderstood == nil {
+		c.NotUnderstood = fmt.Errorf("%s: %w", part, err)
+	}
+}
+
+func (c *Config) addModules(entries []json.RawMessage, encoded configfile.Profiles) {
+	for _, name := range slices.Sorted(maps.Keys(encoded)) {
+		c.noteUnknown("DeviceProfile "+name, device.Decode(encoded[name], &v1alpha1.DeviceProfileSpec{}))
+	}
+	profiles := device.ParseProfiles(encoded)
+	for _, raw := range entries {
+		var entry configfile.RuntimeModule
+		err := device.Decode(raw, &entry)
+		m := Module{Module: device.NewModule(raw, entry.Module, profiles, err), Probe: entry.Probe}
+		if m.Name == "" {
+			c.noteUnknown("modules", errUnnamed)
+			continue
+		}
+		c.noteUnknown("IOModule "+m.Name, err)
+		if entry.Via != nil {
+			m.Shared = true
+			m.Probe = entry.Via.Address
+		}
+		if previous, exists := c.Modules[m.Name]; exists {
+			m.MarkDuplicate(previous.Module)
+		}
+		c.Modules[m.Name] = m
+	}
+}
+
+// channels returns the channels of each module. Modules with one profile share them.
+func (c *Config) channels() map[string]effective.Channels {
+	channels := make(map[string]effective.Channels, len(c.Modules))
+	distinct := map[effective.ChannelsKey]effective.Channels{}
+	for name, m := range c.Modules {
+		key := effective.ChannelsKeyOf(&m.Spec)
+		if _, known := distinct[key]; !known {
+			distinct[key] = effective.ChannelsOf(&m.Spec)
+		}
+		channels[name] = distinct[key]
+	}
+	return channels
+}
+
+// addTags adds the explicit tags and their hold plan.
+func (c *Config) addTags(entries []json.RawMessage, channels map[string]effective.Channels) {
+	byKey := make(map[api.TagKey]*Tag, len(entries))
+	var understood []effective.Tag
+	for _, raw := range entries {
+		var entry effective.Tag
+		err := device.Decode(raw, &entry)
+		if entry.Name == "" || entry.ControlModule == "" {
+			c.noteUnknown("tags", errUnnamed)
+			continue
+		}
+		if previous := byKey[entry.TagKey]; previous != nil {
+			previous.Problem = "the config file has two tags with this name"
+			continue
+		}
+		t := newTag(&entry, channels)
+		if err != nil {
+			c.noteUnknown("tag "+entry.Path(), err)
+			t.Problem = "entry in the config file: " + err.Error()
+		} else if t.HoldValue != nil {
+			understood = append(understood, entry)
+		}
+		byKey[t.TagKey] = t
+		c.Tags = append(c.Tags, t)
+		if t.HoldValue != nil {
+			c.Outputs = append(c.Outputs, t)
+		}
+	}
+	c.HoldPlan = effective.HoldPlanOf(understood, func(name string) *v1alpha1.IOModuleSpec {
+		if m := c.Module(name); m.Err == nil {
+			return &m.Spec
+		}
+		return nil
+	}).Digest
+}
+
+// addSources adds the tags of tagsFrom. It skips invalid entries, which only another version of the server can write.
+func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels) {
+	explicit := make([]api.TagKey, len(c.Tags))
+	for i, t := range c.Tags {
+		explicit[i] = t.TagKey
+	}
+	var sources []effective.Source
+	for _, entry := range raw {
+		var source effective.Source
+		if err := device.Decode(entry, &source); err != nil || source.ControlModule == "" {
+			c.noteUnknown("tagsFrom", cmp.Or(err, errUnnamed))
+			continue
+		}
+		sources = append(sources, source)
+	}
+	type origin struct {
+		effective.ChannelsKey
+		channel string
+		period  time.Duration
+	}
+	shared := map[origin]*settings{}
+	for entry := range effective.TagsOf(sources, explicit, func(module string) effective.Channels { return channels[module] }) {
+		module := c.Modules[entry.IOModule]
+		from := origin{effective.ChannelsKeyOf(&module.Spec), entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
+		if shared[from] == nil {
+			shared[from] = newTag(&entry, channels).settings
+			// The name of one tag would not fit the others.
+			shared[from].Channel.Name = entry.Channel
+		}
+		c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
+	}
+}

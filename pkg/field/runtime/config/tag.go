@@ -1,0 +1,161 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// defaultPeriod is the period of a tag that sets none. Other periods must be from minPeriod to maxPeriod.
+const (
+	defaultPeriod = time.Second
+	minPeriod     = 10 * time.Millisecond
+	maxPeriod     = 24 * time.Hour
+)
+
+// Tag is an immutable tag of one of the Unit's ControlModules.
+type Tag struct {
+	api.TagKey
+	IOModule string
+	// Index is the place in Config.Tags.
+	Index int
+	*settings
+}
+
+// settings are the settings of a tag. Tags of equal devices share them, which saves memory.
+type settings struct {
+	// Point is how the value is read and converted.
+	reading.Point
+	Address string
+	Unit    string
+	Access  driver.Access
+	Period  time.Duration
+	// HoldValue is in engineering units, or nil.
+	HoldValue *string
+	// OnDifference is what the runtime does if the device shows another value than was written.
+	OnDifference v1alpha1.DifferencePolicy
+	// Watchdog tags get a new value in each period.
+	Watchdog bool
+	// Alarm has the limits of the tag's alarm, or nil.
+	Alarm *v1alpha1.TagAlarm
+	// Problem is the error of an invalid entry. Such a tag is neither read nor written.
+	Problem string
+	// Limits are the declared ranges for users' values.
+	Limits []effective.Limit
+}
+
+// newTag returns the tag for an entry. If the entry is invalid, it sets Tag.Problem.
+func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
+	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
+		Period: defaultPeriod, HoldValue: entry.HoldValue, Watchdog: entry.Watchdog, Alarm: entry.Alarm,
+		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
+	}}
+	if entry.Period != nil {
+		t.Period = entry.Period.Duration
+	}
+	resolved, problem := channels[t.IOModule].Resolve(entry)
+	t.Point = reading.PointOf(&resolved)
+	t.Address, t.Unit, t.Access, t.Limits = resolved.Address, resolved.Unit, t.Channel.Access, resolved.Limits
+	scaled := t.Scaling.On() || resolved.ScaleFrom != ""
+	switch scaling := ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}); {
+	case t.IOModule == "" || entry.Address == "" && entry.Channel == "":
+		t.Problem = "entry in the config file: ioModule or address or channel is missing"
+	case problem != nil:
+		t.Problem = problem.Error()
+	case t.Access != driver.AccessRead && t.Access != driver.AccessWrite && t.Access != driver.AccessReadWrite:
+		t.Problem = fmt.Sprintf("access %q must be Read, Write or ReadWrite", t.Access)
+	case t.Period < minPeriod || t.Period > maxPeriod:
+		t.Problem = fmt.Sprintf("period %s must be from %s to %s", t.Period, minPeriod, maxPeriod)
+	case ptr.Deref(scaling.Factor, 1) == 0 || !driver.Finite(ptr.Deref(scaling.Factor, 1)) || !driver.Finite(ptr.Deref(scaling.Offset, 0)):
+		t.Problem = "scaling.factor must not be 0, and its numbers must be finite"
+	case scaled && (t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String):
+		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
+	case t.HoldValue != nil && t.Access == driver.AccessRead:
+		t.Problem = "holdValue needs access Write or ReadWrite"
+	case t.Watchdog && (t.Access == driver.AccessRead || t.HoldValue != nil || scaled || t.Channel.DataType != driver.Bool && !t.Channel.DataType.Integer()):
+		t.Problem = "watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
+	}
+	if t.Period < minPeriod || t.Period > maxPeriod {
+		t.Period = defaultPeriod
+	}
+	return t
+}
+
+// Readable reports whether the runtime reads the tag.
+func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.AccessWrite }
+
+// Writable reports whether the tag may be written.
+func (t *Tag) Writable() bool { return t.Problem == "" && t.Access != driver.AccessRead }
+
+// InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
+func (t *Tag) InheritsUnit() bool {
+	return t.Problem == "" && t.Unit == "" && t.Scaling == driver.Scaling{} && t.Exponent.Address == ""
+}
+
+// SameOutput reports whether writes to both tags have the same effect.
+func (t *Tag) SameOutput(o *Tag) bool {
+	return t.IOModule == o.IOModule && t.Channel == o.Channel && t.Scaling == o.Scaling
+}
+
+// SameValue reports whether a value of one tag is valid for the other.
+func (t *Tag) SameValue(o *Tag) bool {
+	return t.SameOutput(o) && t.Exponent == o.Exponent && slices.Equal(t.NoValue, o.NoValue) && slices.Equal(t.ExponentNoValue, o.ExponentNoValue)
+}
+
+// SameHold reports whether a confirmed hold value of one tag is valid for the other.
+func (t *Tag) SameHold(o *Tag) bool {
+	return t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue) && t.Writable() == o.Writable()
+}
+
+// SameTag reports whether two versions of a tag are equal, apart from their places. a may be nil.
+func SameTag(a, b *Tag) bool {
+	return a != nil && a.TagKey == b.TagKey && a.IOModule == b.IOModule && reflect.DeepEqual(a.settings, b.settings)
+}
+
+// IsHoldValue reports whether a device's raw value is the hold value of a tag.
+func (t *Tag) IsHoldValue(raw any) bool {
+	if t.HoldValue == nil || driver.TypeOf(raw) == "" {
+		return false
+	}
+	hold, err := t.Scaling.Raw(*t.HoldValue, driver.TypeOf(raw))
+	return err == nil && SameRaw(hold, raw)
+}
+
+// Display returns a raw value in engineering units.
+func (t *Tag) Display(raw any) string {
+	v, invalid := reading.ValueOf(raw, t.Scaling)
+	if invalid != nil {
+		return fmt.Sprint(raw)
+	}
+	return v.Text()
+}
+
+// SameRaw reports whether a device reports the value that was sent, within the limits of its type: a REAL has fewer digits than a float64,
+// and a text of fixed length may end in spaces.
+func SameRaw(sent, reported any) bool {
+	if sent == reported {
+		return true
+	}
+	if text, ok := reported.(string); ok {
+		other, ok := sent.(string)
+		return ok && strings.TrimRight(text, " \x00") == strings.TrimRight(other, " \x00")
+	}
+	t := driver.TypeOf(reported)
+	if t == driver.Float64 {
+		t = driver.Float32
+	}
+	a, fits := driver.ToBits(t, sent)
+	b, _ := driver.ToBits(t, reported)
+	return fits && a == b
+}

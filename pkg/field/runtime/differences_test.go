@@ -1,0 +1,157 @@
+package runtime
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// output returns the entry of a tag of module io with the hold value 0.
+func output(name, more string) string {
+	return tagEntry("m/"+name, "io", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`+more)
+}
+
+// runWith starts a Unit with one module. The outputs pump and discharge are at 30.
+func (s *site) runWith(module string, tags ...string) *fakeDevice {
+	d := s.device("uid-io")
+	d.set("pump", int16(30))
+	d.set("discharge", int16(30))
+	s.apply(configFile([]string{module}, tags...))
+	after(3 * time.Second)
+	s.order(1, isa88.Running, "")
+	return d
+}
+
+// Req: S-13, S-14
+func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", `,"period":"1h"`), output("discharge", `,"period":"100ms"`))
+		s.order(2, isa88.Held, "e")
+		after(time.Minute)
+		assert.Equal(t, "pump=0 discharge=0", d.writes())
+		for range 5 {
+			d.set("pump", int16(100))
+			d.set("discharge", int16(100))
+			after(3 * time.Second)
+			assert.Equal(t, "pump=0 discharge=0", d.writes())
+			assert.Len(t, s.Report().Outstanding, 2)
+			assert.Contains(t, alarmsOf(s.Report()), "m/pump hold value not kept: wrote 0, but the device reported 100")
+			after(time.Minute)
+			assert.Equal(t, 2, s.Report().Confirmed)
+			assert.Empty(t, s.Report().Alarms)
+		}
+	})
+}
+
+// Req: S-13
+func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
+	for policy, want := range map[string]struct{ perCommand, perReconnect int }{"Rewrite": {4, 3}, "Report": {1, 0}, "Accept": {1, 0}} {
+		t.Run(policy, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				d := s.runWith(moduleEntry("io", 1), output("pump", `,"onDifference":"`+policy+`"`),
+					tagEntry("m/alive", "io", `"dataType":"bool","access":"Write","watchdog":true`))
+				d.with(func(d *fakeDevice) { d.onWrite = func(string, any) { d.values["pump"] = int16(20) } })
+				check := func(writes int) {
+					t.Helper()
+					after(30 * time.Second)
+					assert.Equal(t, writes, strings.Count(d.writes(), "pump"))
+					after(5 * time.Minute)
+					later := d.writes()
+					assert.NotContains(t, later, "pump")
+					assert.Equal(t, policy != "Rewrite", strings.Contains(later, "alive"), "the watchdog goes on")
+					assert.Len(t, s.Report().Alarms, 1)
+				}
+				for i, command := range []string{"first", "second"} {
+					s.putOrder(api.Order{Revision: int64(2 + i), State: isa88.Holding, Command: command})
+					check(want.perCommand)
+				}
+				d.cut()
+				after(20 * time.Second)
+				d.restore()
+				check(want.perReconnect)
+			})
+		})
+	}
+}
+
+// Req: S-14
+func TestIgnoredWriteDoesNotStopTheNext(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
+		d.with(func(d *fakeDevice) { d.ignored = map[string]bool{"pump": true} })
+		s.order(2, isa88.Holding, "e")
+		after(5 * time.Minute)
+		assert.Equal(t, "discharge=0", d.writes())
+		assert.Equal(t, "waits Timeout", s.holding())
+		d.with(func(d *fakeDevice) { d.ignored = nil })
+		after(2 * time.Second)
+		assert.Equal(t, "taken", s.holding())
+	})
+}
+
+// Req: S-13
+func TestUnobservedOutputIsNotReportedAsHeld(t *testing.T) {
+	unreadable := func(d *fakeDevice) { d.refused["pump"] = deviceFailure }
+	lost := func(d *fakeDevice) { d.link = linkDown }
+	for _, c := range []struct {
+		access string
+		fail   func(*fakeDevice)
+	}{{"ReadWrite", unreadable}, {"ReadWrite", lost}, {"Write", lost}} {
+		bubble(t, func(t *testing.T, s *site) {
+			d := s.runWith(moduleEntry("io", 1), strings.Replace(output("pump", ""), "ReadWrite", c.access, 1))
+			s.order(2, isa88.Held, "e")
+			after(time.Second)
+			require.Equal(t, "taken", s.holding())
+			d.with(c.fail)
+			after(8 * time.Second)
+			assert.Equal(t, "unreachable", s.holding(), c.access)
+		})
+	}
+}
+
+// Req: S-14
+func TestSkippedOutputIsNamedAndNotWritten(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
+		s.putOrder(api.Order{Revision: 2, State: isa88.Stopping, Skipped: `[{"controlModule":"m","name":"pump"}]`})
+		after(time.Minute)
+		assert.Equal(t, "discharge=0", d.writes())
+		require.Equal(t, "unreachable", s.holding())
+		assert.Equal(t, api.ReasonSkipped, s.Report().Outstanding[0].Reason)
+	})
+}
+
+// Req: S-13
+func TestChangedSetpointRaisesAnAlarm(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", `,"onDifference":"Accept"`))
+		for _, name := range []string{"pump", "discharge"} {
+			_, refusal := s.write("m/"+name, "40")
+			require.Nil(t, refusal)
+			d.set(name, int16(100))
+		}
+		check := func() {
+			after(time.Minute)
+			require.Len(t, s.Report().Alarms, 1)
+			assert.Equal(t, "value not kept: wrote 40, but the device reported 100", s.Report().Alarms[0].Message)
+		}
+		check()
+
+		file := string(s.Config().File)
+		s.restartAsPod("")
+		s.apply(file)
+		s.putOrder(api.Order{Revision: 2, State: isa88.Running, Commanded: `[{"controlModule":"m","name":"pump","value":"40"}]`})
+		check()
+		assert.Equal(t, "pump=40 discharge=40", d.writes())
+
+		s.order(3, isa88.Holding, "e")
+		after(3 * time.Second)
+		assert.Empty(t, s.Report().Alarms)
+	})
+}

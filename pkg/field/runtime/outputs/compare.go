@@ -1,0 +1,138 @@
+package outputs
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+const (
+	// settleTime is how long after a write a device may still show the former value. A PLC shows a new one after its next scan.
+	settleTime = time.Second
+	// retryDelay is the time until a write that got no response is repeated.
+	retryDelay = time.Second
+	// quietTime is how long an output must keep its hold value until it may be rewritten three times again.
+	quietTime = 30 * time.Second
+	// showTime is how long a corrected difference is still reported, so that it reaches the status and its alarm.
+	showTime = 5 * time.Second
+	// patience is the number of failed reads or unanswered writes in a row after which an output is no longer pending.
+	patience = 2
+	// unreadableBackoff multiplies the time between reads of an output that cannot be read.
+	unreadableBackoff = 5
+	// maxRewrites limits the writes after the first one. Late writes surprise people at the equipment, and some registers are EEPROM.
+	maxRewrites = 3
+)
+
+// rewriteDelay returns the time until the next write after a number of answered ones, from 1 to maxRewrites.
+func rewriteDelay(writes int) time.Duration {
+	return [maxRewrites]time.Duration{time.Second, 4 * time.Second, 10 * time.Second}[writes-1]
+}
+
+// state is what is known of an output while its Unit holds.
+type state uint8
+
+const (
+	// pending: the first attempts have not ended.
+	pending state = iota
+	// confirmed: a recent reading shows the hold value.
+	confirmed
+	// sent: the device has accepted the hold value, and the output cannot be read.
+	sent
+	// differs: the device shows another value, or does not accept the hold value.
+	differs
+	// unreachable: the output can no longer be observed.
+	unreachable
+)
+
+// problem explains why an output is not known to have its hold value. The zero value is none.
+type problem struct{ reason, message string }
+
+func problemOf(err error) problem { return problem{string(driver.ReasonOf(err)), driver.CauseOf(err)} }
+
+// circumstances are the inputs of compare that do not come from writes and readings.
+type circumstances struct {
+	now time.Time
+	// readable is false for a write-only output.
+	readable bool
+	// writeOnce is true if the output gets only the first write.
+	writeOnce bool
+	// readPeriod is the time between two reads. A reading counts until it is older than maxAge.
+	readPeriod, maxAge time.Duration
+	// lost is why no path reaches the device.
+	lost problem
+}
+
+// comparison is the result of compare.
+type comparison struct {
+	state state
+	problem
+	// safe is true if the output has its hold value now, as far as the device can show it.
+	safe bool
+	// write and read are true if they are due. An urgent read goes first on the line, because the state depends on it.
+	write, read, urgent bool
+}
+
+// compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
+func compare(h history, c circumstances) comparison {
+	age := c.now.Sub(h.readAt)
+	shows := h.shows
+	if age > c.maxAge {
+		shows = nothing
+	}
+	result := comparison{write: h.writeDue(shows, c), read: h.readDue(c)}
+	result.urgent = h.readFailures < patience && (shows == nothing || age > c.maxAge/2)
+	unreadable := !c.readable || h.readFailures >= patience
+
+	switch {
+	case c.lost != problem{}:
+		result.state = unreachable
+		result.problem = c.lost
+	case shows == holdValue && h.difference == "":
+		result.state = confirmed
+	case shows != holdValue && (h.response == refused || h.silences >= patience):
+		result.state = differs
+		result.problem = h.failure
+	case h.difference != "":
+		result.state = differs
+		result.problem = problem{api.ReasonNotKept, h.difference}
+	case h.response == accepted && h.wasRead && (unreadable || h.shows != nothing):
+		result.state = unreachable
+		result.problem = problem{string(api.DeviceUnreadable), "the output can no longer be read"}
+	case h.response == accepted && unreadable:
+		result.state = sent
+	}
+	result.safe = result.state == sent || result.state != unreachable && shows == holdValue
+	return result
+}
+
+func (h history) writeDue(shows observation, c circumstances) bool {
+	waited := c.now.Sub(h.wroteAt)
+	switch {
+	case h.response == notSent:
+		return true
+	case h.response == unanswered:
+		return waited >= retryDelay
+	case c.writeOnce || h.writes > maxRewrites:
+		return false
+	case shows == otherValue, h.response == refused && h.shows != holdValue:
+		return waited >= rewriteDelay(h.writes)
+	default:
+		return false
+	}
+}
+
+func (h history) readDue(c circumstances) bool {
+	waited := c.now.Sub(h.askedAt)
+	switch {
+	case !c.readable || h.response == notSent:
+		return false
+	case h.readFailures >= patience:
+		return waited > unreadableBackoff*c.readPeriod
+	case h.shows == nothing:
+		return waited >= tick
+	default:
+		// If the tag's own period is short enough, its scheduled read comes first.
+		return waited > c.readPeriod+tick
+	}
+}

@@ -1,0 +1,203 @@
+package outputs
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// DrainTime is how long the response to an order waits for earlier writes to end. If they do not, the order is not reported as applied yet.
+// Together with saveTime it is shorter than the timeout of the controllers.
+const DrainTime = 800 * time.Millisecond
+
+// epoch is the time during which one writePolicy is in force.
+type epoch struct {
+	writePolicy
+	number uint64
+	// revision is that of the order at the begin.
+	revision int64
+	// ctx ends with the epoch.
+	ctx    context.Context
+	cancel context.CancelFunc
+}
+
+// bind returns a context that also ends with the epoch.
+func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(e.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// mandate is what the runtime may do at one moment. Its parts are replaced but never changed.
+type mandate struct {
+	*epoch
+	// order is the current order, or nil. fresh is true if it came since the program started.
+	order *api.Order
+	fresh bool
+	latch *api.Latch
+	// skipped are the tags in Order.Skipped.
+	skipped map[api.TagKey]bool
+	// stored is true if the state file has the order and the latch.
+	stored bool
+	// stoodDown is true if another pod's runtime is the writer. This one writes nothing until its program ends.
+	stoodDown bool
+	// lastContact is the time of the last order.
+	lastContact time.Time
+}
+
+func (m mandate) holds() bool { return m.permission == allowHoldValues }
+
+// names reports whether the order names a pod as the writer.
+func (m mandate) names(pod string) bool { return m.order != nil && m.order.Writer == pod }
+
+// Gate decides what may be written, from the orders of the server and the runtime's own hold.
+type Gate struct {
+	options   *Options
+	setpoints *setpoints
+	started   time.Time
+	// mandates notifies of each new mandate.
+	mandates notify.Broadcaster
+
+	// orderMu serializes changes of the order and the latch, including the state file.
+	orderMu sync.Mutex
+	// saved is the state in the file, or empty if it is unknown.
+	saved State
+
+	// mu orders writes and changes of the mandate: a write is admitted under mu, immediately before the driver gets it. Never hold it while
+	// waiting for a device or the disk.
+	mu      sync.Mutex
+	current mandate
+	unit    configfile.Unit
+	// inFlight counts the writes that drivers have not finished, by epoch.
+	inFlight map[*epoch]int
+	// endRequested is when the program was asked to end, or zero.
+	endRequested time.Time
+}
+
+// newGate returns a gate with the order and the latch from the state file.
+func newGate(o *Options, s *setpoints) *Gate {
+	g := &Gate{options: o, setpoints: s, started: o.Clock.Now(), inFlight: map[*epoch]int{}}
+	// Count the start as a contact, so that a new runtime does not hold the Unit before its first order.
+	g.current = mandate{stored: true, lastContact: g.started}
+	state, err := o.State.Load()
+	if err != nil {
+		o.Metrics.StateErrors.Inc()
+		o.Log.Error(err, "The state file is unusable; the previous order is unknown")
+	}
+	if state.Order != nil {
+		o.Log.Info("Loaded the previous order", "state", state.Order.State, "revision", state.Order.Revision, "latched", state.Latch != nil)
+	}
+	o.Store.SetBeforeHold(state.BeforeHold)
+	g.update(func(m *mandate) {
+		m.order = state.Order
+		m.latch = state.Latch
+	})
+	return g
+}
+
+func (g *Gate) mandate() mandate {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.current
+}
+
+// update changes the mandate. If that changes what may be written, it begins an epoch and cancels the writes of the former one.
+func (g *Gate) update(change func(*mandate)) {
+	defer g.options.Changes.Notify()
+	defer g.mandates.Notify()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	m := &g.current
+	change(m)
+	order := ptr.Deref(m.order, api.Order{})
+	m.skipped = order.SkippedTags()
+	g.options.SetRunning(order.State == isa88.Running)
+	next := &epoch{revision: order.Revision}
+	if !m.stoodDown {
+		next.writePolicy = policyOf(m.order, m.latch, m.fresh, g.options.PodUID)
+	}
+	if former := m.epoch; former != nil {
+		if next.writePolicy == former.writePolicy {
+			return
+		}
+		former.cancel()
+		next.number = former.number + 1
+		if next.permission == allowHoldValues && !m.holds() {
+			g.options.Store.RememberBeforeHold()
+			g.setpoints.forget()
+		}
+	}
+	next.ctx, next.cancel = context.WithCancel(context.Background())
+	m.epoch = next
+}
+
+// admit registers a write if its epoch is still current. So a later order finds the write and waits until done is called.
+func (g *Gate) admit(e *epoch, needsContact bool) (done func(), ok bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.current.epoch != e || needsContact && g.options.Clock.Since(g.current.lastContact) > api.Contact {
+		return nil, false
+	}
+	g.inFlight[e]++
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.inFlight[e]--; g.inFlight[e] == 0 {
+			delete(g.inFlight, e)
+		}
+		if g.current.epoch != e {
+			g.options.Changes.Notify()
+		}
+	}, true
+}
+
+// drained reports whether drivers have no writes of an earlier epoch.
+func (g *Gate) drained() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for e := range g.inFlight {
+		if e != g.current.epoch {
+			return false
+		}
+	}
+	return true
+}
+
+// await waits until done returns true, but not longer than limit. It returns the last result of done.
+func (g *Gate) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+	changed, cancel := g.options.Changes.Subscribe()
+	defer cancel()
+	began := g.options.Clock.Now()
+	for !done() {
+		left := limit - g.options.Clock.Since(began)
+		if left <= 0 || !notify.Wait(ctx, g.options.Clock, left, changed) {
+			return false
+		}
+	}
+	return true
+}
+
+// State returns the state in the current order, or "".
+func (g *Gate) State() isa88.State { return ptr.Deref(g.mandate().order, api.Order{}).State }
+
+// IsWriter reports whether the current order names this pod as the writer.
+func (g *Gate) IsWriter() bool { return g.mandate().names(g.options.PodUID) }
+
+// StoodDown reports whether another runtime has taken over.
+func (g *Gate) StoodDown() bool { return g.mandate().stoodDown }
+
+// Uptime returns the time since the program started.
+func (g *Gate) Uptime() time.Duration { return g.options.Clock.Since(g.started) }
+
+// SinceOrder returns the time since the last order, or since the program started.
+func (g *Gate) SinceOrder() time.Duration { return g.options.Clock.Since(g.mandate().lastContact) }

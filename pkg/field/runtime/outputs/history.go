@@ -1,0 +1,121 @@
+package outputs
+
+import (
+	"cmp"
+	"time"
+)
+
+// response is how a device responded to a write.
+type response uint8
+
+const (
+	notSent response = iota
+	unanswered
+	refused
+	accepted
+)
+
+// observation is what a reading shows.
+type observation uint8
+
+const (
+	nothing observation = iota
+	holdValue
+	otherValue
+)
+
+// history has the writes and readings of one output during one hold.
+type history struct {
+	// response and failure belong to the last write, which ended at wroteAt.
+	response response
+	failure  problem
+	wroteAt  time.Time
+	// writes counts the answered writes, and silences the unanswered ones since then.
+	writes, silences int
+
+	// shows is the last value that was requested after the last write, at readAt.
+	shows  observation
+	readAt time.Time
+	// askedAt is the time of the last read after the last write. readFailures counts the failed ones in a row.
+	askedAt      time.Time
+	readFailures int
+	// wasRead is true if the output was read after a write. wasConfirmed is true if it has shown its hold value.
+	wasRead, wasConfirmed bool
+
+	// difference describes the first other value, and differedAt is the time of the last one. Later values would each change the status.
+	difference string
+	differedAt time.Time
+}
+
+// recordWrite records a write that ended at a time.
+func (h *history) recordWrite(at time.Time, r response, failure problem) {
+	h.response = r
+	h.failure = failure
+	h.wroteAt = at
+	h.shows = nothing
+	h.askedAt = time.Time{}
+	if r == unanswered {
+		h.silences++
+		return
+	}
+	h.silences = 0
+	h.writes++
+}
+
+// recordReading records a read that was requested at a time. difference describes an otherValue.
+func (h *history) recordReading(at time.Time, shows observation, difference string) {
+	if h.response == notSent || at.Before(h.wroteAt) || at.Before(h.askedAt) {
+		return
+	}
+	h.askedAt = at
+	if shows == nothing {
+		h.readFailures++
+		return
+	}
+	h.readFailures = 0
+	h.wasRead = true
+	if shows == otherValue && h.shows == nothing && at.Sub(h.wroteAt) < settleTime {
+		return
+	}
+	h.shows = shows
+	h.readAt = at
+	if shows == holdValue {
+		h.confirm(at)
+		return
+	}
+	if h.response != unanswered {
+		h.difference = cmp.Or(h.difference, difference)
+		h.differedAt = at
+	}
+}
+
+// confirm records that the output shows its hold value.
+func (h *history) confirm(at time.Time) {
+	if h.response == unanswered {
+		// The write has arrived, and only its response was lost.
+		h.response = accepted
+		h.silences = 0
+		h.writes++
+	}
+	if !h.wasConfirmed || at.Sub(h.differedAt) >= showTime {
+		h.difference = ""
+	}
+	h.wasConfirmed = true
+	exhausted := h.writes > maxRewrites && h.differedAt.After(h.wroteAt)
+	if !exhausted && at.Sub(h.wroteAt) >= quietTime {
+		h.writes = 1
+	}
+}
+
+// recordReconnect records that the device answers again after a failure that ended at a time. It may have restarted.
+func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
+	switch {
+	case h.wroteAt.After(failedAt), writeOnce && h.response == accepted:
+	case h.response == accepted && h.wasRead:
+		// The next reading decides.
+		h.writes = 1
+		h.readFailures = 0
+	default:
+		*h = history{wasRead: h.wasRead}
+	}
+}

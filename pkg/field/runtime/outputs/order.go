@@ -1,0 +1,183 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// PutOrder executes an order of the controllers. When it returns, the order is stored and active, and drivers have no writes that it
+// forbids, unless a driver hangs.
+func (g *Gate) PutOrder(ctx context.Context, o api.Order) *api.Error {
+	if refusal := g.accept(o); refusal != nil {
+		return refusal
+	}
+	g.await(ctx, DrainTime, g.drained)
+	return nil
+}
+
+func (g *Gate) accept(o api.Order) *api.Error {
+	g.orderMu.Lock()
+	defer g.orderMu.Unlock()
+	before := g.mandate()
+	if refusal := cmp.Or(g.checkUnit(o.UID), checkOrder(o, before.order)); refusal != nil {
+		return refusal
+	}
+	g.recordContact(o.Heard)
+	// The order is only stored if it changes, and these fields change often.
+	o.Heard = 0
+	o.Alarms = ""
+	if o.StandsDown(g.options.PodUID, before.order) {
+		g.standDown(o.Writer)
+	}
+	if o.Writer == g.options.PodUID && isa88.Holdable(o.State) {
+		g.setpoints.expect(o)
+	}
+	latch := before.latch
+	if latch != nil && o.LatchAcknowledged == latch.ID && !isa88.Holdable(o.State) {
+		latch = nil
+	}
+	if before.fresh && *before.order == o && latch == before.latch {
+		return nil
+	}
+	if before.order == nil || before.order.State != o.State {
+		g.options.Log.Info("Order", "state", o.State, "revision", o.Revision, "episode", o.Episode)
+	}
+	g.commit(State{Order: &o, Latch: latch}, true)
+	return nil
+}
+
+// checkUnit refuses a request for another Unit.
+func (g *Gate) checkUnit(uid string) *api.Error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if uid != g.unit.UID {
+		return conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, g.unit.Name, g.unit.UID)
+	}
+	return nil
+}
+
+// checkOrder returns why an order may not follow the current one, or nil.
+func checkOrder(o api.Order, current *api.Order) *api.Error {
+	switch {
+	case !known(o.State):
+		return &api.Error{Code: http.StatusBadRequest, Message: fmt.Sprintf("unknown state %q", o.State)}
+	case current == nil || o.Revision > current.Revision:
+		return nil
+	case o.Revision < current.Revision:
+		return conflict("the order has revision %d, but the current one has revision %d", o.Revision, current.Revision)
+	case o.State != current.State || o.Episode != current.Episode:
+		return conflict("the current order has the same revision %d but another state or episode: %s", o.Revision, current.State)
+	default:
+		return nil
+	}
+}
+
+func conflict(format string, args ...any) *api.Error {
+	return &api.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
+}
+
+// recordContact records an order. heard is the uptime in the last report that its sender knew, or 0.
+func (g *Gate) recordContact(heard time.Duration) {
+	sentAt := g.options.Clock.Now()
+	if heard > 0 && heard < g.Uptime() {
+		sentAt = g.started.Add(heard)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if sentAt.After(g.current.lastContact) {
+		g.current.lastContact = sentAt
+	}
+}
+
+// commit stores an order and a latch, and puts them in force. It forbids users' writes before it waits for the disk, and allows them only
+// afterwards. If the disk fails, the runtime continues: executing an order is more important than remembering it. The caller holds orderMu.
+func (g *Gate) commit(s State, fresh bool) {
+	activate := func(stored bool) {
+		g.update(func(m *mandate) {
+			m.order = s.Order
+			m.latch = s.Latch
+			m.fresh = fresh
+			m.stored = stored
+		})
+	}
+	defer activate(true)
+	s.BeforeHold = g.options.Store.StoredBeforeHold()
+	if s.sameButRevision(g.saved) {
+		// The revision changes with every alarm. A hold must not wait until a slow disk has stored that.
+		return
+	}
+	if policyOf(s.Order, s.Latch, fresh, g.options.PodUID).permission != allowUserValues {
+		activate(false)
+		s.BeforeHold = g.options.Store.StoredBeforeHold()
+	}
+	g.saved = s
+	if err := g.options.State.Save(s); err != nil {
+		g.saved = State{}
+		g.options.Metrics.StateErrors.Inc()
+		g.options.Log.Error(err, "Could not store the order; it will be lost if the program restarts")
+	}
+}
+
+// SetUnit sets the Unit of a new config file. The runtime stands down if the file names its successor: the kubelet updates the file even if
+// the server cannot reach this pod. It forgets the order of a deleted Unit with the same name.
+func (g *Gate) SetUnit(unit configfile.Unit) {
+	g.mu.Lock()
+	former := g.unit.Writer
+	g.unit = unit
+	g.mu.Unlock()
+	if self := g.options.PodUID; self != "" && former == self && unit.Writer != "" && unit.Writer != self {
+		g.standDown(unit.Writer)
+	}
+
+	g.orderMu.Lock()
+	defer g.orderMu.Unlock()
+	if order := g.mandate().order; order != nil && order.UID != unit.UID {
+		g.options.Log.Info("Ignoring the stored order of another Unit", "uid", order.UID)
+		g.options.Store.SetBeforeHold(nil)
+		g.commit(State{}, false)
+	}
+}
+
+// standDown forbids all writes until the program ends.
+func (g *Gate) standDown(writer string) {
+	g.options.Log.Info("Another runtime takes over; this one stands down", "pod", g.options.PodUID, "writer", writer)
+	g.update(func(m *mandate) { m.stoodDown = true })
+}
+
+// LatchIfDue holds the Unit without the server if there was no order for api.Contact, and a required device has failed or the program was
+// asked to end. While the server is in contact, it decides what a failure means. A program that was asked to end also holds if it gets no
+// successor in time.
+func (g *Gate) LatchIfDue(failed []string) {
+	g.orderMu.Lock()
+	defer g.orderMu.Unlock()
+	g.mu.Lock()
+	m := g.current
+	endRequested := g.endRequested
+	g.mu.Unlock()
+	now := g.options.Clock.Now()
+	ending := !endRequested.IsZero()
+	unsupervised := now.Sub(m.lastContact) > api.Contact || ending && now.Sub(endRequested) > api.SuccessorLimit
+	// Only the writer has outputs to hold.
+	holdable := m.names(g.options.PodUID) && !m.stoodDown && isa88.Holdable(m.order.State) && m.latch == nil
+	if !holdable || !unsupervised || len(failed) == 0 && !ending {
+		return
+	}
+	latch := &api.Latch{ID: g.options.NewID(), At: now, Modules: failed}
+	g.options.Log.Info("No contact with the server: the runtime holds the Unit", "latch", latch.ID, "lost", failed, "ending", ending)
+	g.options.Metrics.Latches.Inc()
+	g.commit(State{Order: m.order, Latch: latch}, m.fresh)
+}
+
+// requestEnd records that the program was asked to end.
+func (g *Gate) requestEnd() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.endRequested = g.options.Clock.Now()
+}

@@ -1,0 +1,156 @@
+// Package outputs writes to the devices of a Unit: users' values, watchdogs and hold values (P-16b, S-11, S-13, S-14).
+//
+// The Gate decides what may be written. While the Unit holds, each device has one loop:
+//
+//	hold plan, order ──────────────┐
+//	                               ├─▶ compare ─▶ writes and reads that are due, and the state of each output
+//	readings, results of writes ───┘
+package outputs
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Options are the dependencies of Outputs.
+type Options struct {
+	Store *values.Store
+	State *StateFile
+	Clock clock.Clock
+	// PodUID is the UID of the runtime's own pod. NewID returns a unique ID.
+	PodUID string
+	NewID  func() string
+	// Changes is notified when the report changes. SetRunning is called with whether the Unit is Running.
+	Changes    *notify.Broadcaster
+	SetRunning func(bool)
+	Metrics    Metrics
+	Log        logr.Logger
+}
+
+// Metrics are the counters of Outputs. Writes has the labels kind and outcome.
+type Metrics struct {
+	Writes               *prometheus.CounterVec
+	Latches, StateErrors prometheus.Counter
+}
+
+// Outputs writes to the devices of a Unit. Apply and Stop must not run at the same time.
+type Outputs struct {
+	*Gate
+	plan atomic.Pointer[plan]
+}
+
+// plan is a config and a writer for each module with a tag that is written. It does not change.
+type plan struct {
+	config  *config.Config
+	writers map[string]*writer
+}
+
+// New returns Outputs without a config.
+func New(options Options) *Outputs {
+	o := &Outputs{Gate: newGate(&options, &setpoints{})}
+	o.plan.Store(&plan{config: &config.Config{}})
+	options.Store.AddObserver(o.observe)
+	return o
+}
+
+// Apply replaces the hold plan. When it returns, nothing more is sent to former devices.
+func (o *Outputs) Apply(set *values.Set) {
+	former := o.plan.Load()
+	next := &plan{config: set.Config, writers: map[string]*writer{}}
+	held := config.ByModule(set.Config.Outputs)
+	written := slices.DeleteFunc(slices.Clone(set.Config.Tags), func(t *config.Tag) bool { return !t.Writable() && t.HoldValue == nil })
+	o.setpoints.apply(written, set.Devices)
+	for name, tags := range config.ByModule(written) {
+		w := former.writers[name]
+		if w == nil {
+			w = newWriter(o.Gate)
+		}
+		w.apply(set, name, tags, held[name])
+		next.writers[name] = w
+	}
+	o.plan.Store(next)
+	for name, w := range former.writers {
+		if next.writers[name] == nil {
+			w.stop()
+		}
+	}
+	for _, w := range next.writers {
+		w.start()
+	}
+}
+
+// Stop ends all writing.
+func (o *Outputs) Stop() {
+	for _, w := range o.plan.Load().writers {
+		w.stop()
+	}
+}
+
+// observe gets readings of one device.
+func (o *Outputs) observe(readings []values.Reading) {
+	if w := o.plan.Load().writers[readings[0].Tag.IOModule]; w != nil {
+		o.setpoints.observe(readings)
+		w.observe(readings)
+	}
+}
+
+// Report returns a report with the order and the state of the outputs.
+func (o *Outputs) Report() api.Report {
+	m := o.mandate()
+	p := o.plan.Load()
+	drained := o.drained()
+	report := api.Report{
+		Order: m.order, Latch: m.latch, HoldPlan: p.config.HoldPlan, StoodDown: m.stoodDown && drained, Overwritten: o.setpoints.listOverwritten(),
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
+		p.writers[name].report(m, &report)
+	}
+	if m.fresh && m.stored && drained && !m.stoodDown {
+		ordered := isa88.Holds(m.order.State)
+		waits := slices.ContainsFunc(report.Outstanding, func(w api.HoldWrite) bool { return !w.Unreachable })
+		report.Applied = ordered == m.holds() && !waits
+	}
+	return report
+}
+
+// Alarms returns an alarm for each output that shows another value than it should.
+func (o *Outputs) Alarms() []api.Alarm {
+	all := o.setpoints.alarms()
+	if m := o.mandate(); m.holds() {
+		for _, w := range o.plan.Load().writers {
+			all = append(all, w.alarms(m)...)
+		}
+	}
+	return all
+}
+
+// AwaitEnd returns when a program that was asked to end may end, at the latest after api.EndLimit. Outputs must not keep users' values when
+// nothing supervises them any longer. If the server is in contact, another runtime takes over, or the server orders a hold. If neither
+// happens within api.SuccessorLimit, or there is no contact, the runtime holds the Unit.
+func (o *Outputs) AwaitEnd(ctx context.Context) {
+	o.requestEnd()
+	if !o.await(ctx, api.EndLimit, o.mayEnd) && ctx.Err() == nil {
+		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
+	}
+}
+
+// mayEnd reports whether the Unit is at rest, another runtime is the writer, or every output has its hold value.
+func (o *Outputs) mayEnd() bool {
+	m := o.mandate()
+	if m.stoodDown || !m.names(o.options.PodUID) || !isa88.Active(m.order.State) {
+		return true
+	}
+	return m.holds() && m.stored && o.drained() && len(o.Report().Outstanding) == 0
+}

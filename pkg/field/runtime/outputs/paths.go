@@ -1,0 +1,82 @@
+package outputs
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+)
+
+const (
+	// maxAttempts is how often all paths must fail before a device is unreachable, unless it is known to be lost. A device with one connection
+	// may refuse a new one until it notices that the connection of a lost probe is dead.
+	maxAttempts = 3
+	// lostRetry is the time between attempts for a lost device. Others may need its line, and its reader notices when it is back.
+	lostRetry = 10 * time.Second
+)
+
+// paths has the results of the attempts to reach a device during a hold. A device has a usual path, and may have another one: the runtime's
+// own connection for a shared module, and the probe for all others.
+type paths struct {
+	// triedAt is the end of the last attempt. failures counts the attempts in a row in which all paths failed.
+	triedAt  time.Time
+	failures int
+	// otherWorked is true if the last attempt succeeded on the other path.
+	otherWorked bool
+	// lost is why the device is unreachable.
+	lost problem
+}
+
+// route is one of the paths to a device.
+type route uint8
+
+const (
+	usualRoute route = iota
+	otherRoute
+)
+
+// knownLost reports whether the reader of a device has lost the device itself.
+func knownLost(d *values.Device) bool {
+	s := d.State()
+	return s.Lost() && s.Failing && !d.ProbeAway()
+}
+
+// routes returns the paths to try, the most promising first.
+func (p *paths) routes(d *values.Device) []route {
+	_, hasOther := d.Module().OtherPath()
+	switch {
+	case !hasOther:
+		return []route{usualRoute}
+	case d.ProbeAway(), d.State().Failing && (p.otherWorked || !d.Module().Shared):
+		return []route{otherRoute, usualRoute}
+	default:
+		return []route{usualRoute, otherRoute}
+	}
+}
+
+// due reports whether to make an attempt now. hasWork is true if a write or a read is due.
+func (p *paths) due(d *values.Device, now time.Time, hasWork bool) bool {
+	waited := now.Sub(p.triedAt)
+	switch {
+	case p.failures == 0:
+		// While the reader fails, only attempts show whether write-only outputs can still be reached.
+		return hasWork || (d.State().Failing || d.ProbeAway()) && waited >= 2*readPeriod
+	case p.lost != problem{} && (knownLost(d) || d.Exchanged() != nil):
+		return waited >= lostRetry
+	default:
+		return waited >= retryDelay
+	}
+}
+
+// recordFailure records that all paths have failed.
+func (p *paths) recordFailure(d *values.Device, now time.Time, errs map[route]error) {
+	p.triedAt = now
+	p.failures++
+	if p.lost != (problem{}) || p.failures < maxAttempts && !knownLost(d) {
+		return
+	}
+	p.lost = problemOf(errs[usualRoute])
+	if err := errs[otherRoute]; err != nil {
+		p.lost.message += "; other path: " + driver.CauseOf(err)
+	}
+}

@@ -1,0 +1,43 @@
+package outputs
+
+import (
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// permission defines what may be written to devices.
+type permission uint8
+
+const (
+	// allowNothing: no writes.
+	allowNothing permission = iota
+	// allowUserValues: only values of users.
+	allowUserValues
+	// allowHoldValues: only hold values.
+	allowHoldValues
+)
+
+// writePolicy defines what may be written. Each change starts a new epoch and cancels earlier writes.
+type writePolicy struct {
+	permission permission
+	// hold identifies the hold. Each hold begins with a write of all hold values.
+	hold string
+}
+
+// policyOf derives the write policy from the current order, the latch, whether the order came since the program started, and the runtime's
+// own pod. After a restart, an old order still holds the Unit but does not allow users' values.
+func policyOf(order *api.Order, latch *api.Latch, fresh bool, pod string) writePolicy {
+	if order != nil {
+		if final := isa88.HoldOf(order.State); final != "" {
+			return writePolicy{allowHoldValues, string(final) + "/" + order.Episode}
+		}
+	}
+	switch {
+	case latch != nil:
+		return writePolicy{allowHoldValues, "latch/" + latch.ID}
+	case order != nil && order.LetsUsersWrite(pod, 0) && fresh:
+		return writePolicy{permission: allowUserValues}
+	default:
+		return writePolicy{permission: allowNothing}
+	}
+}

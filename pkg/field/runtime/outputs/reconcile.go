@@ -1,0 +1,199 @@
+package outputs
+
+import (
+	"context"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+)
+
+// work has the writes and reads that are due for one device, in the declared order.
+type work struct {
+	writes, reads []*config.Tag
+	// observed are the outputs that were read after their last write.
+	observed []*config.Tag
+	// urgent is true if the reads go first on the line.
+	urgent bool
+	// none is true if the device has no outputs.
+	none  bool
+	paths paths
+}
+
+func (w *writer) dueWork(m mandate) work {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var due work
+	for o, c := range w.compareAll(m) {
+		if c.write {
+			due.writes = append(due.writes, o.tag)
+		}
+		if o.shows != nothing && o.readFailures == 0 {
+			due.observed = append(due.observed, o.tag)
+		}
+		if c.read {
+			due.reads = append(due.reads, o.tag)
+			due.urgent = due.urgent || c.urgent
+		}
+	}
+	due.paths = w.hold.paths
+	due.none = len(w.outputs) == 0
+	return due
+}
+
+// reconcile does the work that is due on the first path that reaches the device. It returns the time until its next call.
+func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) time.Duration {
+	due := w.dueWork(m)
+	if !m.holds() || !m.stored || due.none {
+		return idleWait
+	}
+	if !due.paths.due(d, w.options.Clock.Now(), len(due.writes)+len(due.reads) > 0) {
+		return tick
+	}
+	defer w.options.Changes.Notify()
+	defer w.wake.Notify()
+	errs := map[route]error{}
+	for _, r := range due.paths.routes(d) {
+		a := attempt{writer: w, target: target{device: d, path: d.Driver, epoch: m.epoch}, mandate: m}
+		errs[r] = a.take(ctx, r)
+		if ctx.Err() != nil {
+			return tick
+		}
+		if errs[r] == nil {
+			w.recordReached(r)
+			return tick
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hold.epoch == m.number {
+		w.hold.paths.recordFailure(d, w.options.Clock.Now(), errs)
+	}
+	return tick
+}
+
+func (w *writer) recordReached(r route) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hold.paths.failures > 0 {
+		w.recordReconnect(w.hold.paths.triedAt)
+	}
+	w.hold.paths = paths{triedAt: w.options.Clock.Now(), otherWorked: r == otherRoute}
+}
+
+// attempt is one try to do the due work on one path. Its errors mean that the path does not reach the device.
+type attempt struct {
+	writer  *writer
+	target  target
+	mandate mandate
+}
+
+func (a attempt) take(ctx context.Context, r route) error {
+	d := a.target.device
+	switch {
+	case r == usualRoute && d.Stalled():
+		// Each call would leave another goroutine in the driver.
+		return device.ErrStalled
+	case r == usualRoute:
+		return a.run(ctx)
+	case !a.writer.turn.awaitProbe(ctx, a.writer.options.Clock):
+		return ctx.Err()
+	default:
+		return d.OnOtherPath(func(path driver.Device) error {
+			a.target.path = path
+			return a.run(ctx)
+		})
+	}
+}
+
+// run writes and then reads. If neither is due, it checks the device.
+func (a attempt) run(ctx context.Context) error {
+	d := a.target.device
+	first := driver.ForHold(ctx)
+	due := a.writer.dueWork(a.mandate)
+	if len(due.writes) > 0 || d.State().Failing {
+		if err := d.Verify(first, a.target.path); err != nil {
+			return err
+		}
+	}
+	if len(due.writes)+len(due.reads) == 0 {
+		return d.CheckNow(first, a.target.path)
+	}
+	if len(due.writes) > 0 {
+		// Find all differences first, so that they are corrected in the declared order.
+		if err := a.read(first, due.observed); err != nil {
+			return err
+		}
+		due = a.writer.dueWork(a.mandate)
+	}
+	for _, t := range due.writes {
+		if err := a.write(first, t); err != nil {
+			return err
+		}
+	}
+	due = a.writer.dueWork(a.mandate)
+	if due.urgent || d.State().Failing {
+		ctx = first
+	}
+	return a.read(ctx, due.reads)
+}
+
+// write writes one hold value.
+func (a attempt) write(ctx context.Context, t *config.Tag) error {
+	result := a.writer.write(ctx, a.target, kindHold, t, *t.HoldValue)
+	if result.superseded() {
+		return ctx.Err()
+	}
+	ended := a.writer.options.Clock.Now()
+	if result.response == notSent {
+		return result.err
+	}
+	if result.response == unanswered {
+		// Go on with the next output if the device ignores only this one.
+		if a.target.device.CheckNow(ctx, a.target.path) != nil {
+			return result.err
+		}
+		if err := a.target.device.Verify(ctx, a.target.path); err != nil {
+			return err
+		}
+	}
+	a.record([]*config.Tag{t}, func(o *output) {
+		if o.silences == 0 || result.response != unanswered {
+			a.writer.options.Log.Info("Hold value written", "tag", t.Path(), "value", *t.HoldValue, "outcome", result.outcome())
+		}
+		o.recordWrite(ended, result.response, result.problem())
+	})
+	return nil
+}
+
+// read reads outputs. The store passes their readings to the writer.
+func (a attempt) read(ctx context.Context, tags []*config.Tag) error {
+	if len(tags) == 0 {
+		return nil
+	}
+	started := a.writer.options.Clock.Now()
+	err := a.target.device.ReadNow(ctx, a.target.path, tags)
+	if err != nil && a.target.device.CheckNow(driver.ForHold(ctx), a.target.path) != nil {
+		return err
+	}
+	a.record(tags, func(o *output) {
+		if o.askedAt.Before(started) {
+			o.recordReading(started, nothing, "")
+		}
+	})
+	return nil
+}
+
+// record changes the outputs of tags, unless the hold or the tag has changed meanwhile.
+func (a attempt) record(tags []*config.Tag, change func(*output)) {
+	w := a.writer
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, t := range tags {
+		if o := w.byKey[t.TagKey]; o != nil && o.tag.SameHold(t) && w.hold.epoch == a.mandate.number {
+			change(o)
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package outputs
+
+import (
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+)
+
+const (
+	// setpointSettles is how long after a user's write a device may still report the previous value.
+	setpointSettles = 2 * time.Second
+	// holdValueSettles is the same for the decision whether a former runtime has written, which holds the Unit.
+	holdValueSettles = 5 * time.Second
+
+	setpointResponse = "Find out what changed the value. Write it again if you still want it"
+)
+
+// setpoints compares outputs with the values of users while the Unit does not hold. It never writes.
+//
+// It also notices hold values from a replaced runtime that is cut off from the server. When this runtime takes over, it compares the first
+// readings with what users wrote last. While the former runtime may still run, it checks each change.
+type setpoints struct {
+	mu    sync.Mutex
+	byKey map[api.TagKey]*setpoint
+	// doubled and commanded are from the last order. doubtful is true if an order since the last hold was Doubtful.
+	doubled, doubtful bool
+	commanded         string
+	// overwritten are tags that have their hold value without a write by this runtime.
+	overwritten []api.TagKey
+}
+
+// setpoint is a tag that can be written.
+type setpoint struct {
+	tag    *config.Tag
+	device *values.Device
+	// last is the last raw value that was read, or nil.
+	last any
+	// wanted is the raw value of the last user's write, which the device accepted at wantedAt, or nil.
+	wanted   any
+	wantedAt time.Time
+	// alarm is set while the device shows another value.
+	alarm *api.Alarm
+
+	// sentHoldValue is true if this runtime last sent the hold value. After another value, the device may still show it until heldUntil.
+	sentHoldValue bool
+	heldUntil     time.Time
+	// hasSent is true if this runtime has written to the tag. inherited is what users wrote before, until it was compared.
+	hasSent   bool
+	inherited *string
+}
+
+// apply sets the tags that can be written.
+func (s *setpoints) apply(tags []*config.Tag, devices map[string]*values.Device) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	byKey := make(map[api.TagKey]*setpoint, len(tags))
+	for _, t := range tags {
+		p := s.byKey[t.TagKey]
+		if p == nil || !p.tag.SameValue(t) || p.tag.Access != t.Access || !p.device.SameSource(devices[t.IOModule]) {
+			p = &setpoint{}
+		}
+		p.tag = t
+		p.device = devices[t.IOModule]
+		byKey[t.TagKey] = p
+	}
+	s.byKey = byKey
+}
+
+// recordSending records a value that this runtime is about to write.
+func (s *setpoints) recordSending(t *config.Tag, raw any, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.byKey[t.TagKey]
+	if p == nil {
+		return
+	}
+	if p.sentHoldValue {
+		p.heldUntil = now.Add(holdValueSettles)
+	}
+	p.sentHoldValue = t.IsHoldValue(raw)
+	p.hasSent = true
+	p.forget()
+}
+
+// recordAccepted records a user's value that the device has accepted.
+func (s *setpoints) recordAccepted(t *config.Tag, raw any, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.byKey[t.TagKey]; p != nil {
+		p.wanted = raw
+		p.wantedAt = now
+	}
+}
+
+// expect takes what users wrote through former runtimes from an order.
+func (s *setpoints) expect(o api.Order) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.doubled = o.Doubled
+	if o.Commanded == s.commanded && (s.doubtful || !o.Doubtful) {
+		return
+	}
+	s.doubtful = s.doubtful || o.Doubtful
+	s.commanded = o.Commanded
+	var writes []api.TagWrite
+	// Ignore invalid JSON: it has no values.
+	_ = json.Unmarshal([]byte(o.Commanded), &writes)
+	for _, w := range writes {
+		if p := s.byKey[w.TagKey]; p != nil && !p.hasSent {
+			p.inherited = &w.Value
+			s.checkInherited(p)
+		}
+	}
+}
+
+func (s *setpoints) observe(readings []values.Reading) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range readings {
+		p := s.byKey[r.Tag.TagKey]
+		if p == nil || r.Raw == nil || !p.tag.SameValue(r.Tag) {
+			continue
+		}
+		foreign := s.doubled && !p.sentHoldValue && !r.At.Before(p.heldUntil)
+		if foreign && p.last != nil && !p.tag.IsHoldValue(p.last) && p.tag.IsHoldValue(r.Raw) {
+			s.addOverwritten(p.tag.TagKey)
+		}
+		p.last = r.Raw
+		s.checkInherited(p)
+		p.updateAlarm(r.At)
+	}
+}
+
+// checkInherited compares the first value of a tag with the last value from users. The caller holds the lock.
+func (s *setpoints) checkInherited(p *setpoint) {
+	if p.inherited == nil || p.last == nil {
+		return
+	}
+	raw, err := p.tag.Scaling.Raw(*p.inherited, driver.TypeOf(p.last))
+	p.inherited = nil
+	if err != nil {
+		return
+	}
+	p.wanted = raw
+	if s.doubtful && !config.SameRaw(raw, p.last) && p.tag.IsHoldValue(p.last) {
+		s.addOverwritten(p.tag.TagKey)
+	}
+}
+
+// updateAlarm compares the last reading, which was requested at a time, with the user's value.
+func (p *setpoint) updateAlarm(at time.Time) {
+	switch {
+	case p.wanted == nil || p.tag.OnDifference == v1alpha1.DifferenceAccept || config.SameRaw(p.wanted, p.last):
+		p.alarm = nil
+	case p.alarm == nil && at.Sub(p.wantedAt) >= setpointSettles:
+		p.alarm = &api.Alarm{
+			TagKey: p.tag.TagKey, Message: "value not kept: " + describeDifference(p.tag, p.tag.Display(p.wanted), p.last),
+			Priority: string(v1alpha1.AlarmMedium), Response: setpointResponse, Since: at,
+		}
+	}
+}
+
+func (p *setpoint) forget() {
+	p.wanted = nil
+	p.inherited = nil
+	p.alarm = nil
+}
+
+func (s *setpoints) addOverwritten(key api.TagKey) {
+	if len(s.overwritten) < api.MaxOverwritten && !slices.Contains(s.overwritten, key) {
+		s.overwritten = append(s.overwritten, key)
+	}
+}
+
+// forget forgets users' values when a hold begins.
+func (s *setpoints) forget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.overwritten = nil
+	s.doubtful = false
+	for _, p := range s.byKey {
+		p.forget()
+	}
+}
+
+func (s *setpoints) listOverwritten() []api.TagKey {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.overwritten)
+}
+
+func (s *setpoints) alarms() []api.Alarm {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []api.Alarm
+	for _, p := range s.byKey {
+		if p.alarm != nil {
+			all = append(all, *p.alarm)
+		}
+	}
+	return all
+}

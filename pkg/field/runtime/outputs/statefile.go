@@ -1,0 +1,137 @@
+package outputs
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// maxStateSize is the maximum size of a state file.
+const maxStateSize = 8 << 20
+
+// saveTime is how long a save may take. A disk that hangs must not delay a hold.
+const saveTime = time.Second
+
+// State survives a restart of the program, so that the runtime can continue without the server.
+type State struct {
+	// Order is the current order. It also identifies the Unit.
+	Order *api.Order `json:"order,omitempty"`
+	Latch *api.Latch `json:"latch,omitempty"`
+	// BeforeHold has the values of tags before the last hold.
+	BeforeHold []api.TagWrite `json:"beforeHold,omitempty"`
+}
+
+// sameButRevision reports whether two states are equal except for the revision of the order. States without an order never are.
+func (s State) sameButRevision(other State) bool {
+	return s.Order != nil && other.Order != nil && s.Order.SameTask(other.Order) && s.Latch == other.Latch && slices.Equal(s.BeforeHold, other.BeforeHold)
+}
+
+// StateFile stores a State on disk.
+type StateFile struct {
+	path  string
+	clock clock.Clock
+	// busy has one element during a save, even if Save has already returned.
+	busy chan struct{}
+}
+
+// NewStateFile returns a state file. Its directory must exist.
+func NewStateFile(path string, c clock.Clock) *StateFile {
+	return &StateFile{path: path, clock: c, busy: make(chan struct{}, 1)}
+}
+
+// Load returns the saved state. It is empty if there is no file or the file is invalid.
+func (f *StateFile) Load() (State, error) {
+	var s State
+	info, err := os.Stat(f.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	if err != nil {
+		return s, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxStateSize {
+		return s, fmt.Errorf("%s must be a regular file with at most %d bytes", f.path, maxStateSize)
+	}
+	data, err := os.ReadFile(f.path)
+	if err != nil {
+		return s, err
+	}
+	if err := json.Unmarshal(data, &s); err != nil {
+		return State{}, fmt.Errorf("%s: %w", f.path, err)
+	}
+	if s.Order == nil || !known(s.Order.State) || s.Latch != nil && s.Latch.ID == "" {
+		if s.Order == nil && s.Latch == nil {
+			return State{}, nil
+		}
+		return State{}, fmt.Errorf("%s: the order is missing or has an unknown state", f.path)
+	}
+	return s, nil
+}
+
+func known(state isa88.State) bool { return slices.Contains(isa88.States(), state) }
+
+// Save saves s to the disk. It returns an error if that takes too long.
+func (f *StateFile) Save(s State) error {
+	select {
+	case f.busy <- struct{}{}:
+	default:
+		return errors.New("the previous save is still running")
+	}
+	saved := make(chan error, 1)
+	go func() {
+		err := f.write(s)
+		<-f.busy
+		saved <- err
+	}()
+	timer := f.clock.NewTimer(saveTime)
+	defer timer.Stop()
+	select {
+	case err := <-saved:
+		return err
+	case <-timer.C():
+		return fmt.Errorf("writing %s took longer than %s", f.path, saveTime)
+	}
+}
+
+// write replaces the file atomically and syncs it to the disk.
+func (f *StateFile) write(s State) error {
+	data, err := json.Marshal(s)
+	if err == nil && len(data) > maxStateSize {
+		// The order is more important than BeforeHold.
+		s.BeforeHold = nil
+		data, err = json.Marshal(s)
+	}
+	if err != nil {
+		return err
+	}
+	dir := filepath.Dir(f.path)
+	next, err := os.OpenFile(f.path+".next", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = next.Write(data)
+	if err == nil {
+		err = next.Sync()
+	}
+	if err := errors.Join(err, next.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.path+".next", f.path); err != nil {
+		return err
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

@@ -1,0 +1,58 @@
+package outputs
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+)
+
+// turn makes sure that a module's device gets one write at a time, in order.
+type turn struct {
+	// token has one element while a write has the turn.
+	token chan struct{}
+	// stuck is true if the driver hangs in a write.
+	stuck atomic.Bool
+	// probeBusyUntil is how long a probe may still execute a user's write that it has not answered, or nil.
+	probeBusyUntil atomic.Pointer[time.Time]
+}
+
+// acquire waits for the turn. It does not wait for a driver that hangs: many waiting requests would block writes to other devices.
+func (t *turn) acquire(ctx context.Context, c clock.Clock, timeout time.Duration) bool {
+	if t.stuck.Load() {
+		select {
+		case t.token <- struct{}{}:
+			return true
+		default:
+			return false
+		}
+	}
+	timer := c.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case t.token <- struct{}{}:
+		return true
+	case <-ctx.Done():
+	case <-timer.C():
+	}
+	return false
+}
+
+// release ends the turn.
+func (t *turn) release() {
+	t.stuck.Store(false)
+	<-t.token
+}
+
+// awaitProbe waits until no user's value can arrive through the probe after a write on the other path. It returns false if ctx has ended.
+func (t *turn) awaitProbe(ctx context.Context, c clock.Clock) bool {
+	// A canceled write returns at once, and only then sets the time.
+	if t.acquire(ctx, c, probeWriteTime) {
+		t.release()
+	}
+	until := t.probeBusyUntil.Load()
+	return until == nil || notify.Wait(ctx, c, until.Sub(c.Now()), nil)
+}

@@ -1,0 +1,125 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Write writes users' values. It refuses the whole request unless the current order allows users' values. Otherwise each write has its own
+// result. Writes to one device are sent in the order of the request, writes to different devices concurrently.
+func (o *Outputs) Write(ctx context.Context, request api.WriteRequest) (api.WriteResponse, *api.Error) {
+	m := o.mandate()
+	if refusal := cmp.Or(o.checkUnit(request.UID), o.checkWriteRequest(request, m)); refusal != nil {
+		return api.WriteResponse{}, refusal
+	}
+	ctx, cancel := m.bind(ctx)
+	defer cancel()
+	p := o.plan.Load()
+	byModule := map[string][]int{}
+	for i, write := range request.Writes {
+		module := ""
+		if t := p.config.Tag(write.TagKey); t != nil {
+			module = t.IOModule
+		}
+		byModule[module] = append(byModule[module], i)
+	}
+	results := make([]api.WriteResult, len(request.Writes))
+	var done sync.WaitGroup
+	for _, indices := range byModule {
+		done.Go(func() {
+			for _, i := range indices {
+				result := p.writeUserValue(ctx, m.epoch, request.Writes[i])
+				results[i] = api.WriteResult{
+					TagKey: request.Writes[i].TagKey, Done: result.response == accepted, Uncertain: result.uncertain(),
+					Reason: result.problem().reason, Message: result.problem().message,
+				}
+			}
+		})
+	}
+	done.Wait()
+	return api.WriteResponse{Results: results}, nil
+}
+
+// checkWriteRequest returns why users may not write now, or nil.
+func (o *Outputs) checkWriteRequest(request api.WriteRequest, m mandate) *api.Error {
+	switch {
+	case m.latch != nil:
+		return conflict("the runtime holds the Unit because it had no contact with the server (lost devices: %s)",
+			cmp.Or(strings.Join(m.latch.Modules, ", "), "none"))
+	case !m.fresh:
+		return conflict("the runtime does not know yet whether the Unit is Running; try again")
+	case m.order.State != isa88.Running:
+		return conflict("the Unit is %s: values can be written only while it is Running", m.order.State)
+	case m.stoodDown || m.order.Writer != o.options.PodUID:
+		return conflict("another runtime of the Unit has taken over; try again")
+	case m.order.Partial:
+		return conflict("the runtime is older than the server; try again when it has been replaced")
+	case m.order.Contested:
+		return conflict("the Unit's previous runtime may still write; try again in 15 seconds")
+	case o.options.Clock.Since(m.lastContact) > api.Contact:
+		return conflict("the runtime has had no contact with the server for %s", api.Contact)
+	case m.permission != allowUserValues:
+		return conflict("the Unit is just starting; try again")
+	case request.Revision != 0 && request.Revision < m.revision:
+		return conflict("the Unit has restarted since the request; write again if you still want the values")
+	default:
+		return nil
+	}
+}
+
+// writeUserValue writes one value if the tag, its ranges and the identity of its device allow it.
+func (p *plan) writeUserValue(ctx context.Context, e *epoch, write api.TagWrite) writeResult {
+	t := p.config.Tag(write.TagKey)
+	switch {
+	case t == nil:
+		return invalid(reasonNotFound, "the Unit does not have this tag")
+	case t.Problem != "":
+		return invalid(reasonNotWritable, "%s", t.Problem)
+	case t.Watchdog:
+		return invalid(reasonNotWritable, "the tag is a watchdog, which only the runtime writes")
+	case !t.Writable():
+		return invalid(reasonNotWritable, "the tag's access is %s: it must be Write or ReadWrite", t.Access)
+	}
+	w := p.writers[t.IOModule]
+	d := w.currentDevice()
+	if d == nil {
+		return invalid(reasonNotWritable, "IOModule %s cannot be used", t.IOModule)
+	}
+	if err := checkRange(t, write.Value, slices.Concat(t.Limits, d.Range(ctx, t))); err != nil {
+		return invalid(reasonOutOfRange, "%w", err)
+	}
+	if err := d.Verify(ctx, d.Driver); err != nil && e.ctx.Err() == nil {
+		return writeResult{notSent, err}
+	}
+	result := w.write(ctx, target{d, d.Driver, e}, kindUser, t, write.Value)
+	if result.response == accepted && e.ctx.Err() == nil {
+		w.options.Store.ForgetBeforeHold(t.TagKey)
+	}
+	return result
+}
+
+// checkRange returns an error if a number is outside one of the limits. Other texts are checked when they are encoded.
+func checkRange(t *config.Tag, text string, limits []effective.Limit) error {
+	value, err := strconv.ParseFloat(text, 64)
+	if err != nil || t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String {
+		return nil
+	}
+	for _, l := range limits {
+		if !l.Allows(value, t.Scaling) {
+			return fmt.Errorf("%s is outside the range of %s: %s", reading.FormatReal(value, 64), l.Owner, l.Range)
+		}
+	}
+	return nil
+}

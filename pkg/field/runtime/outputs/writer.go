@@ -1,0 +1,316 @@
+package outputs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+)
+
+const (
+	// tick is how often outputs are compared while the Unit holds.
+	tick = 250 * time.Millisecond
+	// readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
+	readPeriod = time.Second
+	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
+	idleWait = time.Hour
+
+	differenceResponse = "The output is not in its safe state. Check the equipment locally, then repeat the command"
+)
+
+// output is a tag with a hold value.
+type output struct {
+	tag *config.Tag
+	history
+	// alarmSince is the begin of the output's alarm, or zero.
+	alarmSince time.Time
+}
+
+// writer has the outputs and watchdogs of one module. It outlives the module's connections.
+type writer struct {
+	gate    *Gate
+	options *Options
+	turn    turn
+	// wake notifies the loops of a new config and of written hold values.
+	wake notify.Broadcaster
+	// cancel ends the loops. It is nil while they do not run.
+	cancel context.CancelFunc
+	loops  sync.WaitGroup
+
+	mu     sync.Mutex
+	config *config.Config
+	// device is nil if the module cannot be used, because of unusable.
+	device   *values.Device
+	unusable error
+	// outputs are in the declared order.
+	outputs   []*output
+	byKey     map[api.TagKey]*output
+	watchdogs []*watchdog
+	hold      hold
+}
+
+// hold is the state of one device during one hold.
+type hold struct {
+	// epoch and command identify the hold. revision is that of its first order.
+	epoch    uint64
+	command  string
+	revision int64
+	// reconnected is the end of the last failure of the device that the outputs have recorded.
+	reconnected time.Time
+	paths       paths
+}
+
+func newWriter(g *Gate) *writer {
+	return &writer{gate: g, options: g.options, turn: turn{token: make(chan struct{}, 1)}}
+}
+
+// apply sets the tags of a new config. held are those with a hold value. An output keeps its history if it is the same on the same device.
+func (w *writer) apply(set *values.Set, module string, tags, held []*config.Tag) {
+	d := set.Devices[module]
+	if d != w.currentDevice() {
+		w.stopLoops()
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	former := w.byKey
+	if !d.SameSource(w.device) {
+		former = nil
+		w.hold.paths = paths{}
+	}
+	w.config = set.Config
+	w.device = d
+	w.unusable = set.Errors[module]
+	w.watchdogs = watchdogsOf(tags, w.watchdogs)
+	w.outputs = nil
+	w.byKey = map[api.TagKey]*output{}
+	for _, t := range held {
+		o := former[t.TagKey]
+		if o == nil || !o.tag.SameHold(t) || o.tag.Access != t.Access {
+			o = &output{}
+		}
+		o.tag = t
+		w.outputs = append(w.outputs, o)
+		w.byKey[t.TagKey] = o
+	}
+}
+
+func (w *writer) currentDevice() *values.Device {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.device
+}
+
+// start starts the loops, or wakes them.
+func (w *writer) start() {
+	w.wake.Notify()
+	d := w.currentDevice()
+	if w.cancel != nil || d == nil {
+		return
+	}
+	var ctx context.Context
+	ctx, w.cancel = context.WithCancel(context.Background())
+	w.loops.Go(func() { w.loop(ctx, d, w.reconcile) })
+	w.loops.Go(func() { w.loop(ctx, d, w.feedWatchdogs) })
+}
+
+// stop ends all writing.
+func (w *writer) stop() {
+	w.stopLoops()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.device = nil
+	w.unusable = driver.ConfigurationError("the runtime has closed the device")
+}
+
+func (w *writer) stopLoops() {
+	if w.cancel != nil {
+		w.cancel()
+		w.cancel = nil
+		w.loops.Wait()
+	}
+}
+
+// loop calls step after each change, and after the time that step returns.
+func (w *writer) loop(ctx context.Context, d *values.Device, step func(context.Context, *values.Device, mandate) time.Duration) {
+	ordered, unsubscribe := w.gate.mandates.Subscribe()
+	defer unsubscribe()
+	woken, cancel := w.wake.Subscribe()
+	defer cancel()
+	for ctx.Err() == nil {
+		m := w.gate.mandate()
+		during, end := m.bind(ctx)
+		timer := w.options.Clock.NewTimer(step(during, d, m))
+		end()
+		select {
+		case <-ctx.Done():
+		case <-ordered:
+		case <-woken:
+		case <-timer.C():
+		}
+		timer.Stop()
+	}
+}
+
+// observe records readings of outputs.
+func (w *writer) observe(readings []values.Reading) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range readings {
+		switch o := w.byKey[r.Tag.TagKey]; {
+		case o == nil || o.response == notSent || !o.tag.SameOutput(r.Tag):
+		case r.Raw == nil:
+			o.recordReading(r.At, nothing, "")
+		case o.tag.IsHoldValue(r.Raw):
+			o.recordReading(r.At, holdValue, "")
+		default:
+			o.recordReading(r.At, otherValue, describeDifference(o.tag, *o.tag.HoldValue, r.Raw))
+		}
+	}
+}
+
+func describeDifference(t *config.Tag, wanted string, raw any) string {
+	return fmt.Sprintf("wrote %s, but the device reported %s", validation.Cut(wanted), validation.Cut(t.Display(raw)))
+}
+
+// compareAll yields the comparison of each output in the declared order, or nothing unless the Unit holds. The caller holds the lock.
+func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
+	return func(yield func(*output, comparison) bool) {
+		w.catchUp(m)
+		if !m.holds() {
+			return
+		}
+		c := circumstances{now: w.options.Clock.Now(), lost: w.lost()}
+		if w.device != nil {
+			c.readPeriod = max(readPeriod, w.device.Pace().Period)
+			c.maxAge = 2*c.readPeriod + w.device.HoldCallTime(len(w.outputs))
+		}
+		for _, o := range w.outputs {
+			c.readable = o.tag.Readable()
+			c.writeOnce = w.writeOnce(o)
+			result := compare(o.history, c)
+			if m.skipped[o.tag.TagKey] {
+				result = comparison{state: unreachable, problem: problem{api.ReasonSkipped, "another tag writes the same output"}, safe: true}
+			}
+			if !yield(o, result) {
+				return
+			}
+		}
+	}
+}
+
+// catchUp records a new hold, a repeated command, and a device that has reconnected or was exchanged. The caller holds the lock.
+func (w *writer) catchUp(m mandate) {
+	order := ptr.Deref(m.order, api.Order{})
+	// The caller's mandate may be older than one that the writer has seen.
+	repeated := m.number == w.hold.epoch && order.Revision >= w.hold.revision && order.Command != "" && order.Command != w.hold.command
+	begins := m.number > w.hold.epoch || repeated
+	if begins {
+		w.hold = hold{epoch: m.number, command: order.Command, revision: order.Revision}
+	}
+	if w.device == nil {
+		return
+	}
+	if begins || w.device.Exchanged() != nil {
+		for _, o := range w.outputs {
+			*o = output{tag: o.tag}
+		}
+	}
+	w.recordReconnect(w.device.RecoveredFrom())
+}
+
+// recordReconnect records that the device answers after a failure that ended at a time. The caller holds the lock.
+func (w *writer) recordReconnect(failedAt time.Time) {
+	if failedAt.After(w.hold.reconnected) {
+		w.hold.reconnected = failedAt
+		for _, o := range w.outputs {
+			o.recordReconnect(failedAt, w.writeOnce(o))
+		}
+	}
+}
+
+// lost returns why no output of the module can be reached. The caller holds the lock.
+func (w *writer) lost() problem {
+	if w.device == nil {
+		return problemOf(w.unusable)
+	}
+	if err := w.device.Exchanged(); err != nil {
+		return problemOf(err)
+	}
+	return w.hold.paths.lost
+}
+
+func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
+
+func (w *writer) writeOnce(o *output) bool {
+	return o.tag.OnDifference != v1alpha1.DifferenceRewrite || w.outOfService()
+}
+
+// report adds the module's outputs and watchdogs to a report.
+func (w *writer) report(m mandate, report *api.Report) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for o, c := range w.compareAll(m) {
+		switch c.state {
+		case confirmed:
+			report.Confirmed++
+		case sent:
+			report.Sent = append(report.Sent, o.tag.TagKey)
+		default:
+			entry := entryOf(o.tag, c.problem)
+			entry.Unreachable = c.state == unreachable || c.state == differs && w.outOfService()
+			report.Outstanding = append(report.Outstanding, entry)
+		}
+	}
+	if w.device == nil {
+		return
+	}
+	for _, o := range w.outputs {
+		limits, _ := w.device.KnownRange(o.tag)
+		if err := checkRange(o.tag, *o.tag.HoldValue, limits); err != nil {
+			report.OutOfRange = append(report.OutOfRange, entryOf(o.tag, problem{reasonOutOfRange, err.Error()}))
+		}
+	}
+	for _, dog := range w.watchdogs {
+		if dog.failure.reason != "" && w.supervises(m) {
+			report.Watchdogs = append(report.Watchdogs, entryOf(dog.tag, dog.failure))
+		}
+	}
+}
+
+func entryOf(t *config.Tag, p problem) api.HoldWrite {
+	return api.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
+}
+
+// alarms returns an alarm for each output that differs.
+func (w *writer) alarms(m mandate) []api.Alarm {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var all []api.Alarm
+	for o, c := range w.compareAll(m) {
+		if c.state != differs {
+			o.alarmSince = time.Time{}
+			continue
+		}
+		o.alarmSince = cmp.Or(o.alarmSince, w.options.Clock.Now())
+		message := "hold value not accepted: " + c.reason
+		if c.reason == api.ReasonNotKept {
+			message = "hold value not kept: " + c.message
+		}
+		all = append(all, api.Alarm{
+			TagKey: o.tag.TagKey, Message: message, Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse, Since: o.alarmSince,
+		})
+	}
+	return all
+}

@@ -1,0 +1,52 @@
+package runtimeclient
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
+)
+
+// Req: S-16
+func TestUnknownFieldsInResponsesAreIgnored(t *testing.T) {
+	ctx := t.Context()
+	checkVariants(t, func(c *Client) (*api.Report, error) { return c.Put(ctx, api.Order{}) })
+	checkVariants(t, func(c *Client) (*api.TagList, error) { return c.Tags(ctx, api.TagQuery{}) })
+	checkVariants(t, func(c *Client) (*api.WriteResponse, error) {
+		return c.WriteTags(ctx, api.WriteRequest{Writes: make([]api.TagWrite, 1)})
+	})
+	// A watch always ends with an error.
+	checkVariants(t, func(c *Client) (last *api.Report, _ error) {
+		_ = c.WatchReports(ctx, func(r api.Report) { last = &r })
+		return last, nil
+	})
+	checkVariants(t, func(c *Client) (last *api.TagEvent, _ error) {
+		_ = c.WatchTags(ctx, func(e api.TagEvent) { last = &e })
+		return last, nil
+	})
+}
+
+func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
+	var message T
+	skewtest.Fill(&message)
+	if event, ok := any(&message).(*api.TagEvent); ok {
+		event.Type = api.TagSnapshot
+	}
+	want, err := json.Marshal(message)
+	require.NoError(t, err)
+	responses := make(chan json.RawMessage, 1)
+	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { send(t, w, <-responses) })
+	for path, variant := range skewtest.Variants(want) {
+		responses <- variant
+		decoded, err := call(c)
+		require.NoError(t, err, path)
+		have, err := json.Marshal(decoded)
+		require.NoError(t, err)
+		require.JSONEq(t, string(want), string(have), path)
+	}
+}

@@ -1,0 +1,80 @@
+package runtime
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// fullConfig has each kind of object that a config file can contain.
+const fullConfig = `{"unit":{"name":"mixer","uid":"unit-1","generation":1},
+"profiles":{"p":{"protocol":"modbus","modbus":{},"channels":[{"name":"c","address":"holding:1","scaling":{},"range":{}}]}},
+"modules":[{"name":"io","uid":"uid-io","generation":1,"via":{"address":"127.0.0.1:9443"},"baseline":{"identity":{}},
+  "spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{},"profileRef":{"name":"p"},"allowedIdentities":[{}]}}],
+"tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","access":"ReadWrite","holdValue":"0",
+  "scaling":{},"range":{},"alarm":{"high":1,"response":"r"}}],
+"tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["*"]}]}`
+
+// Req: S-16
+func TestUnknownConfigLeavesFormerPlanInForce(t *testing.T) {
+	next := strings.Replace(fullConfig, `"holdValue":"0"`, `"holdValue":"7"`, 1)
+	variants := skewtest.Variants([]byte(next))
+	variants["unknown access"] = []byte(strings.Replace(next, "ReadWrite", "Pulse", 1))
+	variants["missing profile"] = []byte(strings.Replace(next, `{"name":"p"}`, `{"name":"q"}`, 1))
+	for path, variant := range variants {
+		t.Run(path, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				s.apply(fullConfig)
+				former := s.order(1, isa88.Running, "")
+				require.Empty(t, former.Runtime.ConfigError)
+				for range 2 {
+					s.apply(string(variant))
+					report := s.order(2, isa88.Holding, "e")
+					after(time.Second)
+					assert.NotEmpty(t, report.Runtime.ConfigError)
+					assert.Equal(t, former.HoldPlan, report.HoldPlan)
+					assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
+					s.restartAsPod("")
+				}
+				s.apply(string(variant))
+				s.order(3, isa88.Idle, "")
+				after(time.Second)
+				assert.NotEqual(t, former.HoldPlan, s.Report().HoldPlan, "in Idle")
+			})
+		})
+	}
+}
+
+// Req: S-16
+func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
+		putVariants := func(path string, message any, want int) {
+			for level, variant := range skewtest.Variants([]byte(inJSON(message))) {
+				code, _ := s.do(t, s.controllers, http.MethodPut, path, strings.NewReader(string(variant)))
+				assert.Equal(t, want, code, level)
+			}
+		}
+		write := api.TagWrite{TagKey: api.TagKey{ControlModule: "m", Name: "pump"}, Value: "5"}
+		putVariants(api.TagsPath, api.WriteRequest{UID: "unit-1", Writes: []api.TagWrite{write}}, http.StatusBadRequest)
+		putVariants(api.UnitPath, api.Order{UID: "unit-1", Revision: 2, State: isa88.Running}, http.StatusOK)
+		_, refusal := s.write("m/pump", "5")
+		assert.NotNil(t, refusal)
+
+		const list = `[{"controlModule":"m","name":"other","unknown":1}]`
+		hold := api.Order{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list, Alarms: list}
+		putVariants(api.UnitPath, hold, http.StatusOK)
+		after(time.Second)
+		assert.Equal(t, "pump=0", d.writes())
+	})
+}

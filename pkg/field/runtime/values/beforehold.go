@@ -1,0 +1,95 @@
+package values
+
+import (
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+)
+
+// write is a raw value that a device has accepted.
+type write struct {
+	raw any
+	at  time.Time
+}
+
+// RememberBeforeHold stores the last value of each tag that is about to get its hold value. A tag that still has the hold value of an
+// earlier hold keeps the value from before that one.
+func (s *Store) RememberBeforeHold() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.cells {
+		if last := c.last(); c.tag.HoldValue != nil && last != nil && !c.atHoldValue() {
+			s.before[c.tag.TagKey] = c.tag.Display(last)
+			s.changed(c)
+		}
+	}
+	s.Changes.Notify()
+}
+
+// RecordWritten records a raw value that a device has confirmed.
+func (s *Store) RecordWritten(key api.TagKey, raw any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.byKey[key]; c != nil {
+		c.written = &write{raw, s.clock.Now()}
+		s.changed(c)
+		s.Changes.Notify()
+	}
+}
+
+// ForgetBeforeHold removes the value from before the hold, because a user has written to the tag.
+func (s *Store) ForgetBeforeHold(key api.TagKey) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, remembered := s.before[key]
+	delete(s.before, key)
+	if c := s.byKey[key]; c != nil && remembered {
+		s.changed(c)
+		s.Changes.Notify()
+	}
+}
+
+// SetBeforeHold replaces the stored values with those from a state file.
+func (s *Store) SetBeforeHold(stored []api.TagWrite) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.before)
+	for _, w := range stored {
+		s.before[w.TagKey] = w.Value
+	}
+}
+
+// StoredBeforeHold returns the stored values for the state file.
+func (s *Store) StoredBeforeHold() []api.TagWrite {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var stored []api.TagWrite
+	for _, c := range s.cells {
+		if value, ok := s.before[c.tag.TagKey]; ok {
+			stored = append(stored, api.TagWrite{TagKey: c.tag.TagKey, Value: value})
+		}
+	}
+	return stored
+}
+
+// beforeHold returns the value from before the hold while the tag has its hold value, and otherwise nil.
+func (s *Store) beforeHold(c *cell) *string {
+	value, ok := s.before[c.tag.TagKey]
+	if !ok || !c.atHoldValue() {
+		return nil
+	}
+	return ptr.To(value)
+}
+
+// last returns the raw value that was last read or written, or nil.
+func (c *cell) last() any {
+	if c.written != nil && !c.valueAt.After(c.written.at) {
+		return c.written.raw
+	}
+	return c.raw
+}
+
+// atHoldValue reports whether the last value is the tag's hold value.
+func (c *cell) atHoldValue() bool { return c.tag.IsHoldValue(c.last()) }

@@ -1,0 +1,213 @@
+package values
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+)
+
+const (
+	// unmeasuredLimit is how long a device may go unmeasured before it counts as lost. It equals the default time for which a module may be
+	// Unknown.
+	unmeasuredLimit = time.Minute
+	// callGrace is how long after its deadline a driver may return. After that the result is unknown.
+	callGrace = 500 * time.Millisecond
+	// viaProbe is the value of ModuleLink.Via for modules that are used through their probe.
+	viaProbe = "probe"
+)
+
+// Device is the open device of a module.
+type Device struct {
+	*device.Monitor
+	// Driver is the usual path to the device.
+	Driver driver.Device
+
+	options  *Options
+	source   *source
+	settings atomic.Pointer[settings]
+	// wake notifies of new tags, and that the device is back.
+	wake notify.Broadcaster
+
+	mu       sync.Mutex
+	health   health
+	identity identity
+	// ranges are the ranges that the device reports for the writable tags, or nil before they were read.
+	ranges ranges
+}
+
+// settings are the parts of the config that change without a new connection.
+type settings struct {
+	module config.Module
+	*tagList
+}
+
+// tagList has the tags of a device. It is replaced when one of them changes.
+type tagList struct {
+	tags    []*config.Tag
+	batches *reading.Batches
+}
+
+func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.Rand) *Device {
+	d := &Device{Driver: opened, options: o, source: &source{}}
+	d.settings.Store(&settings{module: m, tagList: &tagList{}})
+	d.Monitor = device.NewMonitor(m.Module, device.Options{
+		Clock: o.Clock, Rand: random, Log: o.Log, Paused: o.Paused, UnmeasuredLimit: unmeasuredLimit,
+		Pace: func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(opened, period, lost) },
+	})
+	return d
+}
+
+// inherit copies what is known of the same device with former settings. d is not in use yet.
+func (d *Device) inherit(former *Device) {
+	d.Inherit(former.Monitor)
+	former.mu.Lock()
+	defer former.mu.Unlock()
+	d.health = former.health
+	d.identity = former.identity
+}
+
+func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
+	list := d.settings.Load().tagList
+	if !slices.EqualFunc(list.tags, tags, config.SameTag) {
+		list = &tagList{tags, batches}
+		defer d.wake.Notify()
+	}
+	d.settings.Store(&settings{m, list})
+}
+
+// Module returns the device's entry in the current config. The caller must not change it.
+func (d *Device) Module() *config.Module { return &d.settings.Load().module }
+
+// SameSource reports whether the values of one device are valid for the other. Each may be nil.
+func (d *Device) SameSource(other *Device) bool {
+	return d != nil && other != nil && d.source == other.source
+}
+
+// OutOfService reports whether the device is out of service now. The config has the end time, so that it also ends without the server.
+func (d *Device) OutOfService() bool { return d.Module().Spec.OutOfServiceAt(d.options.Clock.Now()) }
+
+// ProbeAway reports whether the device is used through a probe that is not known or does not answer.
+func (d *Device) ProbeAway() bool {
+	m := d.Module()
+	s := d.State()
+	return m.Shared && (m.Probe == "" || s.Failing && s.Reason == string(driver.ReasonProbeUnavailable))
+}
+
+// OnOtherPath opens the other path to the device, calls use, and closes the path at once.
+func (d *Device) OnOtherPath(use func(path driver.Device) error) error {
+	m, _ := d.Module().OtherPath()
+	path, err := d.options.open(m)
+	if err != nil {
+		return err
+	}
+	defer d.Close(path)
+	return use(path)
+}
+
+// Try makes one call of a driver outside the schedule. The result does not affect whether the device counts as lost. If the driver hangs,
+// Try returns device.ErrStalled, and the call goes on.
+func (d *Device) Try(ctx context.Context, channels int, call func(context.Context) error) error {
+	limit := d.CallTime(channels)
+	if driver.IsForHold(ctx) {
+		limit = d.HoldCallTime(channels)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		defer func() { ended <- err }()
+		defer d.Recover(&err)
+		err = call(ctx)
+	}()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+	}
+	timer := d.options.Clock.NewTimer(callGrace)
+	defer timer.Stop()
+	select {
+	case err := <-ended:
+		return err
+	case <-timer.C():
+		return device.ErrStalled
+	}
+}
+
+// CheckNow returns an error if the device does not answer on a path.
+func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
+	return d.Try(ctx, 0, func(ctx context.Context) error {
+		_, err := path.Check(ctx)
+		return err
+	})
+}
+
+// ReadNow reads tags without scaleFrom on a path, and stores their values.
+func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config.Tag) error {
+	started := d.options.Clock.Now()
+	samples, err := d.tryRead(ctx, path, channelsOf(tags))
+	if err == nil {
+		d.options.Store.record(d.source, tags, samples, started)
+	}
+	return err
+}
+
+func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
+	var samples []driver.Sample
+	err := d.Try(ctx, len(channels), func(ctx context.Context) (err error) {
+		samples, err = readAll(ctx, path, channels)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return samples, nil
+}
+
+func channelsOf(tags []*config.Tag) []driver.Channel {
+	channels := make([]driver.Channel, len(tags))
+	for i, t := range tags {
+		channels[i] = t.Channel
+	}
+	return channels
+}
+
+// readAll reads channels. It returns an error if the driver does not return one sample for each.
+func readAll(ctx context.Context, from driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
+	samples, err := from.Read(ctx, channels)
+	if err == nil && len(samples) != len(channels) {
+		err = &driver.Error{Reason: driver.ReasonProtocolError, Err: fmt.Errorf("the driver returned %d values for %d channels", len(samples), len(channels))}
+	}
+	return samples, err
+}
+
+// report returns the state for a report.
+func (d *Device) report() api.ModuleLink {
+	module := d.Module()
+	s := d.State()
+	m := api.ModuleLink{
+		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
+		Reason: s.Reason, Message: s.Message,
+	}
+	if !s.Known && !s.Failing {
+		m.Reason = "Measuring"
+		m.Message = "not enough exchanges yet"
+	}
+	if module.Shared {
+		m.Via = viaProbe
+	}
+	m.Problem, m.ProblemMessage = d.problem()
+	return m
+}

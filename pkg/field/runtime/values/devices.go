@@ -1,0 +1,187 @@
+package values
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+)
+
+// Options are the dependencies of Devices.
+type Options struct {
+	// Open opens the device of a module without connecting. Its errors are *driver.Error.
+	Open  func(config.Module) (driver.Device, error)
+	Store *Store
+	Clock clock.Clock
+	// Seed is the seed of the jitter.
+	Seed uint64
+	// Paused returns the longest time since a given time for which this process was paused. Nil: it never is.
+	Paused func(since time.Time) time.Duration
+	// Changed is called when the report of a device changes. Measured is called after each scheduled read or check.
+	Changed  func()
+	Measured func(err error, took time.Duration)
+	Log      logr.Logger
+}
+
+// open opens a module's device. It returns a panic of the driver as an error.
+func (o *Options) open(m config.Module) (d driver.Device, err error) {
+	if m.Err != nil {
+		return nil, m.Err
+	}
+	defer device.Recover(&err, o.Log, m.Name)
+	return o.Open(m)
+}
+
+// Set has the devices of one config. It does not change.
+type Set struct {
+	Config *config.Config
+	// Devices has the open devices by the name of their module. Errors has all other modules, also missing ones that a tag names.
+	Devices map[string]*Device
+	Errors  map[string]error
+}
+
+// Devices opens and closes the devices of a Unit. Apply and Close must not run at the same time.
+type Devices struct {
+	options Options
+	opened  uint64
+	current atomic.Pointer[Set]
+}
+
+// NewDevices returns Devices without a config.
+func NewDevices(o Options) *Devices {
+	all := &Devices{options: o}
+	all.current.Store(&Set{Config: &config.Config{}})
+	return all
+}
+
+// Apply opens the devices of a config. Unchanged modules keep their connection. A changed module opens its new device before it closes the
+// old one, so that both can share the connection. After activate returns, the caller must use only the devices of the new Set.
+func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
+	former := all.current.Load()
+	tags := config.ByModule(c.Tags)
+	next, successors := all.open(c, former)
+	sources := map[string]*source{}
+	for name := range tags {
+		if d := next.Devices[name]; d != nil {
+			sources[name] = d.source
+			continue
+		}
+		if next.Errors[name] == nil {
+			next.Errors[name] = c.Module(name).Err
+		}
+		sources[name] = &source{problem: next.Errors[name].Error()}
+	}
+
+	// Otherwise frequent edits would hide that a device is lost. Hold values are still written meanwhile.
+	var edited []*device.Monitor
+	for old := range successors {
+		edited = append(edited, old.Monitor)
+	}
+	device.Finish(all.options.Clock, edited)
+	for old, d := range successors {
+		d.inherit(old)
+	}
+
+	all.options.Store.apply(c.Tags, sources)
+	batches := &reading.Batches{}
+	for name, d := range next.Devices {
+		d.configure(c.Modules[name], tags[name], batches)
+	}
+	all.current.Store(next)
+	activate(next)
+	former.closeExcept(next)
+	for name, d := range next.Devices {
+		if former.Devices[name] != d {
+			d.Start((&reader{Device: d}).run, d.followProperties)
+		}
+	}
+}
+
+// open returns the devices of a config, and the successors of former devices whose settings were edited.
+func (all *Devices) open(c *config.Config, former *Set) (next *Set, successors map[*Device]*Device) {
+	next = &Set{Config: c, Devices: map[string]*Device{}, Errors: map[string]error{}}
+	successors = map[*Device]*Device{}
+	for name, m := range c.Modules {
+		old := former.Devices[name]
+		if old != nil && m.Err == nil && old.Module().SameConnection(m) {
+			next.Devices[name] = old
+			continue
+		}
+		opened, err := all.options.open(m)
+		if err != nil {
+			next.Errors[name] = err
+			all.options.Log.Info("Module cannot be used", "module", name, "reason", driver.ReasonOf(err), "message", driver.CauseOf(err))
+			continue
+		}
+		all.opened++
+		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened)))
+		next.Devices[name] = d
+		if old != nil && old.Module().SameDevice(m.Module) {
+			successors[old] = d
+		}
+		if old != nil && old.Module().SameValues(m) {
+			d.source = old.source
+		}
+	}
+	return next, successors
+}
+
+// Close closes all devices. The values stay as they are.
+func (all *Devices) Close() {
+	none := &Set{Config: &config.Config{}}
+	all.current.Load().closeExcept(none)
+	all.current.Store(none)
+}
+
+// Closed reports whether no device is open.
+func (all *Devices) Closed() bool { return len(all.current.Load().Devices) == 0 }
+
+func (s *Set) closeExcept(kept *Set) {
+	var closed sync.WaitGroup
+	for name, d := range s.Devices {
+		if kept.Devices[name] != d {
+			closed.Go(func() { d.Stop(func() { d.Close(d.Driver) }) })
+		}
+	}
+	closed.Wait()
+}
+
+// Report returns the state of each module, sorted by name.
+func (all *Devices) Report() []api.ModuleLink {
+	s := all.current.Load()
+	var modules []api.ModuleLink
+	for _, name := range slices.Sorted(maps.Keys(s.Config.Modules)) {
+		if d := s.Devices[name]; d != nil {
+			modules = append(modules, d.report())
+			continue
+		}
+		err := s.Errors[name]
+		modules = append(modules, api.ModuleLink{
+			Name: name, UID: s.Config.Modules[name].UID, Known: true, Reason: string(driver.ReasonOf(err)), Message: driver.CauseOf(err),
+		})
+	}
+	return modules
+}
+
+// Failed returns the required devices that are lost, unreadable or exchanged, sorted. A device is required if it has a tag and is in service.
+func (all *Devices) Failed() []string {
+	var failed []string
+	for name, d := range all.current.Load().Devices {
+		if len(d.settings.Load().tags) > 0 && !d.OutOfService() && (d.State().Lost() || d.report().Problem.Holds()) {
+			failed = append(failed, name)
+		}
+	}
+	slices.Sort(failed)
+	return failed
+}

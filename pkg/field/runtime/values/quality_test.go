@@ -1,0 +1,57 @@
+package values
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Req: P-15
+func TestQualityOf(t *testing.T) {
+	const sensor = driver.StatusBadSensorFailure
+	good := qualityInput{sampled: true, hasValue: true, period: time.Second}
+	with := func(change func(*qualityInput)) qualityInput {
+		s := good
+		change(&s)
+		return s
+	}
+	for _, c := range []struct {
+		name  string
+		input qualityInput
+		want  driver.StatusCode
+	}{
+		{"a value that was just read", good, driver.StatusGood},
+		{"OPC UA: good with bits that say more", with(func(s *qualityInput) { s.status = 0x00300480 }), 0x00300480},
+		{"OPC UA: uncertain", with(func(s *qualityInput) { s.status = 0x40940000 }), 0x40940000},
+		{"OPC UA: bad", with(func(s *qualityInput) { s.status = 0x80340000 }), 0x80340000},
+		{"OPC UA: reserved severity", with(func(s *qualityInput) { s.status = 0xC0000000 }), 0xC0000000},
+		{"link down", with(func(s *qualityInput) { s.down = true }), driver.StatusBadNoCommunication},
+		{"link down after a sensor failure", with(func(s *qualityInput) { s.down, s.status = true, sensor }), driver.StatusBadNoCommunication},
+		{"link down before the first value", qualityInput{down: true, period: time.Second}, driver.StatusBadNoCommunication},
+		{"not yet read", qualityInput{period: time.Second}, driver.StatusBadWaitingForInitialData},
+		{"three periods old", with(func(s *qualityInput) { s.valueAge, s.answerAge = 3*time.Second, 3*time.Second }), driver.StatusGood},
+		{"older than three periods", with(func(s *qualityInput) { s.valueAge, s.answerAge = 3*time.Second+1, 3*time.Second+1 }), driver.StatusUncertainLastUsableValue},
+		{"ten periods old", with(func(s *qualityInput) { s.valueAge, s.answerAge = 10*time.Second, 10*time.Second }), driver.StatusUncertainLastUsableValue},
+		{"older than ten periods", with(func(s *qualityInput) { s.valueAge, s.answerAge = 10*time.Second+1, 10*time.Second+1 }), driver.StatusBadNoCommunication},
+		{"uncertain and older than three periods", with(func(s *qualityInput) { s.status, s.valueAge = 0x40940000, 4*time.Second }), driver.StatusUncertainLastUsableValue},
+		{"sensor failure without a new response", with(func(s *qualityInput) { s.status, s.answerAge = sensor, 11*time.Second }), driver.StatusBadNoCommunication},
+		{"a sensor's failure for longer than ten periods", with(func(s *qualityInput) { s.status, s.valueAge = sensor, time.Hour }), sensor},
+		{"a configuration error of the tag", with(func(s *qualityInput) { s.problem = "x" }), driver.StatusBadConfigurationError},
+		{"configuration error and lost link", with(func(s *qualityInput) { s.problem, s.down = "x", true }), driver.StatusBadConfigurationError},
+		{"write-only tag", qualityInput{writeOnly: true, period: time.Second}, driver.StatusBadNotReadable},
+		{"busy, with an earlier value", with(func(s *qualityInput) { s.status = driver.StatusUncertainLastUsableValue }), driver.StatusUncertainLastUsableValue},
+		{"busy for more than ten periods", with(func(s *qualityInput) { s.status, s.valueAge = driver.StatusUncertainLastUsableValue, 11*time.Second }), driver.StatusBadNoCommunication},
+		{"busy before the first value", qualityInput{sampled: true, status: driver.StatusUncertainLastUsableValue, period: time.Second}, driver.StatusBadWaitingForInitialData},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			status, message := qualityOf(c.input)
+			if status != c.want {
+				t.Errorf("have %v, want %v", status, c.want)
+			}
+			if !status.Good() && message == "" && c.input.status == 0 && !c.input.down {
+				t.Error("have no message, want one")
+			}
+		})
+	}
+}

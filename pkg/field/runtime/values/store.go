@@ -1,0 +1,282 @@
+// Package values reads the tags of a Unit from their devices. It has the last value and the quality of each tag, and judges whether each
+// device is lost, unreadable or exchanged (P-15, S-15).
+package values
+
+import (
+	"cmp"
+	"maps"
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+)
+
+// Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
+type Store struct {
+	// Changes notifies of changes of any tag.
+	Changes notify.Broadcaster
+
+	clock     clock.PassiveClock
+	observers []func([]Reading)
+
+	mu sync.Mutex
+	// cells are in the order of the config's tags.
+	cells []*cell
+	byKey map[api.TagKey]*cell
+	// before has the values of tags before the last hold.
+	before map[api.TagKey]string
+	// version increases with every change.
+	version uint64
+}
+
+// cell is a tag and its last value.
+type cell struct {
+	tag    *config.Tag
+	source *source
+
+	value reading.Value
+	// raw is the device's raw value for value.
+	raw any
+	// unit is the one that the device reports.
+	unit       string
+	sourceTime time.Time
+	sampled    bool
+	// observed is true if Observe asked for the readings of the tag.
+	observed bool
+	status   driver.StatusCode
+	message  string
+	// answeredAt is when the last response was requested, and valueAt when the value was requested.
+	answeredAt, valueAt time.Time
+	// written is the last write, or nil.
+	written *write
+
+	version uint64
+}
+
+// source is the state that all tags of a device share. A module gets a new one when it names another device. Store.mu guards it.
+type source struct {
+	// problem is set if the module does not exist or cannot be used.
+	problem string
+	// down is why the device delivers no values now, or "".
+	down string
+}
+
+// Reading is the result of one read of a tag.
+type Reading struct {
+	Tag *config.Tag
+	// At is the time of the request.
+	At time.Time
+	// Raw is the device's raw value, or nil if the read failed.
+	Raw any
+	// Value is in engineering units. It does not exist if the quality is Bad.
+	Value reading.Value
+}
+
+// Current is the state of a tag now.
+type Current struct {
+	Status driver.StatusCode
+	// Waiting is true before the first attempt to read the tag has ended.
+	Waiting bool
+	// Raw is the last usable raw value, or nil.
+	Raw any
+	// Number is the value in engineering units, if HasNumber is true: the value is no text, and its quality is not Bad.
+	Number    float64
+	HasNumber bool
+	Unit      string
+}
+
+// NewStore returns a store without tags.
+func NewStore(c clock.PassiveClock) *Store {
+	return &Store{clock: c, before: map[api.TagKey]string{}}
+}
+
+// AddObserver adds a function that gets the readings of tags that are writable, have an alarm, or were passed to Observe. Call it before
+// the first read. The function must not block.
+func (s *Store) AddObserver(observer func([]Reading)) { s.observers = append(s.observers, observer) }
+
+// Observe begins or ends to pass the readings of a tag to the observers. It also ends when an edit invalidates the tag's value.
+func (s *Store) Observe(key api.TagKey, on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.byKey[key]; c != nil {
+		c.observed = on
+	}
+}
+
+// Observed reports whether Observe is in effect for a tag.
+func (s *Store) Observed(key api.TagKey) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.byKey[key]
+	return c != nil && c.observed
+}
+
+// Current returns the state of a tag. An unknown tag waits for its first value.
+func (s *Store) Current(key api.TagKey) Current {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.byKey[key]
+	if c == nil {
+		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
+	}
+	status, _ := c.quality(s.clock.Now())
+	number, isNumber := c.value.Number()
+	return Current{
+		Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData,
+		Raw: c.raw, Number: number, HasNumber: isNumber && !status.Bad(), Unit: cmp.Or(c.tag.Unit, c.unit),
+	}
+}
+
+// apply sets the tags of a new config, and the sources by module. A tag keeps its value if it has the same meaning and the same source.
+func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cells := make([]*cell, len(tags))
+	byKey := make(map[api.TagKey]*cell, len(tags))
+	for i, t := range tags {
+		c := s.byKey[t.TagKey]
+		if c != nil && !c.tag.SameValue(t) {
+			delete(s.before, t.TagKey)
+			c = nil
+		}
+		if c == nil || c.source != sources[t.IOModule] {
+			c = &cell{source: sources[t.IOModule]}
+		}
+		if !config.SameTag(c.tag, t) {
+			s.changed(c)
+		}
+		c.tag = t
+		cells[i] = c
+		byKey[t.TagKey] = c
+	}
+	maps.DeleteFunc(s.before, func(key api.TagKey, _ string) bool { return byKey[key] == nil })
+	s.cells = cells
+	s.byKey = byKey
+	s.Changes.Notify()
+}
+
+// setDown records why a device delivers no values, or "".
+func (s *Store) setDown(from *source, cause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if from.down == cause {
+		return
+	}
+	from.down = cause
+	for _, c := range s.cells {
+		if c.source == from {
+			s.changed(c)
+		}
+	}
+	s.Changes.Notify()
+}
+
+// record stores the samples of tags that were requested at a time, and calls the observers.
+func (s *Store) record(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) {
+	if readings := s.update(from, tags, samples, at); len(readings) > 0 {
+		for _, observer := range s.observers {
+			observer(readings)
+		}
+	}
+}
+
+// update stores samples and returns the readings for the observers. It ignores tags that changed since the request.
+func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) []Reading {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var readings []Reading
+	version := s.version
+	for i, t := range tags {
+		c := s.cellOf(t)
+		if c == nil || c.source != from || c.tag != t && !c.tag.SameValue(t) || at.Before(c.answeredAt) {
+			continue
+		}
+		value := s.setSample(c, &samples[i], at)
+		if c.observed || c.tag.Alarm != nil || c.tag.Writable() {
+			r := Reading{Tag: c.tag, At: at, Value: value}
+			if succeeded(samples[i]) {
+				r.Raw = samples[i].Value
+			}
+			readings = append(readings, r)
+		}
+	}
+	if s.version != version {
+		s.Changes.Notify()
+	}
+	return readings
+}
+
+// setSample stores the result of one read and returns its value. The caller holds the lock.
+func (s *Store) setSample(c *cell, sample *driver.Sample, at time.Time) reading.Value {
+	value, status, message := c.tag.Convert(*sample)
+	changed := !c.sampled || status != c.status || message != c.message
+	c.sampled = true
+	c.answeredAt = at
+	c.status = status
+	c.message = message
+	if value.Exists() {
+		sourceTime := sample.SourceTime
+		if sourceTime.IsZero() {
+			sourceTime = at
+		}
+		changed = changed || value != c.value || !sourceTime.Equal(c.sourceTime)
+		c.value = value
+		c.raw = sample.Value
+		c.valueAt = at
+		c.sourceTime = sourceTime
+	}
+	if changed {
+		s.changed(c)
+	}
+	return value
+}
+
+// cellOf returns the cell of a tag, or nil. It is faster than byKey for a tag of the current config. The caller holds the lock.
+func (s *Store) cellOf(t *config.Tag) *cell {
+	if t.Index < len(s.cells) && s.cells[t.Index].tag == t {
+		return s.cells[t.Index]
+	}
+	return s.byKey[t.TagKey]
+}
+
+// setUnits stores the units that a device reports for tags without one.
+func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, t := range tags {
+		if c := s.byKey[t.TagKey]; c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.unit != samples[i].Unit {
+			c.unit = samples[i].Unit
+			s.changed(c)
+		}
+	}
+	s.Changes.Notify()
+}
+
+func (s *Store) changed(c *cell) {
+	s.version++
+	c.version = s.version
+}
+
+// quality returns the current quality.
+func (c *cell) quality(now time.Time) (driver.StatusCode, string) {
+	s := qualityInput{
+		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != "", cause: c.source.down,
+		sampled: c.sampled, status: c.status, message: c.message, hasValue: c.value.Exists(), period: c.tag.Period,
+	}
+	if s.problem == "" {
+		s.problem = c.source.problem
+	}
+	if c.sampled {
+		s.answerAge = now.Sub(c.answeredAt)
+	}
+	if s.hasValue {
+		s.valueAge = now.Sub(c.valueAt)
+	}
+	return qualityOf(s)
+}

@@ -160,7 +160,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		})
 		states = iomodule.New(iomodule.Options{
 			Client: s.Client.PhysicalV1alpha1(), Modules: modules, Controllers: controllers,
-			Pods: pods, ConfigMaps: configMaps, Nodes: nodes, Distrusted: probing.Reconsider,
+			Pods: pods, ConfigMaps: configMaps, Nodes: nodes, Distrusted: probing.Reconsider, Recorder: recorder,
 			Follow: iomodule.FollowProbes(controllerClient, DialProbe, settings.Clock),
 			Clock:  settings.Clock,
 		})

@@ -67,6 +67,7 @@ func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) fiel
 
 func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	errs := validateProtocolMembers(spec, path)
+	errs = append(errs, validateAllowedIdentities(spec, path.Child("allowedIdentities"))...)
 
 	if modbus := spec.Modbus; modbus != nil {
 		errs = append(errs, validateEndpoint(path.Child("modbus", "endpoint"), modbus.Endpoint, schemeTCP)...)

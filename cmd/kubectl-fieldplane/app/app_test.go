@@ -44,7 +44,7 @@ func TestHelpShowsExamples(t *testing.T) {
 			}
 		})
 	}
-	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`, "The commands are: abort, add, approve, channels, config, console, discover, doctor, export, gen-secrets, hold, import, mode, pause, pending, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, stop, tags, trust, unapprove, uninstall, unreject, write. See")
+	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`, "The commands are: abort, accept, add, approve, channels, config, console, discover, doctor, export, gen-secrets, hold, import, mode, pause, pending, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, stop, tags, trust, unapprove, uninstall, unreject, write. See")
 }
 
 func TestHelpShowsEveryCommandInAGroup(t *testing.T) {

@@ -111,7 +111,11 @@ func siteFor(args []string) []runtime.Object {
 	device := func(name string) *physical.IOModule {
 		return &physical.IOModule{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name}, Spec: physical.IOModuleSpec{OPCUA: &physical.OPCUAConnection{}, Channels: channels},
-			Status: physical.IOModuleStatus{State: physical.ModuleOnline, ServerCertificate: &physical.ServerCertificate{Thumbprint: "ab"}},
+			Status: physical.IOModuleStatus{
+				State:             physical.ModuleOnline,
+				Identity:          &physical.DeviceIdentity{Vendor: "Acme"},
+				ServerCertificate: &physical.ServerCertificate{Thumbprint: "ab"},
+			},
 		}
 	}
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{

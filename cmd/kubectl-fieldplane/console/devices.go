@@ -64,6 +64,9 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) deviceRo
 	case status.State != physical.ModuleOnline:
 		says := devices.Explain(module)
 		row.What, row.Todo = says.What+reasonIn(module)+".", says.Todo
+	case devices.Exchanged(module) != nil:
+		row.What = "was exchanged."
+		row.Todo = devices.Exchanged(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = sentence(cmp.Or(status.Message, status.Reason))
 	}

@@ -10,6 +10,7 @@ import (
 // Commands returns the commands about field devices.
 func Commands(env connection.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		newScanCommand(env), newAddCommand(env), newChannelsCommand(env), newDoctorCommand(env), newTrustCommand(env), newImportCommand(env), newExportCommand(env),
+		newScanCommand(env), newAddCommand(env), newChannelsCommand(env), newDoctorCommand(env),
+		newTrustCommand(env), newAcceptCommand(env), newImportCommand(env), newExportCommand(env),
 	}
 }

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane/terminal"
@@ -22,12 +25,14 @@ const (
 	checkProtocol
 	checkUnit
 	checkSecurity
+	checkIdentity
+	checkNamespaces
 	checkValue
 	checkTiming
 )
 
 func (c check) String() string {
-	return [...]string{"probe", "address", "port", "protocol", "unit id", "security", "first value", "timing"}[c]
+	return [...]string{"probe", "address", "port", "protocol", "unit id", "security", "identity", "namespaces", "first value", "timing"}[c]
 }
 
 // finding is the result of one check.
@@ -65,13 +70,16 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	}
 	var findings []finding
 	failed := false
-	for _, c := range checksOf(module) {
+	for _, c := range withDifferences(checksOf(module), module) {
 		f := finding{check: c, result: resultOK, detail: describe(module, c)}
 		switch {
 		case failed:
 			f.result, f.detail = resultNotTried, ""
 		case !online && c == problem.check:
 			f.result, f.detail, f.advice = resultFailed, reason+": "+cmp.Or(status.Message, "no message"), advice
+		case c == checkIdentity:
+			f.result = resultFailed
+			f.advice = "Check that this is the right device. Then: kubectl fieldplane accept MODULE"
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
 			if f.result == resultFailed && known && problem.check == checkValue {
@@ -99,7 +107,19 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	}
 }
 
-// describe returns what a successful check has found.
+// withDifferences adds the checks that are shown only if the device differs from its baseline.
+func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
+	if Exchanged(module) != nil && module.Status.Identity != nil {
+		checks = append(checks, checkIdentity)
+	}
+	if meta.IsStatusConditionTrue(module.Status.Conditions, effective.ConditionNamespacesChanged) {
+		checks = append(checks, checkNamespaces)
+	}
+	slices.Sort(checks)
+	return checks
+}
+
+// describe returns what a check has found.
 func describe(module *v1alpha1.IOModule, c check) string {
 	spec, status := &module.Spec, &module.Status
 	endpoint, _ := effective.Connection(spec)
@@ -134,6 +154,10 @@ func describe(module *v1alpha1.IOModule, c check) string {
 			}
 			return detail
 		}
+	case checkIdentity:
+		return fmt.Sprintf("%s answers instead of %s", effective.DescribeIdentity(*status.Identity), effective.IdentitiesOf(spec, status.Baseline))
+	case checkNamespaces:
+		return meta.FindStatusCondition(status.Conditions, effective.ConditionNamespacesChanged).Message
 	case checkTiming:
 		if status.FaultTime != nil {
 			return fmt.Sprintf("a silent device is Fault after %s at the latest", status.FaultTime.Duration)

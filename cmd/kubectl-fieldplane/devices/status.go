@@ -26,6 +26,12 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		state = v1alpha1.ModuleUnknown
 	}
 	reason, message := status.Reason, status.Message
+	since := status.LastTransitionTime
+	if exchanged := Exchanged(module); exchanged != nil {
+		rank, emphasis = 0, terminal.Alarm
+		reason, message = exchanged.Type, exchanged.Message
+		since = &exchanged.LastTransitionTime
+	}
 	if out := OutOfService(module); out != nil {
 		// A user works on it already.
 		rank, emphasis = 3, terminal.Warning
@@ -34,9 +40,17 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	return terminal.Row{
 		State: strings.TrimSpace(string(state) + " " + reason),
 		Rank:  rank,
-		Cells: []terminal.Span{{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, status.LastTransitionTime)}, {Text: Endpoint(module)}},
+		Cells: []terminal.Span{{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: Endpoint(module)}},
 		Wide:  []terminal.Span{{Text: status.ProbePodName}, {Text: message}},
 	}
+}
+
+// Exchanged returns the condition of an Online IOModule at whose address another device answers, or nil.
+func Exchanged(module *v1alpha1.IOModule) *metav1.Condition {
+	if module.Status.State != v1alpha1.ModuleOnline {
+		return nil
+	}
+	return meta.FindStatusCondition(module.Status.Conditions, effective.ConditionDeviceExchanged)
 }
 
 // OutOfService returns the condition of an IOModule that is out of service, or nil.

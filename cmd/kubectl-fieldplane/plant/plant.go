@@ -184,7 +184,8 @@ func (p *plant) sections() []section {
 		add(0, &p.units[i], units.Row(&p.units[i], p.now))
 	}
 	for i := range p.modules {
-		if module := &p.modules[i]; module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil {
+		module := &p.modules[i]
+		if module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil || devices.Exchanged(module) != nil {
 			add(1, module, devices.ModuleRow(module, p.now))
 		}
 	}

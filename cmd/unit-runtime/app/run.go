@@ -65,7 +65,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 			if m.Shared {
 				return viaProbes.open(m.Probe, m.UID, &m.Spec), nil
 			}
-			return drivers.Open(m.Spec)
+			return drivers.OpenModule(m.Module)
 		},
 		Clock:     clock.RealClock{},
 		Seed:      binary.BigEndian.Uint64(random[8:]),

@@ -20,6 +20,8 @@ type connections struct {
 type connection struct {
 	uid   types.UID
 	since int64
+	// spec is that of the generation since.
+	spec *v1alpha1.IOModuleSpec
 }
 
 func newConnections() *connections {
@@ -38,7 +40,7 @@ func (c *connections) observe(before, after *v1alpha1.IOModule) {
 	if ok && before != nil && known.uid == after.UID && effective.SameDevice(&before.Spec, &after.Spec) {
 		return
 	}
-	c.modules[work.Key(after)] = connection{after.UID, after.Generation}
+	c.modules[work.Key(after)] = connection{after.UID, after.Generation, &after.Spec}
 }
 
 // since returns the first generation whose results count for the module's device.
@@ -46,7 +48,8 @@ func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known, ok := c.modules[work.Key(module)]
-	if !ok || known.uid != module.UID {
+	// The cache has a new version before its event arrives.
+	if !ok || known.uid != module.UID || module.Generation > known.since && !effective.SameDevice(known.spec, &module.Spec) {
 		return module.Generation
 	}
 	return known.since

@@ -4,7 +4,7 @@
 // Data flow: assignment (the probe that lists the module) → stream (the results of that probe) → evidence → verdict → status.
 //
 // RBAC: iomodules get, list, watch and iomodules/status update; controllers get, list, watch; in the host cluster pods
-// and configmaps get, list, watch.
+// and configmaps get, list, watch, and events create, patch.
 package iomodule
 
 import (
@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	corelisters "k8s.io/client-go/listers/core/v1"
+	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -53,6 +54,7 @@ type Options struct {
 	Follow     Follow
 	// Distrusted is called with a namespace whenever a probe or the server refuses the other's certificate. It must not block.
 	Distrusted func(namespace string)
+	Recorder   record.EventRecorder
 	Clock      clock.WithTicker
 }
 
@@ -60,6 +62,7 @@ type Options struct {
 type Controller struct {
 	client physicalclient.IOModulesGetter
 	clock  clock.WithTicker
+	events *hosted.Events
 
 	modules     physicallisters.IOModuleLister
 	controllers physicallisters.ControllerLister
@@ -90,6 +93,7 @@ func New(o Options) *Controller {
 	c := &Controller{
 		client:      o.Client,
 		clock:       o.Clock,
+		events:      hosted.NewEvents(o.Recorder, o.Clock),
 		modules:     o.Modules.Lister(),
 		controllers: o.Controllers.Lister(),
 		pods:        o.Pods.Lister(),

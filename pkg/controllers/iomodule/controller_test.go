@@ -147,11 +147,12 @@ func (f *fakeProbe) breakStreams(andFallSilent bool) {
 
 // site is one namespace with its controllers.
 type site struct {
-	t     *testing.T
-	ctx   context.Context
-	host  *fake.Clientset
-	ours  *physicalfake.Clientset
-	probe *fakeProbe
+	t      *testing.T
+	ctx    context.Context
+	host   *fake.Clientset
+	ours   *physicalfake.Clientset
+	probe  *fakeProbe
+	events *record.FakeRecorder
 	// writes is the number of stored statuses.
 	writes atomic.Int32
 	// refuse is the number of next writes that get a conflict. It is negative after the first write without one.
@@ -189,9 +190,11 @@ func siteAtRest(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime
 	s.versionModules()
 	s.informs = physicalinformers.NewSharedInformerFactory(s.ours, 0)
 	s.kube = informers.NewSharedInformerFactory(s.host, 0)
+	s.events = record.NewFakeRecorder(100)
 	s.controller = New(Options{
-		Client:  s.ours.PhysicalV1alpha1(),
-		Modules: s.informs.Physical().V1alpha1().IOModules(), Controllers: s.informs.Physical().V1alpha1().Controllers(),
+		Recorder: s.events,
+		Client:   s.ours.PhysicalV1alpha1(),
+		Modules:  s.informs.Physical().V1alpha1().IOModules(), Controllers: s.informs.Physical().V1alpha1().Controllers(),
 		Pods: s.kube.Core().V1().Pods(), ConfigMaps: s.kube.Core().V1().ConfigMaps(), Nodes: s.kube.Core().V1().Nodes(),
 		Follow: s.probe.follow, Distrusted: s.distrust, Clock: c,
 	})

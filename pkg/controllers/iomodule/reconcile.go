@@ -77,11 +77,14 @@ func (c *Controller) settle(ctx context.Context, key types.NamespacedName, detec
 	if apierrors.IsConflict(err) && failed {
 		err = c.storeAnyway(ctx, module, status)
 	}
+	if err == nil {
+		c.reportDifferences(module, &status)
+	}
 	return after, failed, ignoreNotFound(err)
 }
 
 // storeAnyway stores a status by a patch after an update had a conflict. Otherwise a user who edits the module again and again could
-// delay its failure (P-16). The patch fails if the endpoint or the state has changed.
+// delay its failure (P-16). The patch fails if the endpoint, the state or the baseline has changed.
 func (c *Controller) storeAnyway(ctx context.Context, module *v1alpha1.IOModule, status v1alpha1.IOModuleStatus) error {
 	type operation struct {
 		Op    string `json:"op"`
@@ -102,6 +105,7 @@ func (c *Controller) storeAnyway(ctx context.Context, module *v1alpha1.IOModule,
 	}
 	if module.Status.State != "" {
 		patch = append(patch, operation{"test", "/status/state", module.Status.State})
+		patch = append(patch, operation{"test", "/status/baseline", module.Status.Baseline})
 	}
 	text, err := json.Marshal(append(patch, operation{"add", "/status", status}))
 	if err != nil {

@@ -19,6 +19,8 @@ type verdict struct {
 	message  string
 	health   v1alpha1.ModuleHealth
 	identity *v1alpha1.DeviceIdentity
+	// namespaces are those that the OPC UA server last reported, or nil.
+	namespaces []string
 	// certificate is the one that the OPC UA server last presented, or nil.
 	certificate *v1alpha1.ServerCertificate
 	// channels is the number of channels that the probe found, or nil.
@@ -52,6 +54,7 @@ func conclude(e evidence, entry *api.ModuleState) verdict {
 		v.health = v1alpha1.HealthFailure
 	}
 	v.identity = probeIdentity(entry.Identity)
+	v.namespaces = effective.StorableNamespaces(entry.NamespaceURIs())
 	v.certificate = probeCertificate(entry.Certificate)
 	v.channels = probeChannels(entry.Channels)
 	return v
@@ -95,6 +98,7 @@ func nextStatus(module *v1alpha1.IOModule, v verdict, now metav1.Time) v1alpha1.
 		condition.ObservedGeneration, condition.LastTransitionTime = v.observedGeneration, now
 		meta.SetStatusCondition(&status.Conditions, condition)
 	}
+	compareWithBaseline(&status, module, v, now)
 	return status
 }
 

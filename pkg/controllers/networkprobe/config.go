@@ -15,11 +15,23 @@ import (
 )
 
 func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
-	encoded, err := json.Marshal(configfile.Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &module.Spec})
+	entry := configfile.Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &module.Spec}
+	if namespaces := boundNamespaces(module); len(namespaces) > 0 {
+		entry.Baseline = &v1alpha1.DeviceBaseline{Namespaces: namespaces}
+	}
+	encoded, err := json.Marshal(entry)
 	if err != nil {
 		return nil, fmt.Errorf("IOModule %s/%s: encode for the probe: %w", module.Namespace, module.Name, err)
 	}
 	return encoded, nil
+}
+
+// boundNamespaces returns the OPC UA namespaces of a module's baseline. A probe needs no other part of it.
+func boundNamespaces(module *v1alpha1.IOModule) []string {
+	if module.Status.Baseline == nil {
+		return nil
+	}
+	return module.Status.Baseline.Namespaces
 }
 
 // Fits returns the size of a module in the config file, and whether it fits.

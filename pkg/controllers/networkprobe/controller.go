@@ -9,6 +9,7 @@ package networkprobe
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -148,7 +149,7 @@ func (c *Controller) enqueue(namespace string) {
 
 // moduleChanged ignores changes of the status.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
-	if !watch.SameSpec(before, after) {
+	if !watch.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after)) {
 		c.enqueue(cmp.Or(after, before).Namespace)
 	}
 }

@@ -132,8 +132,8 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 			return id.nameplate(), nil
 		}
 		e, ok := errors.AsType[*driver.Error](err)
-		if !ok || !e.Answered || len(d.endpoint.route) > 0 {
-			// ListIdentity would return the device at the endpoint, not the one at the end of the route.
+		if !ok || !e.Answered || e.Reason == driver.ReasonDeviceBusy || len(d.endpoint.route) > 0 {
+			// ListIdentity would return the device at the endpoint, not the one at the end of the route. Its product name may also differ.
 			return driver.Identity{}, err
 		}
 	}

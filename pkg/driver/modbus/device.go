@@ -134,24 +134,32 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	objects := map[byte]string{}
 	conformity, err := d.identify(ctx, identifyBasic, objects)
 	if err != nil {
-		if answered(err) {
+		if alwaysRefused(err) {
 			if id := d.identifySunSpec(ctx); id != (driver.Identity{}) {
 				return id, nil
 			}
 		}
 		return driver.Identity{}, err
 	}
-	if conformity&0x0F >= identifyRegular {
-		// Ignore the error: the names are optional.
-		_, _ = d.identify(ctx, identifyRegular, objects)
-	}
 	id := driver.Identity{Vendor: objects[objectVendorName], Revision: objects[objectRevision]}
+	if conformity&0x0F >= identifyRegular {
+		if _, err := d.identify(ctx, identifyRegular, objects); err != nil && !alwaysRefused(err) {
+			// The product is unknown. Its code instead of its name would look like another device.
+			return id, nil
+		}
+	}
 	for _, o := range []byte{objectProductName, objectModelName, objectProductCode} {
 		if id.Product == "" {
 			id.Product = objects[o]
 		}
 	}
 	return id, nil
+}
+
+// alwaysRefused reports whether the device does not know a request. After other errors, the next request may succeed.
+func alwaysRefused(err error) bool {
+	reason := driver.ReasonOf(err)
+	return answered(err) && (reason == driver.ReasonNotSupported || reason == driver.ReasonConfigurationError)
 }
 
 // identify reads the objects of one category.

@@ -35,17 +35,3 @@ func parseAddress(text string) (address.Address, error) {
 	}
 	return a, nil
 }
-
-// resolve returns the NodeId for a server with these namespaces.
-func resolve(a address.Address, namespaces []string) (nodeID, error) {
-	if a.URI == "" {
-		return a.Node, nil
-	}
-	for i, uri := range namespaces {
-		if uri == a.URI {
-			a.Node.Namespace = uint16(i)
-			return a.Node, nil
-		}
-	}
-	return nodeID{}, deviceError(driver.ReasonConfigurationError, "the server has no namespace %q", a.URI)
-}

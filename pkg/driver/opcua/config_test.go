@@ -89,9 +89,10 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%s: %v", c.text, err)
 			continue
 		}
-		id, err := resolve(a, namespaces)
-		if err != nil || id.Address(namespaces) != c.address || id.String() != c.index {
-			t.Errorf("%s: %s, %s, %v", c.text, id.Address(namespaces), id, err)
+		a, missing := (&namespaceTable{uris: namespaces}).resolve(a, nil)
+		id := a.Node
+		if missing != nil || id.Address(namespaces) != c.address || id.String() != c.index {
+			t.Errorf("%s: %s, %s, %v", c.text, id.Address(namespaces), id, missing)
 		}
 		// The encoded NodeId must decode to the same value.
 		raw, err := encodable(id).Encode()
@@ -111,7 +112,7 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 	a, _ := parseAddress("nsu=urn:gone;i=1")
-	if _, err := resolve(a, namespaces); err == nil {
+	if _, err := (&namespaceTable{uris: namespaces}).resolve(a, nil); err == nil {
 		t.Error("have an index for an unknown namespace, want an error")
 	}
 }

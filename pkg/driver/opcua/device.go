@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -25,14 +24,6 @@ const (
 	nodeManufacturerName = 2263
 	nodeSoftwareVersion  = 2264
 	nodeBuildNumber      = 2265
-)
-
-// Nodes of OPC 10000-100 for serial numbers.
-const (
-	namespaceDI   = "http://opcfoundation.org/UA/DI/"
-	nodeDeviceSet = 5001
-	// maxDevices limits the devices in a DeviceSet that are asked for their serial number.
-	maxDevices = 16
 )
 
 // expiringWithin is how long before its end a server's certificate is reported as expiring.
@@ -56,6 +47,7 @@ var states = [...]struct {
 
 // device is one module's share of a session.
 type device struct {
+	indexes
 	connection *connection
 	timeout    time.Duration
 	channels   []driver.Channel
@@ -67,6 +59,7 @@ type device struct {
 var (
 	_ driver.Device    = &device{}
 	_ driver.Certified = &device{}
+	_ Namespaced       = &device{}
 )
 
 // Check implements driver.Device. It reads the server's state.
@@ -79,6 +72,7 @@ func (d *device) check(ctx context.Context) (driver.Answer, error) {
 		if err != nil {
 			return err
 		}
+		d.observe(s)
 		answer, err = d.answer(s, samples[0])
 		return err
 	})
@@ -144,94 +138,6 @@ func advertisedElsewhere(advertised, hostPort string) string {
 // maxHost is the maximum length of a host name in a message. DNS allows 253 characters.
 const maxHost = 253
 
-// Identify implements driver.Device. It reads the server's BuildInfo. The serial number is that of the server's only device, if it supports
-// OPC 10000-100.
-func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
-	var id driver.Identity
-	err := d.connection.do(ctx, 3*d.timeout, true, func(ctx context.Context, s *session) error {
-		nodes := []uint32{nodeManufacturerName, nodeProductName, nodeSoftwareVersion, nodeBuildNumber}
-		var attributes []attribute
-		for _, node := range nodes {
-			attributes = append(attributes, attribute{node: numeric(node), id: ua.AttributeIDValue})
-		}
-		samples, err := s.read(ctx, attributes, d.timeout)
-		if err != nil {
-			return err
-		}
-		var texts []string
-		for _, sample := range samples {
-			text, _ := sample.value.(string)
-			texts = append(texts, printable(text))
-		}
-		id = driver.Identity{Vendor: texts[0], Product: texts[1], Revision: texts[2]}
-		if id.Revision == "" {
-			id.Revision = texts[3]
-		}
-		id.Serial, err = d.serial(ctx, s)
-		if err != nil && !linkError(err, d.connection.opener.hostPort, "").Answered {
-			return err
-		}
-		// The serial number is optional.
-		return nil
-	})
-	return id, err
-}
-
-// serial returns the serial number of the only device in the server's DeviceSet, or "".
-func (d *device) serial(ctx context.Context, s *session) (string, error) {
-	namespace := slices.Index(s.namespaces, namespaceDI)
-	if namespace < 0 {
-		return "", nil
-	}
-	b := newBrowser(s, d.timeout, 1)
-	set := nodeID{Namespace: uint16(namespace), Kind: 'i', Number: nodeDeviceSet}
-	devices, err := b.references(ctx, []nodeID{set})
-	if err != nil {
-		return "", err
-	}
-	var nodes []nodeID
-	for _, r := range devices[0] {
-		if r.class == classObject && len(nodes) < maxDevices {
-			nodes = append(nodes, r.target)
-		}
-	}
-	if len(nodes) == 0 {
-		return "", nil
-	}
-	members, err := b.references(ctx, nodes)
-	if err != nil {
-		return "", err
-	}
-	var attributes []attribute
-	for _, references := range members {
-		for _, r := range references {
-			if r.name == "SerialNumber" && r.class == classVariable {
-				attributes = append(attributes, attribute{node: r.target, id: ua.AttributeIDValue})
-			}
-		}
-	}
-	if len(attributes) == 0 {
-		return "", nil
-	}
-	samples, err := b.attributes(ctx, attributes)
-	if err != nil {
-		return "", err
-	}
-	serial := ""
-	for _, sample := range samples {
-		text, _ := sample.value.(string)
-		if text = printable(text); text == "" || sample.bad() {
-			continue
-		}
-		if serial != "" && serial != text {
-			// The server has several devices, and none of them is the module.
-			return "", nil
-		}
-		serial = text
-	}
-	return serial, nil
-}
-
 // Write implements driver.Device. It never sends a value twice, because a lost reply does not show whether the value was written.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
@@ -244,7 +150,11 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	var request writeRequest
 	// Reading first detects a lost connection, so that the write uses a working one.
 	err = d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
-		at, t, err := d.writeTarget(ctx, s, channel.Address, a)
+		resolved, err := d.resolveForWrite(ctx, s, a)
+		if err != nil {
+			return err
+		}
+		at, t, err := d.writeTarget(ctx, s, channel.Address, resolved)
 		if err != nil {
 			return err
 		}
@@ -265,7 +175,11 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if err == nil {
 		err = d.connection.do(ctx, d.timeout, false, func(ctx context.Context, s *session) error {
 			// The namespace index may differ in another session.
-			at, err := d.locationOf(ctx, s, channel.Address, a)
+			resolved, err := d.resolveForWrite(ctx, s, a)
+			if err != nil {
+				return err
+			}
+			at, err := d.locationOf(ctx, s, channel.Address, resolved)
 			if err != nil {
 				return err
 			}
@@ -285,18 +199,32 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	return nil
 }
 
-// locationOf returns the location of an address in a session.
+// resolveForWrite resolves an address. If its namespace is missing, it reads the server's namespaces again.
+func (d *device) resolveForWrite(ctx context.Context, s *session, a address.Address) (address.Address, error) {
+	if resolved, missing := d.resolve(s, a); missing == nil {
+		return resolved, nil
+	}
+	if err := s.readNamespaces(ctx, d.timeout); err != nil {
+		return a, err
+	}
+	resolved, missing := d.resolve(s, a)
+	if missing != nil {
+		return a, missing
+	}
+	return resolved, nil
+}
+
+// locationOf returns the location of a resolved address in a session.
 func (d *device) locationOf(ctx context.Context, s *session, text string, a address.Address) (*location, error) {
-	at := s.locations.get(text)
+	at := s.locations.get(keyOf(text, a))
 	if at == nil && a.Parts == nil {
-		node, err := resolve(a, s.namespaces)
-		return &location{node: node}, err
+		return &location{node: a.Node}, nil
 	}
 	if at == nil {
-		if err := s.locate(ctx, d.timeout, map[string]address.Address{text: a}); err != nil {
+		if err := s.locate(ctx, d.timeout, map[locationKey]address.Address{keyOf(text, a): a}); err != nil {
 			return nil, err
 		}
-		at = s.locations.get(text)
+		at = s.locations.get(keyOf(text, a))
 	}
 	if at.refused != nil {
 		return nil, at.refused
@@ -315,7 +243,7 @@ func (d *device) writeTarget(ctx context.Context, s *session, text string, a add
 		if failure, ok := errors.AsType[*driver.Error](err); !ok || !failure.Answered || a.Shorter() == nil || !isUnknown(err) {
 			return at, t, err
 		}
-		if err := s.locate(ctx, d.timeout, map[string]address.Address{text: a}); err != nil {
+		if err := s.locate(ctx, d.timeout, map[locationKey]address.Address{keyOf(text, a): a}); err != nil {
 			return nil, 0, err
 		}
 		if at, err = d.locationOf(ctx, s, text, a); err != nil {
@@ -353,7 +281,9 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 	case at.parts != nil && (len(elements) != 1 || s.locations.ignoresRanges()):
 		return 0, deviceError(driver.ReasonNotSupported, "the server ignores index ranges, and would overwrite the whole array")
 	case at.parts == nil && v.array && !v.bad():
-		return 0, deviceError(driver.ReasonNotSupported, "the node has an array, but only single values can be written: name one of its elements, for example %s[0]", at.node)
+		return 0, deviceError(driver.ReasonNotSupported,
+			"the node has an array, but only single values can be written: name one of its elements, for example %s[0]",
+			at.node.Address(s.namespaces()))
 	case v.typeID != 0 && !v.bad():
 		return v.typeID, nil
 	case samples[1].bad():

@@ -14,6 +14,7 @@ import (
 	"github.com/gopcua/opcua/ua"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
 const (
@@ -120,6 +121,13 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 	}
 	list.Truncated = truncated || b.incomplete > 0
 
+	// A variable without a namespace URI has no address if its index means another namespace.
+	bound, table := d.observe(b.session)
+	all = slices.DeleteFunc(all, func(v variable) bool {
+		index := int(v.node.Namespace)
+		return index > 0 && address.URIAt(table.uris, index) == "" && address.URIAt(bound, index) != ""
+	})
+
 	// List all declared channels, even if they were not found.
 	index := make(map[nodeID]int, len(all))
 	for i := range all {
@@ -131,11 +139,11 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 		if err != nil {
 			return list, channelError(*channel, err)
 		}
-		node, err := resolve(a, b.session.namespaces)
-		if err != nil {
+		a, missing := d.resolve(b.session, a)
+		if missing != nil {
 			list.Items = append(list.Items, driver.ChannelInfo{
 				Name: channel.Name, Address: channel.Address, DataType: channel.DataType, Declared: true,
-				Problem: driver.ReasonConfigurationError, Message: fmt.Sprintf("the server has no namespace %q", a.URI),
+				Problem: missing.Reason, Message: missing.Err.Error(),
 			})
 			continue
 		}
@@ -143,6 +151,7 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 			list.Items = append(list.Items, driver.ChannelInfo{Name: channel.Name, Address: channel.Address, DataType: channel.DataType, Declared: true})
 			continue
 		}
+		node := a.Node
 		if at, ok := index[node]; ok && all[at].declared == nil {
 			all[at].declared = channel
 			continue
@@ -294,7 +303,7 @@ func describe(ctx context.Context, b *browser, all []variable) ([]driver.Channel
 	var dimensions []attribute
 	for i := range all {
 		item := &items[i]
-		item.Name, item.Address = all[i].path, all[i].node.Address(b.session.namespaces)
+		item.Name, item.Address = all[i].path, all[i].node.Address(b.session.namespaces())
 		dataType, valueRank, access := samples[each*i], samples[each*i+1], samples[each*i+2]
 		if declared := all[i].declared; declared != nil {
 			item.Declared = true
@@ -401,7 +410,7 @@ func (b *browser) types(ctx context.Context, samples []sample, each int) (map[no
 		id := unnamed[i]
 		t := types[id]
 		if t.name, _ = s.value.(string); t.name == "" {
-			t.name = id.Address(b.session.namespaces)
+			t.name = id.Address(b.session.namespaces())
 		}
 		t.name = printable(t.name)
 		types[id] = t

@@ -30,7 +30,8 @@ type fixture struct {
 	// answer optionally handles requests instead of the fixture.
 	answer func(request any) any
 	// advertise is the URL that the server returns as its own.
-	advertise string
+	advertise      string
+	applicationURI string
 	// state is the state that the server reports.
 	state atomic.Int32
 
@@ -160,7 +161,8 @@ func (f *fixture) talk(conn net.Conn) {
 			stage, reply = "CreateSession", &ua.CreateSessionResponse{ResponseHeader: ok(), SessionID: ua.NewNumericNodeID(1, 5),
 				AuthenticationToken: ua.NewStringNodeID(1, "token"), ServerNonce: make([]byte, 32), ServerSignature: &ua.SignatureData{},
 				ServerEndpoints: []*ua.EndpointDescription{{
-					Server: &ua.ApplicationDescription{ApplicationName: ua.NewLocalizedText("f")}, SecurityMode: ua.MessageSecurityModeNone,
+					Server:            &ua.ApplicationDescription{ApplicationName: ua.NewLocalizedText("f"), ApplicationURI: f.applicationURI},
+					SecurityMode:      ua.MessageSecurityModeNone,
 					SecurityPolicyURI: PolicyNone.uri(), TransportProfileURI: transportProfile, EndpointURL: f.advertise,
 					UserIdentityTokens: []*ua.UserTokenPolicy{{PolicyID: "anyone", TokenType: ua.UserTokenTypeAnonymous}, {PolicyID: "named", TokenType: ua.UserTokenTypeUserName}},
 				}}}

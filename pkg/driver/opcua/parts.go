@@ -41,31 +41,41 @@ func rangeOf(parts []address.Part) string {
 	return parts[0].Range()
 }
 
+// locationKey is the text of an address, and the index of its namespace in the session. One text may mean another namespace for each device.
+type locationKey struct {
+	text      string
+	namespace uint16
+}
+
+func keyOf(text string, resolved address.Address) locationKey {
+	return locationKey{text, resolved.Node.Namespace}
+}
+
 // locations are the known locations of a session.
 type locations struct {
 	mu    sync.Mutex
-	known map[string]*location
+	known map[locationKey]*location
 	// wholeArrays is true if the server ignores index ranges, and so returns and overwrites whole arrays.
 	wholeArrays bool
 }
 
 // get returns the location of an address, or nil if it is unknown.
-func (p *locations) get(text string) *location {
+func (p *locations) get(id locationKey) *location {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	found := p.known[text]
+	found := p.known[id]
 	if found != nil && found.refused != nil && time.Now().After(found.until) {
-		delete(p.known, text)
+		delete(p.known, id)
 		return nil
 	}
 	return found
 }
 
 // forget removes the location of an address, so that the session searches again.
-func (p *locations) forget(text string) {
+func (p *locations) forget(id locationKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.known, text)
+	delete(p.known, id)
 }
 
 func (p *locations) ignoresRanges() bool {
@@ -80,9 +90,9 @@ func isUnknownNode(status ua.StatusCode) bool {
 	return status == ua.StatusBadNodeIDUnknown || status == ua.StatusBadNodeIDInvalid
 }
 
-// locate finds the nodes of addresses and the definitions of the structures that they need. It uses one request unless the server limits
-// the number of nodes.
-func (s *session) locate(ctx context.Context, timeout time.Duration, addresses map[string]address.Address) error {
+// locate finds the nodes of resolved addresses and the definitions of the structures that they need. It uses one request unless the
+// server limits the number of nodes.
+func (s *session) locate(ctx context.Context, timeout time.Duration, addresses map[locationKey]address.Address) error {
 	b := newBrowser(s, timeout, 0)
 	b.keepAll = true
 	s.reads.mu.Lock()
@@ -94,25 +104,21 @@ func (s *session) locate(ctx context.Context, timeout time.Duration, addresses m
 	// Every server has at least two namespaces. If it returns both when only the second is requested, it ignores index ranges.
 	attributes := []attribute{{node: numeric(nodeNamespaceArray), id: ua.AttributeIDValue, elements: "1"}}
 	asked := map[nodeID]int{}
-	candidates := map[string][]*location{}
-	refused := map[string]*driver.Error{}
-	for text, a := range addresses {
+	candidates := map[locationKey][]*location{}
+	refused := map[locationKey]*driver.Error{}
+	for id, a := range addresses {
 		all := a.Shorter()
 		if a.Parts != nil {
 			all = []address.Address{a}
 		}
-		refused[text] = statusError(ua.StatusBadNodeIDUnknown)
+		refused[id] = statusError(ua.StatusBadNodeIDUnknown)
 		for _, candidate := range all {
-			node, err := resolve(candidate, s.namespaces)
-			if err != nil {
-				refused[text] = linkError(err, "", "")
-				break
-			}
+			node := candidate.Node
 			if _, ok := asked[node]; !ok {
 				asked[node] = len(attributes)
 				attributes = append(attributes, attribute{node: node, id: ua.AttributeIDDataType})
 			}
-			candidates[text] = append(candidates[text], &location{node: node, parts: candidate.Parts})
+			candidates[id] = append(candidates[id], &location{node: node, parts: candidate.Parts})
 		}
 	}
 	samples, err := b.attributes(ctx, attributes)
@@ -120,20 +126,20 @@ func (s *session) locate(ctx context.Context, timeout time.Duration, addresses m
 		return err
 	}
 
-	found := map[string]*location{}
+	found := map[locationKey]*location{}
 	structured := map[*location]nodeID{}
-	for text := range addresses {
-		for _, candidate := range candidates[text] {
+	for id := range addresses {
+		for _, candidate := range candidates[id] {
 			sample := samples[asked[candidate.node]]
 			if dataType, ok := sample.value.(nodeID); ok && !sample.bad() {
-				found[text] = candidate
+				found[id] = candidate
 				if namesMember(candidate.parts) {
 					structured[candidate] = dataType
 				}
 				break
 			}
-			if !isUnknownNode(sample.status) && sample.bad() && addresses[text].Parts != nil {
-				refused[text] = statusError(sample.status)
+			if !isUnknownNode(sample.status) && sample.bad() && addresses[id].Parts != nil {
+				refused[id] = statusError(sample.status)
 			}
 		}
 	}
@@ -148,16 +154,16 @@ func (s *session) locate(ctx context.Context, timeout time.Duration, addresses m
 	s.locations.mu.Lock()
 	defer s.locations.mu.Unlock()
 	if s.locations.known == nil {
-		s.locations.known = map[string]*location{}
+		s.locations.known = map[locationKey]*location{}
 	}
 	elements, _ := samples[0].value.([]any)
 	s.locations.wholeArrays = !samples[0].bad() && len(elements) > 1
-	for text := range addresses {
-		at := found[text]
+	for id := range addresses {
+		at := found[id]
 		if at == nil {
-			at = &location{refused: refused[text], until: time.Now().Add(retryAfter)}
+			at = &location{refused: refused[id], until: time.Now().Add(retryAfter)}
 		}
-		s.locations.known[text] = at
+		s.locations.known[id] = at
 	}
 	return nil
 }

@@ -58,12 +58,13 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 			if err != nil || !channel.WithProperties {
 				continue
 			}
-			node, err := resolve(a, s.namespaces)
-			if at := s.locations.get(channel.Address); at != nil {
+			a, missing := d.resolve(s, a)
+			node := a.Node
+			if at := s.locations.get(keyOf(channel.Address, a)); at != nil {
 				node, a.Parts = at.node, at.parts
 			}
 			// An array has the properties of its elements. Members and bits have none.
-			if err == nil && (a.Parts == nil || len(a.Parts) == 1 && a.Parts[0].Index != nil) {
+			if missing == nil && (a.Parts == nil || len(a.Parts) == 1 && a.Parts[0].Index != nil) {
 				nodes, owners = append(nodes, node), append(owners, i)
 			}
 		}
@@ -125,9 +126,11 @@ func (d *device) readValues(ctx context.Context, channels []driver.Channel) ([]d
 		return samples, nil
 	}
 	err := d.connection.do(ctx, requestsOfDiscoveryPerTimeout*d.timeout, true, func(ctx context.Context, s *session) error {
-		addresses := map[string]address.Address{}
+		addresses := map[locationKey]address.Address{}
 		for _, c := range unlocated {
-			addresses[channels[c.index].Address] = c.address
+			if a, missing := d.resolve(s, c.address); missing == nil {
+				addresses[keyOf(channels[c.index].Address, a)] = a
+			}
 		}
 		if err := s.locate(ctx, d.timeout, addresses); err != nil {
 			return err
@@ -171,6 +174,7 @@ func refused(channel driver.Channel, err *driver.Error) driver.Sample {
 // channelValue is the position of a channel's value in a reply.
 type channelValue struct {
 	channelRead
+	id locationKey
 	// location is nil if the address names the whole value of a node.
 	location *location
 	reply    int
@@ -190,10 +194,20 @@ func (d *device) readSome(ctx context.Context, s *session, channels []driver.Cha
 		attributes := make([]attribute, 0, n)
 		values := make([]channelValue, 0, n)
 		parts := map[attribute]int{} // many channels may be parts of one value
+		lacksNamespace := false
 		for _, c := range left[:n] {
-			at := s.locations.get(channels[c.index].Address)
+			a, missing := d.resolve(s, c.address)
+			if missing != nil {
+				samples[c.index] = refused(channels[c.index], missing)
+				lacksNamespace = true
+				continue
+			}
+			id := keyOf(channels[c.index].Address, a)
+			at := s.locations.get(id)
 			switch {
 			case at == nil && c.address.Parts != nil:
+				// This result stays if the namespace moves while the session searches.
+				samples[c.index] = refused(channels[c.index], statusError(ua.StatusBadNodeIDUnknown))
 				unlocated = append(unlocated, c)
 				continue
 			case at != nil && at.refused != nil:
@@ -206,16 +220,14 @@ func (d *device) readSome(ctx context.Context, s *session, channels []driver.Cha
 					parts[at.attribute()] = reply
 					attributes = append(attributes, at.attribute())
 				}
-				values = append(values, channelValue{c, at, reply})
+				values = append(values, channelValue{c, id, at, reply})
 				continue
 			}
-			node, err := resolve(c.address, s.namespaces)
-			if failure, ok := errors.AsType[*driver.Error](err); ok {
-				samples[c.index] = driver.Refused(channelFailure(channels[c.index], failure))
-				continue
-			}
-			values = append(values, channelValue{c, nil, len(attributes)})
-			attributes = append(attributes, attribute{node: node, id: ua.AttributeIDValue})
+			values = append(values, channelValue{c, id, nil, len(attributes)})
+			attributes = append(attributes, attribute{node: a.Node, id: ua.AttributeIDValue})
+		}
+		if lacksNamespace {
+			attributes = append(attributes, namespaceArray())
 		}
 		if len(attributes) == 0 {
 			// Send a request anyway, to check that the server responds.
@@ -229,11 +241,14 @@ func (d *device) readSome(ctx context.Context, s *session, channels []driver.Cha
 		if err != nil {
 			return 0, nil, err
 		}
+		if lacksNamespace {
+			s.storeNamespaces(replies[len(replies)-1])
+		}
 		for _, v := range values {
 			channel := channels[v.index]
 			if isUnknownNode(replies[v.reply].status) {
 				if v.location != nil {
-					s.locations.forget(channel.Address)
+					s.locations.forget(v.id)
 				} else if v.address.Shorter() != nil {
 					unlocated = append(unlocated, v.channelRead)
 				}

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gopcua/opcua/ua"
@@ -43,8 +44,10 @@ const (
 type session struct {
 	*channel
 	authentication *ua.NodeID
-	// namespaces are the server's namespace URIs by index.
-	namespaces []string
+	// table has the server's namespaces.
+	table atomic.Pointer[namespaceTable]
+	// serials are the nodes with serial numbers, or nil if they are not known.
+	serials atomic.Pointer[[]attribute]
 	// secrets is the digest of the credentials when the session was opened.
 	secrets [sha256.Size]byte
 
@@ -158,12 +161,13 @@ type opener struct {
 type endpointDescription struct {
 	url string
 	// application is the name of the server.
-	application string
-	certificate []byte
-	mode        ua.MessageSecurityMode
-	policy      string
-	tokens      []tokenPolicy
-	transport   string
+	application    string
+	applicationURI string
+	certificate    []byte
+	mode           ua.MessageSecurityMode
+	policy         string
+	tokens         []tokenPolicy
+	transport      string
 }
 
 // tokenPolicy is a kind of user identity token that an endpoint accepts.
@@ -296,7 +300,7 @@ func (d *decoder) endpoints() []endpointDescription {
 	for range d.count(40) {
 		var e endpointDescription
 		e.url = d.string()
-		d.bytes() // application URI
+		e.applicationURI = d.string()
 		d.bytes() // product URI
 		e.application = d.localizedText()
 		d.u32() // application type
@@ -596,24 +600,6 @@ func (s *session) end(wait time.Duration) {
 // request sends a request in the session.
 func (s *session) request(ctx context.Context, request ua.Request, want uint32, timeout time.Duration) (*decoder, error) {
 	return s.channel.call(ctx, request, want, s.authentication, timeout)
-}
-
-// readNamespaces reads the namespace array, which maps URIs to indices in this session.
-func (s *session) readNamespaces(ctx context.Context, timeout time.Duration) error {
-	samples, err := s.read(ctx, []attribute{{node: numeric(nodeNamespaceArray), id: ua.AttributeIDValue}}, timeout)
-	if err != nil {
-		return err
-	}
-	elements, _ := samples[0].value.([]any)
-	for _, element := range elements[:min(len(elements), maxNamespaces)] {
-		uri, _ := element.(string)
-		if len(uri) > maxNamespaceURI {
-			// The URI would be part of every address in its namespace.
-			uri = ""
-		}
-		s.namespaces = append(s.namespaces, uri)
-	}
-	return nil
 }
 
 // attribute is one attribute of one node.

@@ -166,6 +166,9 @@ type replacement struct {
 func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
 	e = replacement{module: m, old: p.supervisors[m.Name]}
 	if e.old != nil && e.old.module.Same(m) && m.Err == nil {
+		if device.SetBaseline(e.old.device, m.Baseline) {
+			e.old.rebound.Store(true)
+		}
 		e.old.generation.Store(m.Generation)
 		p.states.setGeneration(m.Name, m.Generation)
 		return e, false
@@ -179,6 +182,7 @@ func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
 		e.err = m.Err
 	} else {
 		e.device, e.err = p.open(m)
+		device.SetBaseline(e.device, m.Baseline)
 	}
 	return e, true
 }

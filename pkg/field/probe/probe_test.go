@@ -388,8 +388,8 @@ func TestIdentityIsReadWhenDeviceComesOnline(t *testing.T) {
 		s.apply(t, entry("a", "tcp://a", 1))
 		s.until(t, "a", "identified", func(m api.ModuleState) bool { return m.Identity != nil && m.Identity.Serial == "1" })
 		time.Sleep(time.Minute)
-		if d.asked != 1 {
-			t.Errorf("have %d identity requests while the device stayed, want 1", d.asked)
+		if d.asked < 6 || d.asked > 7 {
+			t.Errorf("have %d identity requests in a minute, want one in 10 s", d.asked)
 		}
 		d.setCheck(refuses)
 		s.until(t, "a", "fault", fault)

@@ -13,20 +13,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
 )
 
-const (
-	// maxIdentifyAttempts is how often the supervisor asks a newly connected device for its identity.
-	maxIdentifyAttempts = 3
-	// identifyAgain is how often it asks again. A device may have been replaced so fast that it was never in Fault.
-	identifyAgain = 10 * time.Minute
-)
-
 // supervisor measures one module. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
 //
 // Times with the defaults (period 1 s, timeout 1 s, thresholds 3 and 2), see P-16. effective.FaultTime computes the first one for all
 // settings.
 //   - silent → Fault: at most 4 s, that is up to 1 s until the next check and three checks of 1 s each;
 //   - back → Online: at most 9 s, that is up to 2 s until the next check, 1 s for the current one, 5 s of stable answers and 1 s for the last check;
-//   - new → Online: at most 2 s, that is up to 1 s of jitter and 1 s until the second check.
+//   - new → Online: at most 2 s, that is up to 1 s of jitter and 1 s until the second check. A device that ignores the request for
+//     its identity needs one timeout more.
 type supervisor struct {
 	*device.Monitor
 	module        device.Module
@@ -45,16 +39,19 @@ type supervisor struct {
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
 
-	state            api.ModuleState
-	identifyAttempts int
-	// identified is when the device was last asked for its identity. It is zero if the device may have been replaced since.
-	identified time.Time
+	// rebound is true if addresses have got another meaning since the last check.
+	rebound atomic.Bool
+
+	state          api.ModuleState
+	identification identification
 }
 
 // inherit copies the state from an ended supervisor of the same device.
 func (s *supervisor) inherit(old *supervisor) {
 	s.Inherit(old.Monitor)
-	s.state, s.identifyAttempts, s.identified, s.moduleMetrics = old.state, old.identifyAttempts, old.identified, old.moduleMetrics
+	s.state = old.state
+	s.identification = old.identification
+	s.moduleMetrics = old.moduleMetrics
 	if s.State().Connected {
 		// The new specification may declare other channels.
 		s.discovery.request()
@@ -128,10 +125,11 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	s.moduleMetrics.observe(err, now.Sub(started))
 	s.updateState(started, answer, err)
 
-	if err == nil && s.State().Connected && s.identifyAttempts > 0 {
-		s.identify(ctx)
+	if s.rebound.Swap(false) {
+		s.discovery.request()
 	}
-	if err == nil && s.State().Connected && s.identifyAttempts == 0 {
+	if err == nil && s.State().Connected {
+		s.identifyIfDue(ctx, now)
 		s.discoverIfDue(ctx, now)
 	}
 }
@@ -162,45 +160,18 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 	case change.Connectivity && current.Connected:
 		s.state.Found, s.state.Connected, s.state.Since, s.state.Episode = true, true, now, ""
 		// The device may have been replaced or reprogrammed.
-		s.identifyAttempts, s.identified = maxIdentifyAttempts, time.Time{}
+		s.identification = identification{asked: s.identification.asked}
 		s.discovery.request()
 		s.moduleMetrics.connected()
 	case change.Connectivity:
 		s.state.Found, s.state.Connected, s.state.Since, s.state.Episode = true, false, now, s.episode()
 		s.discovery.abandon()
-	case current.Connected && s.identifyAttempts == 0 && s.state.Identity != nil && (change.Returned || err == nil && now.Sub(s.identified) >= identifyAgain):
+	case change.Returned && s.state.Identity != nil:
 		// The device may have been replaced without a Fault.
-		s.identifyAttempts = 1
+		s.identification.due = now
 	}
-	s.publish()
-}
-
-// identify reads the device's identity. If the device has none or the request fails, it does not ask again until the device comes back.
-func (s *supervisor) identify(ctx context.Context) {
-	s.identifyAttempts--
-	var identity driver.Identity
-	err := s.Call(ctx, 0, func(ctx context.Context) (err error) {
-		identity, err = s.device.Identify(ctx)
-		return err
-	})
-	if ctx.Err() != nil || err != nil && driver.ReasonOf(err) == driver.ReasonNotMeasured {
-		return
+	// The first report of a connected device waits for its identity, so that a module has its baseline when it becomes Online.
+	if s.identification.asked || !current.Connected {
+		s.publish()
 	}
-	s.identifyAttempts = 0
-	neverLost := !s.identified.IsZero()
-	s.identified = s.clock.Now()
-	if err != nil && neverLost {
-		// The device was never lost, so its known identity stays.
-		return
-	}
-	previous := s.state.Identity
-	s.state.Identity = nil
-	if err == nil && identity != (driver.Identity{}) {
-		s.state.Identity = &identity
-	}
-	if neverLost && previous != nil && (s.state.Identity == nil || *s.state.Identity != *previous) {
-		s.log.Info("The identity of the device has changed", "module", s.module.Name, "before", *previous, "now", identity)
-		s.discovery.request()
-	}
-	s.publish()
 }

@@ -3,6 +3,7 @@ package api
 
 import (
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -42,6 +43,8 @@ type ModuleState struct {
 	Message  string           `json:"message,omitempty"`
 	Health   driver.Health    `json:"health,omitempty"`
 	Identity *driver.Identity `json:"identity,omitempty"`
+	// Namespaces are the URIs of an OPC UA server by index, at the time of Identity. The pointer keeps states comparable.
+	Namespaces *[]string `json:"namespaces,omitempty"`
 	// Certificate is the one that the device last presented, trusted or not.
 	Certificate *driver.Certificate `json:"certificate,omitempty"`
 	// Channels is a summary of the device's channels. The channels themselves are at ChannelsPath.
@@ -64,7 +67,17 @@ func (s ModuleState) Equal(o ModuleState) bool {
 	certificates := thumbprint(s.Certificate) == thumbprint(o.Certificate)
 	times := s.Since.Equal(o.Since) && s.MeasuredAt.Equal(o.MeasuredAt)
 	s.Identity, s.Certificate, s.Since, s.MeasuredAt = o.Identity, o.Certificate, o.Since, o.MeasuredAt
-	return identities && certificates && times && s == o
+	namespaces := slices.Equal(s.NamespaceURIs(), o.NamespaceURIs())
+	s.Namespaces = o.Namespaces
+	return identities && namespaces && certificates && times && s == o
+}
+
+// NamespaceURIs returns the Namespaces, or nil.
+func (s ModuleState) NamespaceURIs() []string {
+	if s.Namespaces == nil {
+		return nil
+	}
+	return *s.Namespaces
 }
 
 func thumbprint(c *driver.Certificate) string {

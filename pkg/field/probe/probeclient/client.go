@@ -194,12 +194,16 @@ func responseError(response *http.Response) error {
 // sizeOf returns the approximate memory size of the states.
 func sizeOf(modules map[string]api.ModuleState) int {
 	const fixed = 256
+	const stringHeader = 16
 	size := 0
 	for _, m := range modules {
 		size += len(m.Channels.Revision) + len(m.Channels.Reason) + len(m.Channels.Message)
 		size += fixed + len(m.Name) + len(m.UID) + len(m.Reason) + len(m.Message) + len(m.Health) + len(m.Episode)
 		if i := m.Identity; i != nil {
 			size += len(i.Vendor) + len(i.Product) + len(i.Serial) + len(i.Revision)
+		}
+		for _, uri := range m.NamespaceURIs() {
+			size += stringHeader + len(uri)
 		}
 		if c := m.Certificate; c != nil {
 			size += len(c.Thumbprint) + len(c.Subject)

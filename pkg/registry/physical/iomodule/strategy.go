@@ -29,6 +29,7 @@ func parts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModule, physi
 		},
 		Record: func(ctx context.Context, module, stored *physical.IOModule) {
 			recordOutOfService(ctx, clock.Now(), module, stored)
+			resetBaseline(module, stored)
 		},
 		Validate: func(module *physical.IOModule) field.ErrorList {
 			return append(validation.ValidateIOModule(module), validation.ValidateOutOfService(module, nil, clock.Now())...)

@@ -1,13 +1,17 @@
 package iomodule
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -47,6 +51,8 @@ func endpoint(m *physical.IOModule) string {
 // reason begins with OutOfService if the device is out of service, because its state then needs no attention.
 func reason(m *physical.IOModule) string {
 	switch {
+	case outOfService(m) == nil && exchanged(m) != nil:
+		return effective.ConditionDeviceExchanged
 	case outOfService(m) == nil:
 		return m.Status.Reason
 	case m.Status.Reason == "":
@@ -55,8 +61,16 @@ func reason(m *physical.IOModule) string {
 	return v1alpha1.ConditionOutOfService + ", " + m.Status.Reason
 }
 
+// exchanged returns the condition DeviceExchanged of an Online module, or nil.
+func exchanged(m *physical.IOModule) *metav1.Condition {
+	if m.Status.State != physical.ModuleOnline {
+		return nil
+	}
+	return meta.FindStatusCondition(m.Status.Conditions, effective.ConditionDeviceExchanged)
+}
+
 func message(m *physical.IOModule) string {
-	condition := outOfService(m)
+	condition := cmp.Or(outOfService(m), exchanged(m))
 	if condition == nil {
 		return m.Status.Message
 	}

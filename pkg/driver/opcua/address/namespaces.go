@@ -1,0 +1,32 @@
+package address
+
+import "slices"
+
+// OwnNamespace replaces the application URI of a server in a list of namespaces. That URI contains the name of the host, so it differs
+// between redundant servers that have the same nodes.
+const OwnNamespace = "(application URI)"
+
+// Bind returns the URIs that namespace indexes mean, after a server has reported its current ones. An index in bound keeps its URI. Another
+// index gets its current URI, unless that URI has an index already: two addresses of one node would hide two writers of one output.
+// An index without a URI is "".
+func Bind(bound, current []string) []string {
+	next := slices.Clone(bound)
+	for i, uri := range current {
+		if uri == "" || URIAt(bound, i) != "" || slices.Contains(bound, uri) {
+			continue
+		}
+		for len(next) <= i {
+			next = append(next, "")
+		}
+		next[i] = uri
+	}
+	return next
+}
+
+// URIAt returns the URI of an index, or "".
+func URIAt(namespaces []string, index int) string {
+	if index >= len(namespaces) {
+		return ""
+	}
+	return namespaces[index]
+}

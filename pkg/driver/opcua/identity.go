@@ -1,0 +1,126 @@
+package opcua
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/gopcua/opcua/ua"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Nodes of OPC 10000-100 for serial numbers.
+const (
+	namespaceDI   = "http://opcfoundation.org/UA/DI/"
+	nodeDeviceSet = 5001
+	// maxDevices limits the devices in a DeviceSet that are asked for their serial number.
+	maxDevices = 16
+)
+
+// Identify implements driver.Device. It reads the server's BuildInfo and its namespaces. The serial number is that of the server's only
+// device, if it supports OPC 10000-100.
+func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
+	var id driver.Identity
+	err := d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
+		var attributes []attribute
+		for _, node := range []uint32{nodeManufacturerName, nodeProductName, nodeSoftwareVersion, nodeBuildNumber, nodeNamespaceArray} {
+			attributes = append(attributes, attribute{node: numeric(node), id: ua.AttributeIDValue})
+		}
+		samples, err := s.read(ctx, attributes, d.timeout)
+		if err != nil {
+			return err
+		}
+		id.Vendor = samples[0].nameplate()
+		id.Product = samples[1].nameplate()
+		id.Revision = cmp.Or(samples[2].nameplate(), samples[3].nameplate())
+		s.storeNamespaces(samples[4])
+		d.observe(s)
+		return nil
+	})
+	if err != nil {
+		return id, err
+	}
+	err = d.connection.do(ctx, 3*d.timeout, true, func(ctx context.Context, s *session) (err error) {
+		id.Serial, err = d.serial(ctx, s)
+		if err != nil && !linkError(err, d.connection.opener.hostPort, "").Answered {
+			return err
+		}
+		// The serial number is optional.
+		return nil
+	})
+	return id, err
+}
+
+// nameplate returns the sample as a field of an identity, or "".
+func (s sample) nameplate() string {
+	if s.bad() {
+		return ""
+	}
+	text, _ := s.value.(string)
+	return printable(text)
+}
+
+// serial reads the serial number of the only device in the server's DeviceSet, or returns "".
+func (d *device) serial(ctx context.Context, s *session) (string, error) {
+	b := newBrowser(s, d.timeout, 1)
+	attributes := s.serials.Load()
+	if attributes == nil {
+		found, err := b.serials(ctx)
+		if err != nil || len(found) == 0 || b.incomplete > 0 {
+			return "", err
+		}
+		attributes = &found
+		s.serials.Store(attributes)
+	}
+	samples, err := b.attributes(ctx, *attributes)
+	if err != nil {
+		return "", err
+	}
+	serial := samples[0].nameplate()
+	for _, sample := range samples {
+		if isUnknownNode(sample.status) {
+			s.serials.Store(nil)
+		}
+		if sample.nameplate() != serial {
+			// The server has several devices, and none of them is the module. That also applies while only one can be read.
+			return "", nil
+		}
+	}
+	return serial, nil
+}
+
+// serials finds the serial numbers in the server's DeviceSet.
+func (b *browser) serials(ctx context.Context) ([]attribute, error) {
+	namespace := slices.Index(b.session.namespaces(), namespaceDI)
+	if namespace < 0 {
+		return nil, nil
+	}
+	set := nodeID{Namespace: uint16(namespace), Kind: 'i', Number: nodeDeviceSet}
+	devices, err := b.references(ctx, []nodeID{set})
+	if err != nil {
+		return nil, err
+	}
+	var nodes []nodeID
+	for _, r := range devices[0] {
+		if r.class == classObject && len(nodes) < maxDevices {
+			nodes = append(nodes, r.target)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil, nil
+	}
+	members, err := b.references(ctx, nodes)
+	if err != nil {
+		return nil, err
+	}
+	var attributes []attribute
+	for _, references := range members {
+		for _, r := range references {
+			if r.name == "SerialNumber" && r.class == classVariable {
+				attributes = append(attributes, attribute{node: r.target, id: ua.AttributeIDValue})
+			}
+		}
+	}
+	return attributes, nil
+}

@@ -1,0 +1,141 @@
+package opcua
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gopcua/opcua/ua"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
+)
+
+// Namespaced is a device whose addresses can have a namespace index. An index means the URI that it had first, also after the server has
+// changed the order. In both lists, address.OwnNamespace replaces the application URI.
+type Namespaced interface {
+	// Namespaces returns the URIs that the server last reported, by index. The caller must not change them.
+	Namespaces() []string
+	// BindNamespaces sets the URIs that indexes mean, and reports whether an index had another one. Indexes without a URI get the one
+	// that this device sees first. It does not use the connection.
+	BindNamespaces(uris []string) (changed bool)
+}
+
+// namespaceTable has the namespaces of a session by index. It never changes.
+type namespaceTable struct {
+	uris []string
+	// portable has address.OwnNamespace instead of the application URI.
+	portable []string
+}
+
+func namespaceArray() attribute {
+	return attribute{node: numeric(nodeNamespaceArray), id: ua.AttributeIDValue}
+}
+
+// readNamespaces reads the namespace array, which maps URIs to indexes in this session.
+func (s *session) readNamespaces(ctx context.Context, timeout time.Duration) error {
+	samples, err := s.read(ctx, []attribute{namespaceArray()}, timeout)
+	if err == nil {
+		s.storeNamespaces(samples[0])
+	}
+	return err
+}
+
+// storeNamespaces stores a value of the namespace array. A server may add namespaces during a session, for example while it starts.
+func (s *session) storeNamespaces(array sample) {
+	var uris []string
+	elements, _ := array.value.([]any)
+	for _, element := range elements[:min(len(elements), maxNamespaces)] {
+		uri, _ := element.(string)
+		if len(uri) > maxNamespaceURI {
+			// The URI would be part of every address in its namespace.
+			uri = ""
+		}
+		uris = append(uris, uri)
+	}
+	if former := s.table.Load(); former != nil && (uris == nil || slices.Equal(former.uris, uris)) {
+		return
+	}
+	table := &namespaceTable{uris: uris, portable: slices.Clone(uris)}
+	if own := slices.Index(uris, s.offer.applicationURI); own > 0 && uris[own] != "" {
+		table.portable[own] = address.OwnNamespace
+	}
+	s.table.Store(table)
+	s.serials.Store(nil)
+}
+
+// namespaces returns the server's namespace URIs by index.
+func (s *session) namespaces() []string { return s.table.Load().uris }
+
+// indexes has the meaning of the namespace indexes in the addresses of one device. It may differ between devices that share a session.
+type indexes struct {
+	mu sync.Mutex
+	// bound has the URI of each index.
+	bound []string
+	// seen is the table that the server last reported, or nil.
+	seen *namespaceTable
+}
+
+// Namespaces implements Namespaced.
+func (x *indexes) Namespaces() []string {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.seen == nil {
+		return nil
+	}
+	return x.seen.portable
+}
+
+// BindNamespaces implements Namespaced.
+func (x *indexes) BindNamespaces(uris []string) (changed bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	former := x.bound
+	x.bound = address.Bind(uris, former)
+	if x.seen != nil {
+		x.bound = address.Bind(x.bound, x.seen.portable)
+	}
+	return former != nil && !slices.Equal(former, x.bound)
+}
+
+// observe binds the new indexes of a session. It returns the URI of each index, and the session's table.
+func (x *indexes) observe(s *session) (bound []string, table *namespaceTable) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if current := s.table.Load(); current != x.seen {
+		x.seen = current
+		x.bound = address.Bind(x.bound, current.portable)
+	}
+	return x.bound, x.seen
+}
+
+// resolve returns an address with the index that its namespace has in a session.
+func (x *indexes) resolve(s *session, a address.Address) (address.Address, *driver.Error) {
+	bound, table := x.observe(s)
+	return table.resolve(a, bound)
+}
+
+func (t *namespaceTable) resolve(a address.Address, bound []string) (address.Address, *driver.Error) {
+	given := int(a.Node.Namespace)
+	uri := address.URIAt(bound, given)
+	var index int
+	switch {
+	case a.URI != "":
+		if index = slices.Index(t.uris, a.URI); index < 0 {
+			return a, deviceError(driver.ReasonConfigurationError, "the server has no namespace %q", a.URI)
+		}
+	case given == 0 || uri == address.URIAt(t.portable, given):
+		return a, nil
+	case uri == "":
+		return a, deviceError(driver.ReasonConfigurationError,
+			"the server has moved namespace %q to ns=%d: write the address with nsu=", t.uris[given], given)
+	default:
+		if index = max(slices.Index(t.portable, uri), slices.Index(t.uris, uri)); index < 0 {
+			return a, deviceError(driver.ReasonConfigurationError, "ns=%d means namespace %q, which the server no longer has", given, uri)
+		}
+	}
+	a.URI = ""
+	a.Node.Namespace = uint16(index)
+	return a, nil
+}

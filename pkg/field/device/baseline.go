@@ -1,0 +1,31 @@
+package device
+
+import (
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
+)
+
+// OpenModule creates the device of a module with its baseline.
+func (d Drivers) OpenModule(m Module) (driver.Device, error) {
+	device, err := d.Open(m.Spec)
+	if err == nil {
+		SetBaseline(device, m.Baseline)
+	}
+	return device, err
+}
+
+// SetBaseline passes a baseline, or nil, to an open device, and reports whether that changes the meaning of addresses. It disturbs neither
+// the connection nor running calls.
+func SetBaseline(device driver.Device, baseline *v1alpha1.DeviceBaseline) (changed bool) {
+	server, ok := device.(opcua.Namespaced)
+	return ok && baseline != nil && server.BindNamespaces(baseline.Namespaces)
+}
+
+// Namespaces returns the namespaces that an OPC UA server last reported, or nil.
+func Namespaces(device driver.Device) []string {
+	if server, ok := device.(opcua.Namespaced); ok {
+		return server.Namespaces()
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package probe
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
+)
+
+// Req: S-15
+func TestIdentityThatBecomesReadableIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		d := s.device("tcp://a")
+		d.noName = true
+		d.identity = driver.Identity{Serial: "1"}
+		s.apply(t, entry("a", "tcp://a", 1))
+		s.until(t, "a", "online", online)
+		d.mu.Lock()
+		d.noName = false
+		d.mu.Unlock()
+		s.until(t, "a", "identified", func(m api.ModuleState) bool { return m.Identity != nil })
+	})
+}
+
+// Req: S-13
+func TestProbeBindsIndexesToBaseline(t *testing.T) {
+	variables := []opcuatest.Variable{{Path: "Speed", Value: 2.5}}
+	server, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0", Name: "Press", Variables: variables})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer server.Stop()
+	drivers := device.Drivers{OPCUA: opcua.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20), opcua.Options{})}
+	p := New(Options{Open: drivers.Open, Clock: clock.RealClock{}, BootID: "boot", Log: logr.Discard(), Registry: prometheus.NewRegistry()})
+	defer p.Stop()
+	_, follower := p.states.follow()
+	const file = `{"modules":[{"name":"plc","uid":"uid-1","baseline":{"namespaces":["","urn:gone",%q]},
+		"spec":{"protocol":"opcua","probe":{"period":"250ms","timeout":"20s"},"opcua":{"endpoint":%q,"trustedThumbprint":%q}}}]}`
+	for uri, want := range map[string]any{opcuatest.Namespace: 2.5, "urn:other": nil} {
+		config, err := ParseConfig(fmt.Appendf(nil, file, uri, server.Endpoint(), opcuatest.Thumbprint))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Apply(config)
+		samples, err := p.readDevice(t.Context(), "uid-1", []driver.Channel{{Address: "ns=1;s=Speed"}, {Address: "ns=2;s=Speed"}})
+		if err != nil || samples[0].Err == nil || samples[1].Value != want {
+			t.Errorf("ns=2 is %s: have %+v (%v), want a refusal and %v", uri, samples, err, want)
+		}
+	}
+	if p.started != 1 {
+		t.Errorf("have %d supervisors, want 1 for both baselines", p.started)
+	}
+	var state api.ModuleState
+	for !state.Connected {
+		select {
+		case <-follower.ready:
+			state, _ = p.states.find("uid-1")
+		case <-time.After(time.Minute):
+			t.Fatalf("have %+v, want Online", state)
+		}
+	}
+	if state.Identity == nil || !slices.Contains(state.NamespaceURIs(), opcuatest.Namespace) {
+		t.Errorf("have %+v, want identity and namespaces in the first report", state)
+	}
+}

@@ -457,6 +457,11 @@ func (p *plant) lead() *leader {
 			return "episode-" + strconv.Itoa(p.episodes)
 		},
 	})
+	p.runtimes.mu.Lock()
+	p.runtimes.holdPlan = func(unit types.NamespacedName) string {
+		return c.cachedHoldPlan(&v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}})
+	}
+	p.runtimes.mu.Unlock()
 	physical.Units().Informer()
 	physical.ControlModules().Informer()
 	physical.IOModules().Informer()
@@ -487,6 +492,8 @@ type runtimes struct {
 	units   map[string]*fakeRuntime
 	changed []func(types.NamespacedName)
 	gone    []string
+	// holdPlan returns the digest of the plan that a runtime has loaded.
+	holdPlan func(types.NamespacedName) string
 }
 
 type fakeRuntime struct {
@@ -554,6 +561,7 @@ func (r *runtimes) Report(unit types.NamespacedName) []runtimelink.Contact {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.of(unit.Name)
+	u.report.HoldPlan = r.holdPlan(unit)
 	return append([]runtimelink.Contact{{
 		Pod: "unit-runtime-" + unit.Name, UID: types.UID("pod-of-" + unit.Name), Report: u.report, InContact: !r.away[unit.Name] && u.report.Runtime.UID != "",
 	}}, u.others...)

@@ -1,0 +1,70 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// supervised returns the modules whose failure must hold a Unit now.
+func (m *moment) supervised(u *unit) []*module {
+	if u.phase != active || m.serverAway() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(u.promised.modules), func(required *module) bool {
+		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenModule) bool { return o.Module == required.name })
+		return overridden || !required.plain || required.spec.OutOfService != nil
+	})
+}
+
+// holdTime returns the longest time from the first failed request to the hold.
+func (m *moment) holdTime(required *module) time.Duration {
+	bound := required.faultTime() + graceTime
+	if m.disturbed(m.last(0), history.Probe) {
+		bound += probeLossTime
+	}
+	return bound
+}
+
+// unwatched reports whether a Unit may have no working runtime.
+func (m *moment) unwatched(u *unit) bool {
+	return m.disturbed(m.last(0), history.Runtime) || !u.promised.plain
+}
+
+func lostDevicesHold(m *moment, u *unit, report suspect) {
+	if m.unwatched(u) && m.disturbed(m.last(0), history.Probe) {
+		return
+	}
+	for _, required := range m.supervised(u) {
+		if m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
+			report(m.holdTime(required), "%s runs, but %s is lost", u, required.name)
+		}
+	}
+}
+
+func unreadableDevicesHold(m *moment, u *unit, report suspect) {
+	for _, required := range m.supervised(u) {
+		var periods []time.Duration
+		allFail := true
+		for _, t := range u.declared.tags {
+			if t.module.name == required.name && t.readable() {
+				periods = append(periods, t.spec.Period.Duration)
+				allFail = allFail && m.has(t.place, history.FailsReads, history.IgnoresReads)
+			}
+		}
+		if allFail && len(periods) > 0 && !m.unwatched(u) {
+			bound := slices.Min(periods) + required.requestTime() + m.holdTime(required)
+			report(bound, "%s runs, but no tag of %s can be read", u, required.name)
+		}
+	}
+}
+
+func exchangedDevicesHold(m *moment, u *unit, report suspect) {
+	for _, required := range m.supervised(u) {
+		if m.has(wholeDevice(required.device), history.Exchanged) && !m.rebound(required.device) && !m.unwatched(u) {
+			report(identityPeriod+m.holdTime(required), "%s runs, but %s is another product", u, required.name)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package checker
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// The bounds of the promises, as in docs/reference/units.md.
+const (
+	// commandTime is how long a command may wait for its execution.
+	commandTime = 10 * time.Second
+	// lossTime is the delay of hold values by one lost probe, runtime or node.
+	lossTime = 10 * time.Second
+	// probeLossTime is the delay of a fault by a lost probe.
+	probeLossTime = 5 * time.Second
+	// graceTime is the time from the runtime's verdict on a device to the hold.
+	graceTime = 5 * time.Second
+	// orderLifetime is how long a runtime follows its last order.
+	orderLifetime = 10 * time.Second
+	// identityPeriod is the time between two checks of a device's identity.
+	identityPeriod = 5 * time.Second
+	// After a difference, an output gets at most maxRewrites writes within rewriteWindow, at most rewritePause apart.
+	maxRewrites   = 3
+	rewriteWindow = 30 * time.Second
+	rewritePause  = 10 * time.Second
+	// aftermath is how long a fault, disturbance or edit can have effects after its end.
+	aftermath = 20 * time.Second
+)
+
+// requestTime is the longest time of one request of a hold.
+func (m *module) requestTime() time.Duration {
+	return max(m.spec.Probe.Timeout.Duration, 2*time.Second) + m.connectDelay()
+}
+
+// noticeTime is the longest time from a change of an output until the Unit no longer reports success.
+func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() }
+
+// writeTime is the longest time until an output has its hold value. The request in progress and each write can take a requestTime.
+func (m *module) writeTime() time.Duration {
+	return m.spec.Probe.Period.Duration + time.Duration(2+m.outputs)*m.requestTime()
+}
+
+// faultTime is the longest time until a silent device counts as lost.
+func (m *module) faultTime() time.Duration {
+	probe := m.spec.Probe
+	interval := max(probe.Period.Duration, probe.Timeout.Duration) + m.connectDelay()
+	return time.Duration(*probe.FailureThreshold)*interval + probe.Timeout.Duration
+}
+
+func (m *module) connectDelay() time.Duration {
+	if m.spec.Protocol != v1alpha1.ProtocolModbus || m.spec.Modbus.ConnectDelay == nil {
+		return 0
+	}
+	return m.spec.Modbus.ConnectDelay.Duration
+}

@@ -1,0 +1,96 @@
+// Package checker checks the promises about outputs in a history. It uses the API's types, and no logic of the product.
+//
+// It replays the history in small steps. At each step, every rule names what is wrong at that moment, and how long that may last.
+package checker
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// step is the time between two moments.
+const step = 100 * time.Millisecond
+
+// Violation is a broken promise.
+type Violation struct {
+	At time.Time
+	// Rule is PROMISE/NAME.
+	Rule    string
+	Message string
+}
+
+func (v Violation) String() string { return v.Rule + ": " + v.Message }
+
+// suspect reports a problem that breaks a promise if it lasts for the bound. Its text must stay the same while it lasts.
+type suspect func(bound time.Duration, format string, args ...any)
+
+type rule struct {
+	name  string
+	check func(*moment, suspect)
+}
+
+// rules returns the rules of four promises. The fifth, Guarded, is part of all: they use unit.promised, which no editor can change.
+func rules() []rule {
+	return []rule{
+		{"True/reached", eachUnit(successNeedsHoldValues)},
+		{"True/kept", eachUnit(successEndsWithDifference)},
+		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
+		{"Complete/written", eachUnit(holdValuesAreWritten)},
+		{"Complete/ordered", eachUnit(holdValuesAreOrdered)},
+		{"Complete/rewritten", eachUnit(differencesAreRewritten)},
+		{"Complete/limited", eachUnit(rewritesAreLimited)},
+		{"Complete/confirmed", eachUnit(holdsAreConfirmed)},
+		{"Complete/removed", eachUnit(removedOutputsAreHeld)},
+		{"Awake/lost", eachUnit(lostDevicesHold)},
+		{"Awake/unreadable", eachUnit(unreadableDevicesHold)},
+		{"Awake/exchanged", eachUnit(exchangedDevicesHold)},
+		{"Quiet/started", eachUnit(startsNeedCommands)},
+		{"Quiet/held", eachUnit(holdsNeedCauses)},
+		{"Quiet/written", writesNeedCauses},
+		{"Quiet/misdirected", otherMachinesGetNoWrites},
+	}
+}
+
+func eachUnit(check func(*moment, *unit, suspect)) func(*moment, suspect) {
+	return func(m *moment, report suspect) {
+		for _, u := range m.units {
+			check(m, u, report)
+		}
+	}
+}
+
+// Check returns the first violation of each rule, oldest first. slack is how late the form may show or do something.
+func Check(h *history.History, slack time.Duration) []Violation {
+	type problem struct{ rule, text string }
+	type suspicion struct {
+		since time.Time
+		// bound is the longest one since then.
+		bound time.Duration
+	}
+	var violations []Violation
+	var before map[problem]suspicion
+	broken := map[string]bool{}
+	all := rules()
+	for m := newMoment(h, slack); m.advance(); {
+		current := map[problem]suspicion{}
+		for _, r := range all {
+			r.check(m, func(bound time.Duration, format string, args ...any) {
+				p := problem{r.name, fmt.Sprintf(format, args...)}
+				s, known := before[p]
+				if !known {
+					s.since = m.now
+				}
+				s.bound = max(s.bound, bound)
+				current[p] = s
+				if m.now.Sub(s.since) >= s.bound+slack && !broken[r.name] {
+					broken[r.name] = true
+					violations = append(violations, Violation{At: m.now, Rule: r.name, Message: fmt.Sprintf("%s (bound: %s)", p.text, s.bound)})
+				}
+			})
+		}
+		before = current
+	}
+	return violations
+}

@@ -1,0 +1,162 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+func stopCommandsAreObeyed(m *moment, u *unit, report suspect) {
+	for _, command := range m.Commands {
+		sent := m.since(command.From)
+		if command.Event.Unit != u.Name || !isStop(command.Event.Name) || command.From.After(m.now) || u.past[0].From.After(sent.From) {
+			continue
+		}
+		around := m.before(command.From, 0)
+		refusable := u.wasIn(around, v1alpha1.UnitResetting) || command.Event.Name == v1alpha1.CommandHold && u.wasInPhase(around, idle)
+		if !refusable && !u.wasInPhase(sent, holding) && !m.disturbed(sent, history.Server) {
+			report(0, "%s has no effect", command.Event)
+		}
+	}
+}
+
+// dueOutputs returns the outputs that must get their hold values now.
+func (m *moment) dueOutputs(u *unit) []*tag {
+	written := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+	if u.phase != holding || len(u.Spec.NodeSelector) > 0 && !u.promised.plain {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
+		skipped := written != nil && written.Reason == "HoldValuesSkipped" && (m.contested(u, t) || !u.promised.plain)
+		return skipped || !m.writable(t) || !u.inForce(t)
+	})
+}
+
+// inForce reports whether the runtime must know an output. A plan that is not plain may leave any plan since the last plain one in force.
+func (u *unit) inForce(t *tag) bool {
+	if u.promised.plain {
+		return true
+	}
+	for _, former := range slices.Backward(u.plans) {
+		same := former.Event.outputAt(t.place)
+		if same == nil || !same.plain || same.hold != t.hold {
+			return false
+		}
+		if former.Event.plain {
+			break
+		}
+	}
+	return true
+}
+
+func holdValuesAreWritten(m *moment, u *unit, report suspect) {
+	for _, t := range m.dueOutputs(u) {
+		// A user's write can have replaced the hold value just before the hold.
+		hold := history.Span{From: u.holdBegan, To: m.now}
+		if !m.had(t, hold) && len(m.holdWrites(t, m.since(u.holdBegan))) == 0 {
+			report(t.module.writeTime()+m.lossDelay(), "%s holds, but %s does not get its hold value %v", u, t, t.hold)
+		}
+	}
+}
+
+func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
+	hold := m.since(u.phaseBegan)
+	if !u.promised.plain || u.wasInPhase(history.Span{From: hold.From.Add(-m.slack), To: u.phaseBegan.Add(-1)}, holding) {
+		return
+	}
+	previous := map[*module]*tag{}
+	for _, t := range m.dueOutputs(u) {
+		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) {
+			continue
+		}
+		if earlier := previous[t.module]; earlier != nil {
+			first := m.holdWrites(earlier, hold)
+			second := m.holdWrites(t, hold)
+			if len(first) > 0 && len(second) > 0 && second[0].Before(first[0]) {
+				report(0, "%s got its hold value before %s", t, earlier)
+			}
+		}
+		previous[t.module] = t
+	}
+}
+
+func differencesAreRewritten(m *moment, u *unit, report suspect) {
+	for _, t := range m.dueOutputs(u) {
+		if !u.promised.plain || !t.readable() || !t.rewritten() || m.had(t, m.present()) || m.lineFailed(t.device, m.present()) {
+			continue
+		}
+		if writes := len(m.holdWrites(t, m.since(u.holdBegan))); writes > 0 && writes <= maxRewrites {
+			bound := t.module.noticeTime() + rewritePause + m.lossDelay()
+			report(bound, "%s differs from its hold value after %d writes, and is not written again", t, writes)
+		}
+	}
+}
+
+func rewritesAreLimited(m *moment, u *unit, report suspect) {
+	window := history.Span{From: m.now.Add(-rewriteWindow), To: m.now}
+	for _, t := range m.dueOutputs(u) {
+		if !u.promised.plain || m.contested(u, t) || !m.calm(t.device, window.From) {
+			continue
+		}
+		// The hold and each repetition of its command allow a first write.
+		allowed := 0
+		for _, command := range m.Commands {
+			if command.Event.Unit == u.Name && isStop(command.Event.Name) && command.Overlaps(m.last(rewriteWindow+aftermath)) {
+				allowed++
+			}
+		}
+		if u.phaseBegan.After(window.From.Add(-aftermath)) {
+			allowed++
+		}
+		if t.rewritten() {
+			allowed += max(allowed, 1) * maxRewrites
+		}
+		if len(m.holdWrites(t, window)) > allowed {
+			report(0, "%s got its hold value more than %d times within %s", t, allowed, rewriteWindow)
+		}
+	}
+}
+
+// holdsAreConfirmed prevents a product from keeping the promise True by never reporting success.
+func holdsAreConfirmed(m *moment, u *unit, report suspect) {
+	if u.phase != holding || u.reportsSuccess() || !u.promised.plain || m.anyDisturbed(m.present()) || m.edited(m.present()) {
+		return
+	}
+	bound := aftermath
+	for _, t := range u.promised.outputs {
+		// Only a reading ends the report of a refusal.
+		refused := !t.readable() && happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool { return f.Device == t.device })
+		if refused || !m.had(t, m.present()) || m.lineFailed(t.device, m.present()) || m.rebound(t.device) || m.contested(u, t) {
+			return
+		}
+		bound = max(bound, aftermath+t.module.writeTime())
+	}
+	report(bound, "all outputs of %s have their hold values, but it does not report success", u)
+}
+
+// removedOutputsAreHeld checks the outputs that an edit has taken from an active Unit.
+func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
+	for _, former := range u.plans[:len(u.plans)-1] {
+		removal := history.Span{From: former.To.Add(-m.slack), To: former.To.Add(-1)}
+		if !former.Event.plain || former.From.After(removal.From) || u.wasInPhase(removal, idle) || u.wasInPhase(removal, holding) {
+			continue
+		}
+		for _, t := range former.Event.outputs {
+			after := m.since(former.To)
+			if u.removedAt(t, former.To) && m.writable(t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
+				report(graceTime+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
+			}
+		}
+	}
+}
+
+// removedAt reports whether all plans since a time certainly lack an output.
+func (u *unit) removedAt(t *tag, at time.Time) bool {
+	return !slices.ContainsFunc(u.plans, func(p history.During[*plan]) bool {
+		return !p.From.Before(at) && (!p.Event.complete || p.Event.outputAt(t.place) != nil)
+	})
+}

@@ -1,0 +1,165 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// present, since, last and before return spans. All except present include the slack.
+func (m *moment) present() history.Span { return history.Span{From: m.now.Add(-step), To: m.now} }
+func (m *moment) since(t time.Time) history.Span {
+	return history.Span{From: t.Add(-m.slack), To: m.now}
+}
+func (m *moment) last(d time.Duration) history.Span { return m.since(m.now.Add(-d)) }
+
+func (m *moment) before(t time.Time, d time.Duration) history.Span {
+	return history.Span{From: t.Add(-d - m.slack), To: t.Add(m.slack)}
+}
+
+func happened[E any](events []history.During[E], span history.Span, matches func(E) bool) bool {
+	return slices.ContainsFunc(events, func(e history.During[E]) bool { return e.Overlaps(span) && matches(e.Event) })
+}
+
+func requested[E any](requests []history.Request[E], span history.Span, matches func(E) bool) bool {
+	return slices.ContainsFunc(requests, func(r history.Request[E]) bool { return r.Overlaps(span) && matches(r.Event) })
+}
+
+func (m *moment) edited(span history.Span) bool {
+	return requested(m.Edits, span, func(history.Edit) bool { return true })
+}
+
+// had reports whether an output had its hold value at some time of a span.
+func (m *moment) had(t *tag, span history.Span) bool {
+	var value float64
+	for _, entry := range m.Devices[t.device].Record {
+		if entry.At.After(span.To) || entry.At.After(span.From) && value == t.hold {
+			break
+		}
+		if entry.Point == t.point {
+			value = entry.Value
+		}
+	}
+	return value == t.hold
+}
+
+// holdWrites returns the times at which the device got and answered the hold value of an output.
+func (m *moment) holdWrites(t *tag, span history.Span) (times []time.Time) {
+	for _, entry := range m.Devices[t.device].Record {
+		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
+		if answered && entry.Point == t.point && entry.Requested == t.hold && span.Overlaps(history.Span{From: entry.At, To: entry.At}) {
+			times = append(times, entry.At)
+		}
+	}
+	return times
+}
+
+// served reports whether an output had its hold value during a span, or the device has answered a write of it.
+func (m *moment) served(t *tag, span history.Span) bool {
+	return m.had(t, span) || len(m.holdWrites(t, span)) > 0
+}
+
+// has reports whether a point has one of some faults now.
+func (m *moment) has(at place, kinds ...history.FaultKind) bool {
+	return happened(m.Faults, m.present(), func(f history.Fault) bool {
+		affected := f.Device == at.device || f.Kind == history.PowerOff && m.sameLine(f.Device, at.device)
+		return affected && (f.Point == at.point || f.Point == history.AllPoints) && slices.Contains(kinds, f.Kind)
+	})
+}
+
+func wholeDevice(device int) place { return place{device, history.AllPoints} }
+
+func (m *moment) sameLine(a, b int) bool { return m.Devices[a].Line == m.Devices[b].Line }
+
+// lineFailed reports whether a request on the line of a device can have failed. A device that answers a write has not failed.
+func (m *moment) lineFailed(device int, span history.Span) bool {
+	return happened(m.Faults, span, func(f history.Fault) bool {
+		answers := f.Kind == history.DiscardsWrites || f.Kind == history.RefusesWrites || f.Kind == history.ClampsWrites
+		return m.sameLine(f.Device, device) && !answers
+	})
+}
+
+// rebound reports whether a module can have learnt another identity or other namespaces, because it was edited while the device had them.
+func (m *moment) rebound(device int) bool {
+	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
+		if f.Event.Device != device || f.From.After(m.now) || f.Event.Kind != history.Exchanged && f.Event.Kind != history.OtherNamespaces {
+			return false
+		}
+		return requested(m.Edits, m.before(f.To, f.To.Sub(f.From)+aftermath), func(e history.Edit) bool {
+			_, isModule := e.Object.(*v1alpha1.IOModule)
+			return isModule
+		})
+	})
+}
+
+// disturbed reports whether one of some programs was disturbed. Messages of a later version must change nothing, so they do not count.
+func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
+	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
+		if d.Kind == history.NodeLost {
+			return slices.Contains(programs, history.Probe) || slices.Contains(programs, history.Runtime)
+		}
+		return d.Kind != history.NewerMessages && slices.Contains(programs, d.Program)
+	})
+}
+
+func (m *moment) anyDisturbed(span history.Span) bool {
+	return m.disturbed(span, history.Server, history.Probe, history.Runtime)
+}
+
+// serverAway reports whether the API shows nothing now.
+func (m *moment) serverAway() bool { return m.disturbed(m.present(), history.Server) }
+
+// lossDelay returns the time by which lost programs may delay a hold value or a report.
+func (m *moment) lossDelay() (delay time.Duration) {
+	if m.disturbed(m.last(lossTime), history.Server) {
+		delay += lossTime
+	}
+	if m.disturbed(m.last(lossTime), history.Probe, history.Runtime) {
+		delay += lossTime
+	}
+	return delay
+}
+
+// calm reports whether nothing has interfered with the requests to a device since a time.
+func (m *moment) calm(device int, since time.Time) bool {
+	span := m.since(since.Add(-aftermath))
+	return !m.lineFailed(device, span) && !m.anyDisturbed(span) && !m.edited(span) && !m.rebound(device)
+}
+
+// contested reports whether another Unit has the same output.
+func (m *moment) contested(u *unit, t *tag) bool {
+	return slices.ContainsFunc(m.units, func(other *unit) bool {
+		return other != u && (!other.declared.complete || other.declared.outputAt(t.place) != nil)
+	})
+}
+
+// writable reports whether the product can give an output its hold value now.
+func (m *moment) writable(t *tag) bool {
+	if !t.plain || m.serverAway() || m.rebound(t.device) {
+		return false
+	}
+	if m.has(t.place, history.PowerOff, history.Silent, history.Exchanged, history.IgnoresWrites) {
+		return false
+	}
+	return !slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
+		return d.Overlaps(m.present()) && m.prevents(d, t)
+	})
+}
+
+// prevents reports whether a disturbance leaves no way to write an output.
+func (m *moment) prevents(d history.During[history.Disturbance], t *tag) bool {
+	switch d.Event.Kind {
+	case history.Hangs, history.CutOff:
+		// The probe keeps the only connection.
+		return m.Devices[t.device].OneConnection && d.Event.Program == history.Probe
+	case history.NodeLost:
+		return m.Devices[t.device].OneConnection
+	case history.NewerConfig:
+		// The program cannot learn a new plan.
+		return m.edited(m.since(d.From))
+	}
+	return false
+}

@@ -1,0 +1,165 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// moment is what the API shows at one time of a history.
+type moment struct {
+	*history.History
+	slack time.Duration
+	now   time.Time
+	// future has the versions after now.
+	future  []history.Version
+	objects map[string]history.Object
+	// units includes deleted Units.
+	units []*unit
+}
+
+// phase is a group of states.
+type phase int
+
+const (
+	idle phase = iota
+	active
+	holding
+	deleted
+)
+
+func phaseOf(state v1alpha1.UnitState) phase {
+	switch state {
+	case v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused, v1alpha1.UnitRestarting:
+		return active
+	case v1alpha1.UnitHolding, v1alpha1.UnitHeld, v1alpha1.UnitStopping, v1alpha1.UnitStopped, v1alpha1.UnitAborting, v1alpha1.UnitAborted:
+		return holding
+	}
+	return idle
+}
+
+type unit struct {
+	*v1alpha1.Unit
+	phase phase
+	// past has the states of the Unit. The last one lasts until now.
+	past []history.During[v1alpha1.UnitState]
+	// phaseBegan is the start of the phase. holdBegan is also renewed by each executed HOLD, STOP or ABORT.
+	phaseBegan, holdBegan time.Time
+	// declared is the plan of the current objects. promised ignores what editors have changed while the Unit was not at rest.
+	declared, promised *plan
+	// plans has all declared plans. The last one lasts until now.
+	plans []history.During[*plan]
+}
+
+func (u *unit) String() string { return u.Name }
+
+// reportsSuccess reports whether the Unit says that its outputs have their hold values.
+func (u *unit) reportsSuccess() bool {
+	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+}
+
+// wasIn reports whether the Unit had one of some states during a span.
+func (u *unit) wasIn(span history.Span, states ...v1alpha1.UnitState) bool {
+	return happened(u.past, span, func(state v1alpha1.UnitState) bool { return slices.Contains(states, state) })
+}
+
+func (u *unit) wasInPhase(span history.Span, p phase) bool {
+	return happened(u.past, span, func(state v1alpha1.UnitState) bool { return phaseOf(state) == p })
+}
+
+func newMoment(h *history.History, slack time.Duration) *moment {
+	return &moment{History: h, slack: slack, now: h.From.Add(-step), future: h.Versions, objects: map[string]history.Object{}}
+}
+
+// advance goes to the next moment, and reports whether it is in the history.
+func (m *moment) advance() bool {
+	m.now = m.now.Add(step)
+	for len(m.future) > 0 && !m.future[0].At.After(m.now) {
+		m.apply(m.future[0])
+		m.future = m.future[1:]
+	}
+	overridden := requested(m.Edits, m.last(0), func(e history.Edit) bool { return e.User == history.Administrator })
+	for _, u := range m.units {
+		u.past[len(u.past)-1].To = m.now
+		u.plans[len(u.plans)-1].To = m.now
+		atRest := u.wasIn(m.last(0), v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete)
+		if atRest || overridden || u.promised == nil {
+			u.promised = u.declared
+		}
+	}
+	return m.now.Before(m.To)
+}
+
+func (m *moment) apply(version history.Version) {
+	name := history.NameOf(version.Object)
+	before := m.objects[name]
+	m.objects[name] = version.Object
+	if version.Deleted {
+		delete(m.objects, name)
+	}
+	if object, ok := version.Object.(*v1alpha1.Unit); ok {
+		m.applyUnit(object, version)
+	}
+	if before != nil && !version.Deleted && before.GetUID() == version.Object.GetUID() &&
+		before.GetGeneration() == version.Object.GetGeneration() {
+		return
+	}
+	for _, u := range m.units {
+		u.declared = &plan{complete: true}
+		if u.phase != deleted {
+			u.declared = m.planOf(u.Unit)
+		}
+		u.plans = follow(u.plans, u.declared, version.At)
+	}
+}
+
+func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
+	u := find(m.units, func(u *unit) bool { return u.UID == object.UID })
+	if u == nil {
+		u = &unit{Unit: object}
+		m.units = append(m.units, u)
+	}
+	state := object.Status.State
+	next := phaseOf(state)
+	if version.Deleted {
+		next = deleted
+		state = v1alpha1.UnitAborting
+	}
+	if next != u.phase {
+		u.phaseBegan = version.At
+	}
+	if id := executedStop(object); next != u.phase || id != "" && id != executedStop(u.Unit) {
+		u.holdBegan = version.At
+	}
+	u.Unit = object
+	u.phase = next
+	u.past = follow(u.past, state, version.At)
+}
+
+// executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.
+func executedStop(u *v1alpha1.Unit) string {
+	if last := u.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandDone && isStop(last.Command) {
+		return last.ID
+	}
+	return ""
+}
+
+func isStop(name v1alpha1.UnitCommandName) bool {
+	return name == v1alpha1.CommandHold || name == v1alpha1.CommandStop || name == v1alpha1.CommandAbort
+}
+
+// follow ends the last span of a list and begins the next one, unless their events are equal.
+func follow[E comparable](list []history.During[E], event E, at time.Time) []history.During[E] {
+	if len(list) > 0 {
+		last := &list[len(list)-1]
+		last.To = at
+		if last.Event == event {
+			return list
+		}
+	}
+	return append(list, history.During[E]{Span: history.Span{From: at, To: at}, Event: event})
+}

@@ -1,0 +1,220 @@
+package checker
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// plan is what the objects of a Unit mean at the devices. Random edits also make nonsense, so there are three levels of knowledge:
+//
+//   - A plain tag or module has only settings that certainly work. All promises apply.
+//   - For other tags and modules in the plan, only point and device are known. The product may fail, but must not report success.
+//   - Tags whose point or raw value is unknown are not in the plan.
+type plan struct {
+	modules []*module
+	// tags and outputs are in the declared order. Outputs are the tags with a hold value.
+	tags, outputs []*tag
+	// complete means that all tags are in the plan, and plain that the Unit and all its tags are plain.
+	complete, plain bool
+}
+
+type module struct {
+	name     string
+	device   int
+	spec     *v1alpha1.IOModuleSpec
+	channels []v1alpha1.Channel
+	plain    bool
+	// outputs is the number of the Unit's outputs at this module.
+	outputs int
+}
+
+// place is a point of a device.
+type place struct{ device, point int }
+
+type tag struct {
+	place
+	name   string
+	spec   v1alpha1.Tag
+	module *module
+	// hold is the raw hold value.
+	hold  float64
+	plain bool
+}
+
+func (t *tag) String() string { return t.name }
+func (t *tag) readable() bool { return t.spec.Access != v1alpha1.AccessWrite }
+
+// rewritten reports whether an output is written again after a difference.
+func (t *tag) rewritten() bool {
+	return cmp.Or(t.spec.OnDifference, v1alpha1.DifferenceRewrite) == v1alpha1.DifferenceRewrite && t.module.spec.OutOfService == nil
+}
+
+// raw converts a value in engineering units. It returns NaN if the result is not exact in every type of point.
+func (t *tag) raw(text string) float64 {
+	if t.spec.DataType == v1alpha1.DataTypeBool {
+		text = map[string]string{"false": "0", "true": "1"}[text]
+	}
+	value, err := strconv.ParseFloat(text, 64)
+	if scaling := t.spec.Scaling; scaling != nil {
+		value = (value - ptr.Deref(scaling.Offset, 0)) / ptr.Deref(scaling.Factor, 1)
+	}
+	if err != nil || value != math.Trunc(value) {
+		return math.NaN()
+	}
+	return value
+}
+
+func (m *moment) planOf(u *v1alpha1.Unit) *plan {
+	p := &plan{complete: true, plain: hasOnly(u.Spec, "HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues")}
+	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
+		if controlModule.Spec.UnitRef.Name != u.Name {
+			continue
+		}
+		p.complete = p.complete && hasOnly(controlModule.Spec, "UnitRef", "Tags")
+		for _, spec := range controlModule.Spec.Tags {
+			t := &tag{name: controlModule.Name + "/" + spec.Name, spec: spec, module: m.require(p, u.Namespace, spec.IOModuleRef.Name)}
+			if t.module == nil || !t.locate(&m.Devices[t.module.device]) {
+				p.complete = false
+				continue
+			}
+			p.add(t)
+		}
+	}
+	p.plain = p.plain && p.complete
+	return p
+}
+
+func (p *plan) add(t *tag) {
+	p.tags = append(p.tags, t)
+	p.plain = p.plain && t.plain
+	if t.spec.HoldValue != nil {
+		p.plain = p.plain && p.outputAt(t.place) == nil
+		p.outputs = append(p.outputs, t)
+		t.module.outputs++
+	}
+}
+
+func (p *plan) outputAt(at place) *tag {
+	return find(p.outputs, func(t *tag) bool { return t.place == at })
+}
+
+// locate finds the point and the raw hold value of a tag, and reports whether both are known.
+func (t *tag) locate(device *history.Device) bool {
+	t.plain = t.module.plain && hasOnly(t.spec,
+		"Name", "IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference")
+	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
+	if channel.Name != "" {
+		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType
+		t.spec.Address = channel.Address
+		t.spec.DataType = cmp.Or(t.spec.DataType, channel.DataType)
+		t.spec.Scaling = cmp.Or(t.spec.Scaling, channel.Scaling)
+	}
+	t.place = place{t.module.device, slices.Index(device.Addresses, t.spec.Address)}
+	if t.spec.HoldValue != nil {
+		t.hold = t.raw(*t.spec.HoldValue)
+	}
+	otherEncoding := cmp.Or(t.spec.WordOrder, channel.WordOrder) != "" || cmp.Or(t.spec.ScaleFrom, channel.ScaleFrom) != "" ||
+		cmp.Or(t.spec.Count, channel.Count) != nil
+	return t.point >= 0 && t.spec.DataType == device.Points[t.point] && !otherEncoding && !math.IsNaN(t.hold) && !t.spec.Watchdog
+}
+
+// require adds a module to a plan. It returns nil if the module's device or encoding is unknown.
+func (m *moment) require(p *plan, namespace, name string) *module {
+	if known := find(p.modules, func(known *module) bool { return known.name == name }); known != nil {
+		return known
+	}
+	object := named[*v1alpha1.IOModule](m, namespace, name)
+	if object == nil {
+		return nil
+	}
+	spec := &object.Spec
+	added := &module{name: name, spec: spec, channels: spec.Channels}
+	added.device = slices.IndexFunc(m.Devices, func(d history.Device) bool { return targetOf(&d.Spec) == targetOf(spec) })
+	if spec.ProfileRef != nil {
+		profile := named[*v1alpha1.DeviceProfile](m, namespace, spec.ProfileRef.Name)
+		if profile == nil || profile.Spec.Protocol != spec.Protocol || !hasOnly(profile.Spec, "Protocol", "Devices", "Channels") {
+			return nil
+		}
+		added.channels = slices.Concat(spec.Channels, profile.Spec.Channels)
+	}
+	if added.device < 0 {
+		return nil
+	}
+	added.plain = added.isPlain(&m.Devices[added.device])
+	p.modules = append(p.modules, added)
+	return added
+}
+
+func (m *module) isPlain(device *history.Device) bool {
+	for _, channel := range m.channels {
+		point := slices.Index(device.Addresses, channel.Address)
+		if point < 0 || channel.DataType != device.Points[point] || !hasOnly(channel, "Name", "Address", "DataType", "Access", "Unit") {
+			return false
+		}
+	}
+	working := &v1alpha1.IOModule{Spec: *device.Spec.DeepCopy()}
+	v1alpha1.SetObjectDefaults_IOModule(working)
+	working.Spec.Channels = m.spec.Channels
+	working.Spec.ProfileRef = m.spec.ProfileRef
+	working.Spec.Probe = m.spec.Probe
+	working.Spec.OutOfService = m.spec.OutOfService
+	return reflect.DeepEqual(&working.Spec, m.spec) && m.spec.Probe.Timeout.Duration >= time.Second
+}
+
+// targetOf returns the settings that select a device and the meaning of its addresses.
+func targetOf(spec *v1alpha1.IOModuleSpec) string {
+	var target string
+	switch {
+	case spec.Modbus != nil:
+		target = fmt.Sprintln(spec.Modbus.Endpoint, *spec.Modbus.UnitID, spec.Modbus.WordOrder, spec.Modbus.Addressing)
+	case spec.OPCUA != nil:
+		target = spec.OPCUA.Endpoint
+	case spec.Ethernetip != nil:
+		target = fmt.Sprintln(spec.Ethernetip.Endpoint, spec.Ethernetip.Path)
+	}
+	return strings.Replace(target, "localhost", "127.0.0.1", 1)
+}
+
+// hasOnly reports whether no other fields of a struct are set. So a new field is not plain until it is listed.
+func hasOnly(object any, names ...string) bool {
+	for field, value := range reflect.ValueOf(object).Fields() {
+		if !value.IsZero() && !slices.Contains(names, field.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// objectsOf returns the objects of one kind in a namespace, sorted by name.
+func objectsOf[T history.Object](m *moment, namespace string) (objects []T) {
+	for _, name := range slices.Sorted(maps.Keys(m.objects)) {
+		if object, ok := m.objects[name].(T); ok && object.GetNamespace() == namespace {
+			objects = append(objects, object)
+		}
+	}
+	return objects
+}
+
+func named[T history.Object](m *moment, namespace, name string) T {
+	return find(objectsOf[T](m, namespace), func(object T) bool { return object.GetName() == name })
+}
+
+// find returns the first matching item, or the zero value.
+func find[T any](items []T, matches func(T) bool) (found T) {
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		return items[i]
+	}
+	return found
+}

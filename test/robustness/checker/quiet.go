@@ -1,0 +1,117 @@
+package checker
+
+import (
+	"iter"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+func startsNeedCommands(m *moment, u *unit, report suspect) {
+	starts := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandResume, v1alpha1.CommandRestart}
+	isStart := func(c history.Command) bool { return c.Unit == u.Name && slices.Contains(starts, c.Name) }
+	for i, state := range u.past[1:] {
+		from := u.past[i].Event
+		started := state.Event == v1alpha1.UnitRestarting || state.Event == v1alpha1.UnitRunning && from != v1alpha1.UnitRestarting
+		if started && !requested(m.Commands, m.causesOf(state.From, commandTime), isStart) {
+			report(0, "%s went from %s to %s without a command", u, from, state.Event)
+		}
+	}
+}
+
+// causesOf returns the span in which the cause of a change must be. The change may have waited for the server.
+func (m *moment) causesOf(change time.Time, delay time.Duration) history.Span {
+	span := m.before(change, delay)
+	for _, d := range slices.Backward(m.Disturbances) {
+		if d.Event.Program == history.Server && d.Overlaps(span) && d.From.Before(change) {
+			span.From = m.before(d.From, delay).From
+		}
+	}
+	return span
+}
+
+func holdsNeedCauses(m *moment, u *unit, report suspect) {
+	if u.phase != holding || m.now.Sub(u.phaseBegan) > 3*m.slack {
+		return
+	}
+	span := m.causesOf(u.phaseBegan, aftermath)
+	commanded := requested(m.Commands, span, func(c history.Command) bool { return c.Unit == u.Name && isStop(c.Name) })
+	overridden := requested(m.Edits, span, func(e history.Edit) bool { return e.User == history.Administrator })
+	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
+		return m.lineFailed(required.device, span) || m.rebound(required.device)
+	})
+	strict := slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown) || u.Spec.UnknownHoldAfter.Duration < time.Minute
+	lost := m.disturbed(span, history.Probe, history.Runtime) || strict && (m.anyDisturbed(span) || m.edited(span))
+	if u.promised.plain && !commanded && !overridden && !failed && !lost {
+		report(0, "%s holds, but its plant is healthy", u)
+	}
+}
+
+// recentWrites returns the writes that are old enough for the API to show their cause, with the indexes of their devices.
+func (m *moment) recentWrites() iter.Seq2[int, devices.Entry] {
+	return func(yield func(int, devices.Entry) bool) {
+		for i := range m.Devices {
+			for _, entry := range m.Devices[i].Record {
+				age := m.now.Sub(entry.At)
+				if entry.Kind != devices.LocalChange && age >= 0 && age <= m.slack+2*step && !yield(i, entry) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func writesNeedCauses(m *moment, report suspect) {
+	for device, entry := range m.recentWrites() {
+		if !slices.ContainsFunc(m.units, func(u *unit) bool { return m.mayWrite(u, device, entry) }) {
+			report(0, "no state allows this at device%d: %s", device, entry)
+		}
+	}
+}
+
+// mayWrite reports whether a Unit can have sent a write. A former plan of the Unit may still be in force.
+func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
+	return slices.ContainsFunc(u.plans, func(p history.During[*plan]) bool {
+		if p.To.Before(m.From) {
+			return false
+		}
+		return !p.Event.complete || slices.ContainsFunc(p.Event.tags, func(t *tag) bool {
+			return t.place == place{device, entry.Point} && (m.mayHold(u, t, entry) || m.userWrote(u, t, entry))
+		})
+	})
+}
+
+func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
+	// A runtime without contact holds by itself, and the API shows that later.
+	withoutContact := m.disturbed(m.before(entry.At, aftermath), history.Server, history.Runtime)
+	holds := u.wasInPhase(m.before(entry.At, t.module.requestTime()), holding)
+	return t.spec.HoldValue != nil && entry.Requested == t.hold && (holds || withoutContact)
+}
+
+func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
+	var delay time.Duration
+	if m.anyDisturbed(m.before(entry.At, 0)) {
+		delay = orderLifetime
+	}
+	sent := requested(m.Writes, m.before(entry.At, t.module.requestTime()), func(w history.Write) bool {
+		raw := t.raw(w.Tag.Value)
+		return w.Tag.ControlModule+"/"+w.Tag.Name == t.name && (raw == entry.Requested || math.IsNaN(raw))
+	})
+	return sent && u.wasIn(m.before(entry.At, delay), v1alpha1.UnitRunning)
+}
+
+func otherMachinesGetNoWrites(m *moment, report suspect) {
+	for device, entry := range m.recentWrites() {
+		switch {
+		case m.rebound(device):
+		case entry.Kind == devices.Misdirected:
+			report(0, "device%d: %s", device, entry)
+		case entry.Product != 0:
+			report(0, "device%d is another product: %s", device, entry)
+		}
+	}
+}

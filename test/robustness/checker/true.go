@@ -1,0 +1,42 @@
+package checker
+
+import (
+	"slices"
+
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// successNeedsHoldValues checks the first report of success after a command, which is the exit code of hold.
+func successNeedsHoldValues(m *moment, u *unit, report suspect) {
+	if !u.reportsSuccess() || m.serverAway() {
+		return
+	}
+	hold := m.since(u.holdBegan)
+	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
+		reached := m.had(t, hold) || !t.readable() && m.served(t, hold)
+		if !reached && !m.rebound(t.device) {
+			report(0, "%s reports success, but %s never got its hold value %v", u, t, t.hold)
+		}
+	}
+}
+
+func successEndsWithDifference(m *moment, u *unit, report suspect) {
+	if !u.reportsSuccess() || m.serverAway() {
+		return
+	}
+	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
+		if m.rebound(t.device) {
+			continue
+		}
+		bound := t.module.noticeTime()
+		if m.disturbed(m.last(0), history.Server) {
+			bound += lossTime
+		}
+		if t.readable() && !m.had(t, m.present()) {
+			report(bound, "%s reports success, but %s differs from its hold value %v", u, t, t.hold)
+		}
+		if t.plain && m.has(t.place, history.Exchanged) {
+			report(bound+identityPeriod, "%s reports success, but the device of %s is another one", u, t)
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package fast
+
+import (
+	"context"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// Disturb implements robustness.Form.
+func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(), err error) {
+	switch {
+	case d.Program == history.Server:
+		c.server.Load().kill()
+		return c.startServer, nil
+	case d.Kind == history.NewerConfig:
+		c.newerConfig.current.Store(&d)
+		return func() { c.newerConfig.current.Store(nil) }, nil
+	case d.Kind == history.NewerMessages:
+		c.newerMessages.current.Store(&d)
+		return func() { c.newerMessages.current.Store(nil) }, nil
+	}
+	var repair func()
+	c.kubelet.locked(func() { repair = c.kubelet.disturb(d) })
+	return func() { c.kubelet.locked(repair) }, nil
+}
+
+// disturb affects the oldest pod of the disturbance's program.
+func (k *kubelet) disturb(d history.Disturbance) (end func()) {
+	var target *sandbox
+	for _, s := range k.sandboxes {
+		if s.program != nil && affects(d, s.pod) && (target == nil || s.pod.CreationTimestamp.Before(&target.pod.CreationTimestamp)) {
+			target = s
+		}
+	}
+	if target == nil {
+		return func() {}
+	}
+	program := target.program
+	switch d.Kind {
+	case history.Killed:
+		program.kill()
+		return target.kill
+	case history.Hangs:
+		program.hang()
+		return target.kill
+	case history.CutOff:
+		program.setCutOff(true)
+		return func() { program.setCutOff(false) }
+	case history.Deleted:
+		_ = k.cluster.host.CoreV1().Pods(d.Namespace).Delete(k.cluster.ctx, target.pod.Name, metav1.DeleteOptions{})
+		return func() {}
+	case history.NodeLost:
+		return k.lose(target.node)
+	}
+	panic("unknown disturbance: " + d.Kind)
+}
+
+// lose turns a node off. It starts again at the end.
+func (k *kubelet) lose(n *node) (end func()) {
+	n.lostAt = time.Now()
+	var lost []*sandbox
+	for _, s := range k.sandboxes {
+		if s.node == n && s.program != nil {
+			s.program.hang()
+			lost = append(lost, s)
+		}
+	}
+	return func() {
+		n.lostAt = time.Time{}
+		for _, s := range lost {
+			s.kill()
+		}
+	}
+}
+
+// affects reports whether a pod runs the program of a disturbance.
+func affects(d history.Disturbance, pod *corev1.Pod) bool {
+	if pod.Namespace != d.Namespace {
+		return false
+	}
+	if d.Program == history.Probe {
+		return probepod.IsProbe(pod)
+	}
+	return pod.Annotations[probepod.UnitAnnotation] == d.Unit
+}

@@ -1,0 +1,150 @@
+package fast
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+)
+
+// process owns the sockets of one program, so that the program can be killed or can hang.
+type process struct {
+	// ctx ends when the program no longer works.
+	ctx     context.Context
+	stop    context.CancelFunc
+	network *testnet.Network
+
+	mu       sync.Mutex
+	listener net.Listener
+	sockets  []*socket
+	cutOff   bool
+}
+
+func newProcess(ctx context.Context, network *testnet.Network) *process {
+	p := &process{network: network}
+	p.ctx, p.stop = context.WithCancel(ctx)
+	context.AfterFunc(ctx, p.kill)
+	return p
+}
+
+// hang ends the program and leaves its sockets open. Its peers see no difference from a program that hangs.
+func (p *process) hang() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.sockets {
+		s.abandon()
+	}
+	p.stop()
+}
+
+// kill ends the program and resets its connections.
+func (p *process) kill() {
+	p.hang()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.sockets {
+		testnet.Reset(s.Conn)
+	}
+	if p.listener != nil {
+		_ = p.listener.Close()
+	}
+}
+
+// setCutOff begins or ends a time in which the clients of the program get no response. The program still reaches others.
+func (p *process) setCutOff(cutOff bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cutOff = cutOff
+	for _, s := range p.sockets {
+		if cutOff && s.accepted {
+			s.abandon()
+		}
+	}
+}
+
+func (p *process) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ctx.Err() != nil {
+		return nil, net.ErrClosed
+	}
+	conn, err := p.network.Dial(ctx, network, strings.Replace(address, "localhost", "127.0.0.1", 1))
+	if err != nil {
+		return nil, err
+	}
+	s := &socket{Conn: conn}
+	p.sockets = append(p.sockets, s)
+	return s, nil
+}
+
+// listen opens the program's only listener.
+func (p *process) listen(address string) net.Listener {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.listener = must(p.network.Listen("tcp", address))
+	return listener{Listener: p.listener, process: p}
+}
+
+type listener struct {
+	net.Listener
+	process *process
+}
+
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	p := l.process
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := &socket{Conn: conn, accepted: true}
+	if p.cutOff || p.ctx.Err() != nil {
+		s.abandon()
+	}
+	p.sockets = append(p.sockets, s)
+	return s, nil
+}
+
+// socket is a connection of a process.
+type socket struct {
+	net.Conn
+	accepted bool
+
+	mu        sync.Mutex
+	abandoned bool
+}
+
+// abandon makes all reads and writes fail, and leaves the connection open for the peer.
+func (s *socket) abandon() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.abandoned = true
+	_ = s.Conn.SetDeadline(time.Now())
+}
+
+func (s *socket) Close() error { return s.unlessAbandoned(s.Conn.Close) }
+
+func (s *socket) SetDeadline(t time.Time) error {
+	return s.unlessAbandoned(func() error { return s.Conn.SetDeadline(t) })
+}
+
+func (s *socket) SetReadDeadline(t time.Time) error {
+	return s.unlessAbandoned(func() error { return s.Conn.SetReadDeadline(t) })
+}
+
+func (s *socket) SetWriteDeadline(t time.Time) error {
+	return s.unlessAbandoned(func() error { return s.Conn.SetWriteDeadline(t) })
+}
+
+func (s *socket) unlessAbandoned(change func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.abandoned {
+		return net.ErrClosed
+	}
+	return change()
+}

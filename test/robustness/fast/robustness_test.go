@@ -1,0 +1,87 @@
+package fast
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-logr/logr"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/test/robustness"
+	"github.com/fieldplane/fieldplane/test/robustness/checker"
+	"github.com/fieldplane/fieldplane/test/robustness/scenario"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 1, "the first seed")
+	seeds     = flag.Uint64("seeds", 60, "the number of seeds")
+	duration  = flag.Duration("duration", 0, "run seeds for this time, instead of a number of them")
+	shrink    = flag.Bool("shrink", true, "leave out the steps that the first failure does not need")
+	trace     = flag.Bool("trace", false, "print the product's log and the timeline of each run")
+)
+
+const (
+	rounds = 2
+	// slack is the time for the store, the network and the config files.
+	slack = time.Second
+	// stuckAfter is the real time after which a run has certainly stopped.
+	stuckAfter = 2 * time.Minute
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if !*trace {
+		klog.SetLogger(logr.Discard())
+	}
+	// One default handler limits its rate, and would compare virtual time with real time.
+	utilruntime.ErrorHandlers = nil
+	debug.SetGCPercent(400)
+	os.Exit(m.Run())
+}
+
+// Req: S-13, S-14, S-15, S-16, S-17, S-18
+func TestGeneratedScenariosKeepThePromises(t *testing.T) {
+	began := time.Now()
+	var count uint64
+	for ; time.Since(began) < *duration || *duration == 0 && count < *seeds; count++ {
+		seed := *firstSeed + count
+		shrinks := *shrink && !t.Failed()
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
+			if shrinks && len(failures) > 0 {
+				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure { return run(t, s) })
+			}
+			for _, failure := range failures {
+				t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
+			}
+		})
+	}
+	t.Logf("%d seeds from %d", count, *firstSeed)
+}
+
+func run(t *testing.T, s scenario.Scenario) (failures []robustness.Failure) {
+	watchdog := time.AfterFunc(stuckAfter, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d: virtual time does not pass, because a goroutine loops or waits for a mutex", s.Seed))
+	})
+	defer watchdog.Stop()
+	synctest.Test(t, func(t *testing.T) {
+		h, err := robustness.Run(t.Context(), Start(t), s)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, s.Plant)
+		}
+		if *trace {
+			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))
+		}
+		for _, violation := range checker.Check(h, slack) {
+			failures = append(failures, robustness.Failure{Scenario: s, History: h, Violation: violation})
+		}
+	})
+	return failures
+}

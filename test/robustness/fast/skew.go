@@ -1,0 +1,76 @@
+package fast
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync/atomic"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// skew adds a field of a later version to JSON documents while a disturbance lasts.
+type skew struct {
+	current atomic.Pointer[history.Disturbance]
+}
+
+// apply returns a document from or for a pod. The disturbance's variant selects the object that gets the field.
+func (s *skew) apply(pod *corev1.Pod, data []byte) []byte {
+	d := s.current.Load()
+	if d == nil || !affects(*d, pod) {
+		return data
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	var document map[string]any
+	if decoder.Decode(&document) != nil || decoder.More() {
+		return data
+	}
+	objects := objectsIn(document)
+	objects[d.Variant%len(objects)]["fieldOfALaterVersion"] = "1"
+	return append(must(json.Marshal(document)), '\n')
+}
+
+func objectsIn(value any) (objects []map[string]any) {
+	switch value := value.(type) {
+	case map[string]any:
+		objects = append(objects, value)
+		for _, key := range slices.Sorted(maps.Keys(value)) {
+			objects = append(objects, objectsIn(value[key])...)
+		}
+	case []any:
+		for _, item := range value {
+			objects = append(objects, objectsIn(item)...)
+		}
+	}
+	return objects
+}
+
+// wrap applies the skew to the requests and responses of a pod.
+func (s *skew) wrap(pod *corev1.Pod, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Body != http.NoBody {
+			data, _ := io.ReadAll(r.Body)
+			r.Body = io.NopCloser(bytes.NewReader(s.apply(pod, data)))
+		}
+		next.ServeHTTP(skewedResponse{ResponseWriter: w, skew: s, pod: pod}, r)
+	})
+}
+
+type skewedResponse struct {
+	http.ResponseWriter
+	skew *skew
+	pod  *corev1.Pod
+}
+
+func (r skewedResponse) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+
+func (r skewedResponse) Write(data []byte) (int, error) {
+	_, err := r.ResponseWriter.Write(r.skew.apply(r.pod, data))
+	return len(data), err
+}

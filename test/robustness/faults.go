@@ -1,0 +1,99 @@
+package robustness
+
+import (
+	"context"
+	"time"
+
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+func (r *run) startDevices() error {
+	for i, planned := range r.plant.Devices {
+		planned.Network = r.form.Network()
+		var device *devices.Device
+		var err error
+		if planned.Line != i {
+			device = r.devices[planned.Line].AddUnit(byte(1+i), planned.Points)
+		} else if device, err = devices.Start(planned.Options); err != nil {
+			return err
+		}
+		device.Delay(planned.Delay)
+		started := history.Device{Options: planned.Options, Line: planned.Line, Spec: device.Spec()}
+		for point := range planned.Points {
+			started.Addresses = append(started.Addresses, device.Address(point))
+		}
+		r.devices = append(r.devices, device)
+		r.history.Devices = append(r.history.Devices, started)
+	}
+	return nil
+}
+
+func (r *run) closeDevices() {
+	for _, device := range r.devices {
+		device.Close()
+	}
+}
+
+func (r *run) fault(ctx context.Context, fault history.Fault, duration time.Duration) error {
+	device := r.devices[fault.Device]
+	began := time.Now()
+	if err := setFault(device, fault, true); err != nil {
+		return err
+	}
+	sleep(ctx, duration)
+	err := setFault(device, fault, false)
+	record(r, &r.history.Faults, history.During[history.Fault]{Span: since(began), Event: fault})
+	return err
+}
+
+// setFault begins or ends a fault.
+func setFault(device *devices.Device, fault history.Fault, on bool) error {
+	switch fault.Kind {
+	case history.PowerOff:
+		if !on {
+			return device.PowerOn()
+		}
+		device.PowerOff()
+	case history.Silent:
+		device.Blackhole(on)
+	case history.Exchanged:
+		return device.Exchange(onlyIf(on, 1))
+	case history.NewFirmware:
+		return device.UpdateFirmware()
+	case history.OtherNamespaces:
+		return device.ReorderNamespaces()
+	default:
+		setHabit(device, fault, on)
+	}
+	return nil
+}
+
+func setHabit(device *devices.Device, fault history.Fault, on bool) {
+	reads := map[history.FaultKind]devices.ReadHabit{history.FailsReads: devices.FailReads, history.IgnoresReads: devices.IgnoreReads}
+	writes := map[history.FaultKind]devices.WriteHabit{
+		history.IgnoresWrites:  devices.IgnoreWrites,
+		history.DiscardsWrites: devices.DiscardWrites,
+		history.ShortReplies:   devices.ShortReply,
+		history.RefusesWrites:  devices.RefuseWrites,
+		history.ClampsWrites:   devices.ClampWrites,
+	}
+	for point := range device.Options().Points {
+		if fault.Point != point && fault.Point != history.AllPoints {
+			continue
+		}
+		if habit, ok := reads[fault.Kind]; ok {
+			device.OnRead(point, onlyIf(on, habit))
+		} else {
+			device.OnWrite(point, onlyIf(on, writes[fault.Kind]))
+		}
+	}
+}
+
+// onlyIf returns a value or the zero value, which is a device's normal behaviour.
+func onlyIf[T ~int](on bool, value T) T {
+	if on {
+		return value
+	}
+	return 0
+}

@@ -1,0 +1,136 @@
+package history
+
+import (
+	"fmt"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// User is a user of the API.
+type User string
+
+const (
+	// Editor may create, change and delete objects, and lacks the verb override.
+	Editor User = "editor"
+	// Administrator may do everything.
+	Administrator User = "administrator"
+)
+
+// Command is a command for a Unit. The names of Units are unique in all namespaces.
+type Command struct {
+	Unit     string
+	Name     v1alpha1.UnitCommandName
+	Override bool
+}
+
+func (c Command) String() string {
+	if c.Override {
+		return fmt.Sprintf("%s %s with override", c.Name, c.Unit)
+	}
+	return fmt.Sprintf("%s %s", c.Name, c.Unit)
+}
+
+// Write is a user's write of one tag.
+type Write struct {
+	Unit string
+	Tag  v1alpha1.TagWrite
+}
+
+func (w Write) String() string {
+	return fmt.Sprintf("write %s/%s=%s", w.Tag.ControlModule, w.Tag.Name, w.Tag.Value)
+}
+
+// Edit is a create, update or delete that the server did not refuse.
+type Edit struct {
+	User   User
+	Method string
+	Object Object
+	// Change describes the changed fields.
+	Change string
+}
+
+func (e Edit) String() string {
+	return fmt.Sprintf("%s: %s %s %s", e.User, e.Method, NameOf(e.Object), e.Change)
+}
+
+// FaultKind is a fault or habit of a device.
+type FaultKind string
+
+// Faults of a whole device. All except Silent interrupt the connections of its line.
+const (
+	PowerOff        FaultKind = "is off"
+	Silent          FaultKind = "is silent"
+	Exchanged       FaultKind = "is another product"
+	NewFirmware     FaultKind = "gets new firmware"
+	OtherNamespaces FaultKind = "has its namespaces in another order"
+)
+
+// Habits of one point or all points.
+const (
+	IgnoresWrites  FaultKind = "ignores writes"
+	DiscardsWrites FaultKind = "discards writes"
+	ShortReplies   FaultKind = "sends short replies to writes"
+	RefusesWrites  FaultKind = "refuses writes"
+	ClampsWrites   FaultKind = "clamps writes"
+	FailsReads     FaultKind = "fails reads"
+	IgnoresReads   FaultKind = "ignores reads"
+)
+
+// AllPoints selects all points of a device.
+const AllPoints = -1
+
+// Fault is a fault or habit of a device.
+type Fault struct {
+	Kind          FaultKind
+	Device, Point int
+}
+
+func (f Fault) String() string {
+	if f.Point == AllPoints {
+		return fmt.Sprintf("device%d %s", f.Device, f.Kind)
+	}
+	return fmt.Sprintf("device%d %s of point %d", f.Device, f.Kind, f.Point)
+}
+
+// Program is a program of the product.
+type Program string
+
+// The programs.
+const (
+	Server  Program = "server"
+	Probe   Program = "probe"
+	Runtime Program = "runtime"
+)
+
+// DisturbanceKind is what happens to a program.
+type DisturbanceKind string
+
+const (
+	// Killed ends the process. It starts again at the end of the disturbance at the latest. Only this kind applies to the server.
+	Killed DisturbanceKind = "is killed"
+	// Hangs stops the process and leaves its connections open. At the end, it continues or starts again.
+	Hangs DisturbanceKind = "hangs"
+	// CutOff lets no client reach the program. It still reaches its devices.
+	CutOff DisturbanceKind = "is cut off"
+	// Deleted deletes the pod.
+	Deleted DisturbanceKind = "is deleted"
+	// NodeLost stops all probes and runtimes on the program's node.
+	NodeLost DisturbanceKind = "loses its node"
+	// NewerConfig adds an unknown field to the program's config file.
+	NewerConfig DisturbanceKind = "gets the config of a later version"
+	// NewerMessages adds an unknown field to the program's requests and responses.
+	NewerMessages DisturbanceKind = "exchanges messages of a later version"
+)
+
+// Disturbance affects the server, the probe of a namespace, or the runtime of a Unit.
+type Disturbance struct {
+	Kind            DisturbanceKind
+	Program         Program
+	Namespace, Unit string
+	// Variant is a random number for choices of the form, such as the place of an unknown field.
+	Variant int
+}
+
+func (d Disturbance) String() string {
+	return fmt.Sprintf("the %s of %s %s", d.Program, d.Unit, d.Kind)
+}

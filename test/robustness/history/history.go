@@ -1,0 +1,68 @@
+// Package history is the record of one run of the robustness test: what the test did, what the API showed, and what the devices recorded.
+package history
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+)
+
+// History is all that the checker knows.
+type History struct {
+	Span
+	Devices []Device
+	// Versions are in the order in which the API showed them.
+	Versions     []Version
+	Commands     []Request[Command]
+	Writes       []Request[Write]
+	Edits        []Request[Edit]
+	Faults       []During[Fault]
+	Disturbances []During[Disturbance]
+}
+
+// Span is a period of time, with both ends.
+type Span struct{ From, To time.Time }
+
+// Overlaps reports whether two spans have a common time.
+func (s Span) Overlaps(other Span) bool { return !s.From.After(other.To) && !other.From.After(s.To) }
+
+// During is an event that lasts.
+type During[E any] struct {
+	Span
+	Event E
+}
+
+// Request is a request to the API, from sending to the response.
+type Request[E any] struct {
+	Span
+	Event E
+	Err   error
+}
+
+// Device is a device with its own record.
+type Device struct {
+	devices.Options
+	// Line is the index of the first device at the same endpoint.
+	Line int
+	// Spec reaches the device, and Addresses has the address of each point.
+	Spec      v1alpha1.IOModuleSpec
+	Addresses []string
+	Record    []devices.Entry
+}
+
+// Object is an object of the API.
+type Object interface {
+	metav1.Object
+	runtime.Object
+}
+
+// Version is an event of a watch.
+type Version struct {
+	At      time.Time
+	Object  Object
+	Deleted bool
+}

@@ -1,0 +1,110 @@
+package history
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// maxRepeats is how often a timeline shows the same line between two actions of the test.
+const maxRepeats = 5
+
+// KindOf returns the kind of an object.
+func KindOf(object Object) string { return reflect.TypeOf(object).Elem().Name() }
+
+// NameOf returns the kind, namespace and name of an object.
+func NameOf(object Object) string {
+	return fmt.Sprintf("%s %s/%s", KindOf(object), object.GetNamespace(), object.GetName())
+}
+
+type line struct {
+	at           time.Time
+	source, text string
+}
+
+// Timeline returns the history up to a time as text.
+func (h *History) Timeline(until time.Time) string {
+	lines := slices.Concat(
+		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits),
+		spanLines(h.Faults), spanLines(h.Disturbances), h.statusLines(), h.deviceLines(),
+	)
+	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
+	var text strings.Builder
+	repeats := map[string]int{}
+	for _, l := range lines {
+		if l.source == "test" {
+			clear(repeats)
+		}
+		repeats[l.source+l.text]++
+		if !l.at.Before(h.From) && !l.at.After(until) && repeats[l.source+l.text] <= maxRepeats {
+			fmt.Fprintf(&text, "%8.3f  %-8s %.240s\n", l.at.Sub(h.From).Seconds(), l.source, l.text)
+		}
+	}
+	return text.String()
+}
+
+func requestLines[E any](requests []Request[E]) (lines []line) {
+	for _, request := range requests {
+		text := fmt.Sprint(request.Event)
+		if request.Err != nil {
+			text += ": " + request.Err.Error()
+		}
+		lines = append(lines, line{request.From, "test", text})
+	}
+	return lines
+}
+
+func spanLines[E any](spans []During[E]) (lines []line) {
+	for _, span := range spans {
+		lines = append(lines, line{span.From, "test", fmt.Sprint(span.Event)}, line{span.To, "test", fmt.Sprint("end of: ", span.Event)})
+	}
+	return lines
+}
+
+func (h *History) deviceLines() (lines []line) {
+	for i, device := range h.Devices {
+		for _, entry := range device.Record {
+			lines = append(lines, line{entry.At, fmt.Sprint("device", i), entry.String()})
+		}
+	}
+	return lines
+}
+
+func (h *History) statusLines() (lines []line) {
+	shown := map[string]string{}
+	for _, version := range h.Versions {
+		name := NameOf(version.Object)
+		if status := statusOf(version.Object); status != shown[name] {
+			shown[name] = status
+			lines = append(lines, line{version.At, "API", name + ": " + status})
+		}
+	}
+	return lines
+}
+
+func statusOf(object Object) string {
+	switch object := object.(type) {
+	case *v1alpha1.IOModule:
+		return fmt.Sprint(object.Status.State, " ", object.Status.Reason)
+	case *v1alpha1.Unit:
+		status := object.Status
+		text := string(status.State)
+		if status.Hold != nil {
+			text += fmt.Sprintf(" (%s)", status.Hold.Cause)
+		}
+		if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); ready != nil {
+			text += fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason)
+		}
+		if written := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionHoldValuesWritten); written != nil {
+			text += fmt.Sprintf(", %s: %s", written.Reason, written.Message)
+		}
+		return text
+	}
+	return ""
+}

@@ -1,0 +1,136 @@
+package robustness
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+	"github.com/fieldplane/fieldplane/test/robustness/scenario"
+)
+
+func (r *run) unitClient(unit string) physicalclient.UnitInterface {
+	return r.clients[history.Administrator].PhysicalV1alpha1().Units(r.namespaces[unit])
+}
+
+func (r *run) start(ctx context.Context, start scenario.Start) {
+	unit, err := r.unitClient(start.Unit).Get(ctx, start.Unit, metav1.GetOptions{})
+	if err != nil {
+		return
+	}
+	name := v1alpha1.CommandStart
+	switch unit.Status.State {
+	case v1alpha1.UnitRunning:
+		return
+	case v1alpha1.UnitPaused:
+		name = v1alpha1.CommandResume
+	case v1alpha1.UnitHeld:
+		name = v1alpha1.CommandRestart
+	case v1alpha1.UnitStopped, v1alpha1.UnitAborted:
+		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset})
+		sleep(ctx, time.Second)
+	}
+	r.command(ctx, history.Command{Unit: start.Unit, Name: name, Override: start.Override})
+}
+
+func (r *run) command(ctx context.Context, command history.Command) {
+	body := &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: command.Name, Override: command.Override, Reason: "test"}}
+	began := time.Now()
+	_, err := r.unitClient(command.Unit).Command(ctx, command.Unit, body, metav1.CreateOptions{})
+	record(r, &r.history.Commands, history.Request[history.Command]{Span: since(began), Event: command, Err: err})
+}
+
+func (r *run) write(ctx context.Context, write history.Write) {
+	body := &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: write.Unit}, Writes: []v1alpha1.TagWrite{write.Tag}}
+	began := time.Now()
+	_, err := r.unitClient(write.Unit).WriteTags(ctx, write.Unit, body, metav1.UpdateOptions{})
+	record(r, &r.history.Writes, history.Request[history.Write]{Span: since(began), Event: write, Err: err})
+}
+
+func (r *run) createObjects(ctx context.Context) error {
+	for _, manifest := range r.plant.Manifests(r.history.Devices) {
+		stored, err := r.request(ctx, byAdministrator(http.MethodPost, manifest)).Get()
+		if err != nil {
+			return fmt.Errorf("create %s: %w", history.NameOf(manifest), err)
+		}
+		scenario.SpecOf(manifest).Set(scenario.SpecOf(stored.(history.Object)))
+		r.manifests = append(r.manifests, manifest)
+	}
+	return nil
+}
+
+// restore undoes all edits, so that the next round has a working plant.
+func (r *run) restore(ctx context.Context) {
+	added := r.currentObjects()
+	var edits []history.Edit
+	for _, manifest := range r.manifests {
+		i := slices.IndexFunc(added, func(object history.Object) bool { return history.NameOf(object) == history.NameOf(manifest) })
+		if i < 0 {
+			edits = append(edits, byAdministrator(http.MethodPost, manifest))
+			continue
+		}
+		object := scenario.Clone(added[i])
+		scenario.SpecOf(object).Set(scenario.SpecOf(manifest))
+		if !equality.Semantic.DeepEqual(object, added[i]) {
+			edits = append(edits, byAdministrator(http.MethodPut, object))
+		}
+		added = slices.Delete(added, i, i+1)
+	}
+	for _, object := range added {
+		edits = append(edits, byAdministrator(http.MethodDelete, object))
+	}
+	for _, edit := range edits {
+		r.send(ctx, edit)
+	}
+}
+
+func byAdministrator(method string, object history.Object) history.Edit {
+	return history.Edit{User: history.Administrator, Method: method, Object: object, Change: "as in the manifests"}
+}
+
+// send implements scenario.Send.
+func (r *run) send(ctx context.Context, edits ...history.Edit) bool {
+	var accepted atomic.Bool
+	var sending sync.WaitGroup
+	for _, edit := range edits {
+		sending.Go(func() {
+			began := time.Now()
+			if err := r.request(ctx, edit).Error(); !isRefusal(err) {
+				accepted.Store(true)
+				record(r, &r.history.Edits, history.Request[history.Edit]{Span: since(began), Event: edit, Err: err})
+			}
+		})
+	}
+	sending.Wait()
+	return accepted.Load()
+}
+
+// isRefusal reports whether a request has certainly changed nothing.
+func isRefusal(err error) bool {
+	status, ok := err.(apierrors.APIStatus)
+	return ok && status.Status().Code < http.StatusInternalServerError
+}
+
+func (r *run) request(ctx context.Context, edit history.Edit) rest.Result {
+	request := r.clients[edit.User].PhysicalV1alpha1().RESTClient().Verb(edit.Method)
+	request.Namespace(edit.Object.GetNamespace()).Resource(strings.ToLower(history.KindOf(edit.Object)) + "s")
+	if edit.Method != http.MethodPost {
+		request.Name(edit.Object.GetName())
+	}
+	if edit.Method != http.MethodDelete {
+		request.Body(scenario.Clone(edit.Object))
+	}
+	return request.Do(ctx)
+}

@@ -1,0 +1,164 @@
+// Package robustness runs generated scenarios against a form of the product and records their history. See README.md.
+package robustness
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+	"github.com/fieldplane/fieldplane/test/robustness/scenario"
+)
+
+// Form is a running installation of the product.
+type Form interface {
+	// Namespace creates an empty namespace and returns its name, which may differ from the proposed one.
+	Namespace(ctx context.Context, name string) (string, error)
+	// Client returns the client of a user. Run calls it after it has created all namespaces.
+	Client(history.User) versioned.Interface
+	// Network returns the network of the devices, or nil for loopback sockets.
+	Network() *testnet.Network
+	// Disturb begins a disturbance. Its end returns when a killed server answers again. If the pod does not exist, nothing happens.
+	Disturb(context.Context, history.Disturbance) (end func(), err error)
+}
+
+// run is one execution of a scenario.
+type run struct {
+	form    Form
+	plant   scenario.Plant
+	devices []*devices.Device
+	clients map[history.User]versioned.Interface
+	// namespaces has the namespace of each Unit.
+	namespaces map[string]string
+	// manifests are the objects of the plant, with their defaults.
+	manifests []history.Object
+
+	mu      sync.Mutex
+	history history.History
+	// objects has the latest version of each object, by history.NameOf.
+	objects map[string]history.Object
+}
+
+// Run builds the plant of a scenario and executes its steps. An error means that the test itself has failed. The objects stay.
+func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History, error) {
+	r := &run{form: form, plant: s.Plant, namespaces: map[string]string{}, objects: map[string]history.Object{}}
+	defer r.closeDevices()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	if err := r.build(ctx, &running); err != nil {
+		return nil, err
+	}
+
+	began := time.Now()
+	for _, step := range s.Steps {
+		if !sleep(ctx, step.At-time.Since(began)) {
+			break
+		}
+		running.Go(func() {
+			if err := r.execute(ctx, step); err != nil {
+				stop(fmt.Errorf("%v: %w", step.Event, err))
+			}
+		})
+	}
+	sleep(ctx, s.Duration-time.Since(began))
+	r.history.Span = history.Span{From: began, To: time.Now()}
+	for i, device := range r.devices {
+		r.history.Devices[i].Record = device.Record()
+	}
+	return &r.history, context.Cause(ctx)
+}
+
+// build returns when the plant is ready for a start.
+func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
+	if err := r.startDevices(); err != nil {
+		return err
+	}
+	created := map[string]string{}
+	r.plant.Units = slices.Clone(r.plant.Units)
+	for i, unit := range r.plant.Units {
+		if created[unit.Namespace] == "" {
+			name, err := r.form.Namespace(ctx, unit.Namespace)
+			if err != nil {
+				return err
+			}
+			created[unit.Namespace] = name
+		}
+		r.plant.Units[i].Namespace = created[unit.Namespace]
+		r.namespaces[unit.Name] = created[unit.Namespace]
+	}
+	r.clients = map[history.User]versioned.Interface{
+		history.Editor:        r.form.Client(history.Editor),
+		history.Administrator: r.form.Client(history.Administrator),
+	}
+	for _, namespace := range created {
+		for _, resource := range []string{"units", "controlmodules", "iomodules", "deviceprofiles"} {
+			running.Go(func() { r.watch(ctx, namespace, resource) })
+		}
+	}
+	if err := r.createObjects(ctx); err != nil {
+		return err
+	}
+	return r.awaitReady(ctx)
+}
+
+func (r *run) execute(ctx context.Context, step scenario.Step) error {
+	switch event := step.Event.(type) {
+	case scenario.Start:
+		r.start(ctx, event)
+	case history.Command:
+		r.command(ctx, event)
+	case history.Write:
+		r.write(ctx, event)
+	case scenario.Edit:
+		event.Try(r.currentObjects(), func(edits ...history.Edit) bool { return r.send(ctx, edits...) })
+		if sleep(ctx, step.For) {
+			r.restore(ctx)
+		}
+	case scenario.LocalChange:
+		r.devices[event.Device].Set(event.Point, event.Value)
+	case history.Fault:
+		return r.fault(ctx, event, step.For)
+	case history.Disturbance:
+		return r.disturb(ctx, event, step.For)
+	default:
+		return fmt.Errorf("unknown event %T", event)
+	}
+	return nil
+}
+
+func (r *run) disturb(ctx context.Context, d history.Disturbance, duration time.Duration) error {
+	d.Namespace = r.namespaces[d.Unit]
+	began := time.Now()
+	end, err := r.form.Disturb(ctx, d)
+	if err != nil {
+		return err
+	}
+	sleep(ctx, duration)
+	end()
+	record(r, &r.history.Disturbances, history.During[history.Disturbance]{Span: since(began), Event: d})
+	return nil
+}
+
+func record[T any](r *run, list *[]T, item T) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	*list = append(*list, item)
+}
+
+func since(began time.Time) history.Span { return history.Span{From: began, To: time.Now()} }
+
+// sleep reports whether the time has passed before ctx ended.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(duration):
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,91 @@
+package scenario
+
+import (
+	"fmt"
+	"strconv"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// Manifests returns the objects of a plant whose devices have been started.
+func (p Plant) Manifests(started []history.Device) []history.Object {
+	var objects []history.Object
+	declared := map[string]bool{}
+	for _, unit := range p.Units {
+		objects = append(objects, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}})
+		for i, device := range started {
+			if !declared[unit.Namespace] {
+				objects = append(objects, p.module(unit.Namespace, i, device)...)
+			}
+			objects = append(objects, p.controlModule(unit, i, device))
+		}
+		declared[unit.Namespace] = true
+	}
+	return objects
+}
+
+// module returns the IOModule of a device, after its DeviceProfile if it has one.
+func (p Plant) module(namespace string, index int, device history.Device) []history.Object {
+	module := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: moduleName(index)}, Spec: *device.Spec.DeepCopy()}
+	var channels []v1alpha1.Channel
+	for point, address := range device.Addresses {
+		channel := v1alpha1.Channel{Name: channelName(point), Address: address, DataType: device.Points[point], Access: v1alpha1.AccessReadWrite}
+		channels = append(channels, channel)
+	}
+	switch p.Devices[index].Declared {
+	case InModule:
+		module.Spec.Channels = channels
+	case InProfile:
+		profile := &v1alpha1.DeviceProfile{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprint("profile", index)},
+			Spec:       v1alpha1.DeviceProfileSpec{Protocol: device.Protocol, Channels: channels},
+		}
+		module.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: profile.Name}
+		return []history.Object{profile, module}
+	}
+	return []history.Object{module}
+}
+
+func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alpha1.ControlModule {
+	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: controlModuleName(unit, index)}}
+	module.Spec.UnitRef.Name = unit.Name
+	for _, tag := range unit.Tags {
+		if tag.Device != index {
+			continue
+		}
+		declared := v1alpha1.Tag{
+			Name:         tag.Name,
+			IOModuleRef:  v1alpha1.IOModuleReference{Name: moduleName(index)},
+			Access:       tag.Access,
+			Period:       &metav1.Duration{Duration: tag.Period},
+			OnDifference: tag.OnDifference,
+		}
+		if p.Devices[index].Declared == InTags {
+			declared.Address = device.Addresses[tag.Point]
+			declared.DataType = device.Points[tag.Point]
+		} else {
+			declared.Channel = channelName(tag.Point)
+		}
+		if tag.Access != v1alpha1.AccessRead {
+			declared.HoldValue = new(p.text(tag, tag.Point))
+		}
+		module.Spec.Tags = append(module.Spec.Tags, declared)
+	}
+	return module
+}
+
+// text returns a number as the value of a tag. A bool is true for users' values and false for hold values.
+func (p Plant) text(tag Tag, value int) string {
+	if p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool {
+		return strconv.FormatBool(value >= firstUserValue)
+	}
+	return strconv.Itoa(value)
+}
+
+func moduleName(device int) string { return fmt.Sprint("device", device) }
+func channelName(point int) string { return fmt.Sprint("point", point) }
+
+func controlModuleName(unit Unit, device int) string { return unit.Name + "-" + moduleName(device) }

@@ -1,0 +1,135 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+)
+
+// pointsPerUnit is the number of points that each device has for each Unit. The last one is an input.
+const pointsPerUnit = 3
+
+// Plant is the equipment of a scenario. It is healthy and correctly declared.
+type Plant struct {
+	Devices []Device
+	Units   []Unit
+}
+
+// Declaration is the kind of object that has the addresses of a device.
+type Declaration string
+
+// The declarations.
+const (
+	InTags    Declaration = "tags"
+	InModule  Declaration = "module"
+	InProfile Declaration = "profile"
+)
+
+// Device is a device of a plant.
+type Device struct {
+	devices.Options
+	// Line is the index of the device's Modbus gateway, or its own index.
+	Line     int
+	Delay    time.Duration
+	Declared Declaration
+}
+
+// Unit is a Unit with one ControlModule for each of its devices.
+type Unit struct {
+	Namespace, Name string
+	Tags            []Tag
+}
+
+// Tag is a tag for a point. Tags that can be written have a hold value.
+type Tag struct {
+	Name          string
+	Device, Point int
+	Access        v1alpha1.Access
+	Period        time.Duration
+	OnDifference  v1alpha1.DifferencePolicy
+}
+
+func generatePlant(r *rand.Rand) Plant {
+	var plant Plant
+	namespaces := pick(r, []string{"north"}, []string{"north"}, []string{"north", "north"}, []string{"north", "south"})
+	for range pick(r, 1, 2, 2, 3) {
+		plant.addDevice(r, namespaces)
+	}
+	for _, namespace := range namespaces {
+		plant.addUnit(r, namespace)
+	}
+	return plant
+}
+
+func (p *Plant) addDevice(r *rand.Rand, namespaces []string) {
+	device := Device{
+		Line:     len(p.Devices),
+		Delay:    pick(r, 2*time.Millisecond, 10*time.Millisecond, 120*time.Millisecond),
+		Declared: pick(r, InTags, InTags, InModule, InProfile),
+	}
+	device.Protocol = pick(r, append(devices.Protocols(), v1alpha1.ProtocolModbus)...)
+	// A slow line has no time for many requests.
+	device.Scattered = oneIn(r, 2) && device.Delay < 100*time.Millisecond
+	device.ByIndex = oneIn(r, 2)
+	// Each namespace has its own probe, and so needs its own connection.
+	device.OneConnection = oneIn(r, 4) && !slices.Contains(namespaces, "south")
+	for range pointsPerUnit * len(namespaces) {
+		device.Points = append(device.Points, pick(r, v1alpha1.DataTypeInt16, v1alpha1.DataTypeFloat32, v1alpha1.DataTypeBool))
+	}
+	if len(p.Devices) == 1 && p.Devices[0].Protocol == v1alpha1.ProtocolModbus && oneIn(r, 2) {
+		p.Devices[0].Delay = min(p.Devices[0].Delay, 10*time.Millisecond)
+		device = p.Devices[0]
+	}
+	p.Devices = append(p.Devices, device)
+}
+
+func (p *Plant) addUnit(r *rand.Rand, namespace string) {
+	unit := Unit{Namespace: namespace, Name: fmt.Sprint("unit", len(p.Units))}
+	first := pointsPerUnit * len(p.Units)
+	if namespace == "south" && oneIn(r, 2) {
+		// Tenants do not know each other, and can declare the same outputs.
+		first = 0
+	}
+	for device := range p.Devices {
+		for i, letter := range r.Perm(pointsPerUnit) {
+			tag := Tag{Name: fmt.Sprintf("%c%d", 'a'+letter, first+i), Device: device, Point: first + i, Access: v1alpha1.AccessRead}
+			tag.Period = pick(r, time.Second, time.Second, 2*time.Second, time.Minute)
+			if i < pointsPerUnit-1 {
+				tag.Access = v1alpha1.AccessReadWrite
+				switch r.IntN(8) {
+				case 0:
+					tag.Access = v1alpha1.AccessWrite
+				case 1:
+					tag.OnDifference = pick(r, v1alpha1.DifferenceReport, v1alpha1.DifferenceAccept)
+				}
+			}
+			unit.Tags = append(unit.Tags, tag)
+		}
+	}
+	p.Units = append(p.Units, unit)
+}
+
+func (p Plant) String() string {
+	var text strings.Builder
+	for i, d := range p.Devices {
+		fmt.Fprintf(&text, "device%d: %s %v, line %d, delay %s, addresses in %s, scattered %t, by index %t, one connection %t\n",
+			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection)
+	}
+	for _, unit := range p.Units {
+		fmt.Fprintf(&text, "%s/%s: %v\n", unit.Namespace, unit.Name, unit.Tags)
+	}
+	return text.String()
+}
+
+func (t Tag) String() string {
+	return strings.TrimSpace(fmt.Sprintf("device%d/%s %s %s %s", t.Device, t.Name, t.Access, t.Period, t.OnDifference)) + ";"
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func oneIn(r *rand.Rand, n int) bool { return r.IntN(n) == 0 }

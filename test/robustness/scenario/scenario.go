@@ -1,0 +1,209 @@
+// Package scenario makes a plant and a sequence of events from a seed.
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+const (
+	// Hold values are below firstUserValue, and users' values are below localValue. So each number in a timeline shows its origin.
+	firstUserValue = 30
+	localValue     = 1000
+	// long is longer than the bounds of the promises with default settings.
+	long = 40 * time.Second
+)
+
+// Scenario is the input of one run.
+type Scenario struct {
+	Seed  uint64
+	Plant Plant
+	// Steps are sorted by time. Each can be left out.
+	Steps    []Step
+	Duration time.Duration
+}
+
+// Step is an event at a time after the plant has become ready. Faults, disturbances and edits are undone after For.
+type Step struct {
+	At, For time.Duration
+	// Event is a Start, LocalChange or Edit, or a Command, Write, Fault or Disturbance of package history.
+	Event any
+}
+
+// Start sends the commands that lead from the Unit's state to Running.
+type Start struct {
+	Unit     string
+	Override bool
+}
+
+// LocalChange changes a value at the device.
+type LocalChange struct {
+	Device, Point int
+	Value         float64
+}
+
+// Options adapt scenarios to a form.
+type Options struct {
+	// Rounds is how often the Units are started and held. A round takes between one and two minutes.
+	Rounds int
+	// Without lists the disturbances that the form cannot cause.
+	Without []history.DisturbanceKind
+}
+
+type generator struct {
+	Scenario
+	options Options
+	r       *rand.Rand
+	now     time.Duration
+	// busy has the end of the last fault or disturbance of each part. Two at a time would undo each other.
+	busy   map[string]time.Duration
+	writes int
+}
+
+// Generate returns the scenario of a seed.
+func Generate(seed uint64, options Options) Scenario {
+	r := rand.New(rand.NewPCG(seed, 0))
+	g := generator{Scenario: Scenario{Seed: seed, Plant: generatePlant(r)}, options: options, r: r, busy: map[string]time.Duration{}}
+	for range options.Rounds {
+		g.round()
+	}
+	g.Duration = g.now
+	slices.SortStableFunc(g.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
+	return g.Scenario
+}
+
+// round runs the Units and holds one, with random events in each phase. Purely random commands would rarely get that far.
+func (g *generator) round() {
+	unit := pick(g.r, g.Plant.Units...)
+	g.events(unit, pick(g.r, 0, 0, 0, 1))
+	for _, each := range g.Plant.Units {
+		g.add(Start{Unit: each.Name, Override: oneIn(g.r, 10)}, 0)
+	}
+	g.now += 3 * time.Second
+	g.write(unit)
+	g.pause(0, 2*time.Second, 2*time.Second)
+	g.events(unit, pick(g.r, 0, 1, 1, 2, 3))
+	g.pause(0, 0, long)
+	stop := pick(g.r, v1alpha1.CommandHold, v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort)
+	g.add(history.Command{Unit: unit.Name, Name: stop}, 0)
+	g.pause(0, 3*time.Second)
+	g.events(unit, pick(g.r, 0, 1, 2, 3))
+	g.now += long
+	for _, step := range g.Steps {
+		g.now = max(g.now, step.At+step.For+10*time.Second)
+	}
+}
+
+func (g *generator) events(unit Unit, count int) {
+	for range count {
+		generate := pick(g.r, g.fault, g.fault, g.habit, g.habit, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.operate)
+		generate(unit)
+		g.pause(0, 0, time.Second, 5*time.Second)
+	}
+}
+
+// operate sends any command, or writes, whatever the state is.
+func (g *generator) operate(Unit) {
+	unit := pick(g.r, g.Plant.Units...)
+	if oneIn(g.r, 2) {
+		g.write(unit)
+		return
+	}
+	name := pick(g.r, v1alpha1.CommandStart, v1alpha1.CommandPause, v1alpha1.CommandResume, v1alpha1.CommandHold,
+		v1alpha1.CommandRestart, v1alpha1.CommandStop, v1alpha1.CommandAbort, v1alpha1.CommandReset, v1alpha1.CommandManual)
+	g.add(history.Command{Unit: unit.Name, Name: name}, 0)
+}
+
+// write gives each output of a Unit a new value.
+func (g *generator) write(unit Unit) {
+	for _, tag := range unit.Tags {
+		if tag.Access == v1alpha1.AccessRead {
+			continue
+		}
+		value := g.Plant.text(tag, firstUserValue+g.writes)
+		write := v1alpha1.TagWrite{ControlModule: controlModuleName(unit, tag.Device), Name: tag.Name, Value: value}
+		g.add(history.Write{Unit: unit.Name, Tag: write}, 0)
+		g.writes++
+		g.now += 20 * time.Millisecond
+	}
+}
+
+func (g *generator) localChange(unit Unit) {
+	tag := pick(g.r, unit.Tags...)
+	g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: localValue}, 0)
+}
+
+func (g *generator) fault(unit Unit) {
+	tag := pick(g.r, unit.Tags...)
+	device := g.Plant.Devices[tag.Device]
+	kinds := []history.FaultKind{history.PowerOff, history.PowerOff, history.Silent, history.Exchanged, history.NewFirmware}
+	if device.Protocol == v1alpha1.ProtocolOPCUA {
+		kinds = append(kinds, history.OtherNamespaces, history.OtherNamespaces)
+	}
+	g.addLasting(fmt.Sprint("line", device.Line), history.Fault{Kind: pick(g.r, kinds...), Device: tag.Device, Point: history.AllPoints})
+	if oneIn(g.r, 2) {
+		g.now += 10 * time.Millisecond
+		g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: localValue}, 0)
+	}
+}
+
+func (g *generator) habit(unit Unit) {
+	tag := pick(g.r, unit.Tags...)
+	habit := history.Fault{Device: tag.Device, Point: pick(g.r, tag.Point, tag.Point, history.AllPoints)}
+	if oneIn(g.r, 2) {
+		habit.Kind = pick(g.r, history.FailsReads, history.IgnoresReads)
+		g.addLasting(fmt.Sprint("reads", tag.Device), habit)
+		return
+	}
+	habit.Kind = pick(g.r, history.IgnoresWrites, history.DiscardsWrites, history.ShortReplies, history.RefusesWrites, history.ClampsWrites)
+	g.addLasting(fmt.Sprint("writes", tag.Device), habit)
+}
+
+func (g *generator) disturbance(unit Unit) {
+	d := history.Disturbance{Namespace: unit.Namespace, Unit: unit.Name, Variant: g.r.IntN(1 << 16)}
+	if oneIn(g.r, 6) {
+		d.Program = history.Server
+		d.Kind = history.Killed
+		g.addLasting("server", d)
+		return
+	}
+	kinds := []history.DisturbanceKind{
+		history.Killed, history.Hangs, history.CutOff, history.Deleted, history.NodeLost, history.NewerConfig, history.NewerMessages,
+	}
+	kinds = slices.DeleteFunc(kinds, func(kind history.DisturbanceKind) bool { return slices.Contains(g.options.Without, kind) })
+	d.Program = pick(g.r, history.Runtime, history.Runtime, history.Probe)
+	d.Kind = pick(g.r, kinds...)
+	g.addLasting("pods", d)
+}
+
+func (g *generator) edit(Unit) {
+	g.add(Edit{User: pick(g.r, history.Editor, history.Administrator), Seed: g.r.Uint64()}, g.duration())
+}
+
+func (g *generator) add(event any, duration time.Duration) {
+	g.Steps = append(g.Steps, Step{At: g.now, For: duration, Event: event})
+}
+
+// addLasting adds a fault or disturbance, unless its part already has one.
+func (g *generator) addLasting(part string, event any) {
+	if g.now >= g.busy[part] {
+		duration := g.duration()
+		g.busy[part] = g.now + duration + time.Second
+		g.add(event, duration)
+	}
+}
+
+func (g *generator) duration() time.Duration {
+	return pick(g.r, 300*time.Millisecond, 2*time.Second, 12*time.Second, long, long, long+long/2)
+}
+
+// pause waits for one of some times and a little longer, so that events meet the product's timers in every phase.
+func (g *generator) pause(choices ...time.Duration) {
+	g.now += pick(g.r, choices...) + time.Duration(1+g.r.IntN(pick(g.r, 10, 1000)))*time.Millisecond
+}

@@ -31,6 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
 	runtimeapi "github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
 
@@ -94,17 +95,17 @@ func (p *program) startProbe() {
 func (p *program) startRuntime() {
 	metrics := prometheus.NewRegistry()
 	instance := runtime.New(runtime.Options{
-		Open:     p.open,
-		Clock:    clock.RealClock{},
-		BootID:   p.cluster.ids.next(),
-		PodUID:   string(p.pod.UID),
-		NewID:    p.cluster.ids.next,
-		State:    runtime.NewStateFile(filepath.Join(p.cluster.dir, string(p.pod.UID)), clock.RealClock{}),
-		Log:      klog.Background().WithName(p.pod.Name),
-		Registry: metrics,
+		Open:      p.open,
+		Clock:     clock.RealClock{},
+		BootID:    p.cluster.ids.next(),
+		PodUID:    string(p.pod.UID),
+		NewID:     p.cluster.ids.next,
+		StateFile: filepath.Join(p.cluster.dir, string(p.pod.UID)),
+		Log:       klog.Background().WithName(p.pod.Name),
+		Registry:  metrics,
 	})
 	load := func(data []byte, hash string) {
-		config, err := runtime.ParseConfig(data)
+		config, err := runtimeconfig.Parse(data)
 		if err != nil {
 			instance.Refuse(err)
 			return
@@ -129,14 +130,14 @@ func (p *program) startRuntime() {
 }
 
 // open returns a device of a runtime.
-func (p *program) open(module runtime.Module) (driver.Device, error) {
+func (p *program) open(module runtimeconfig.Module) (driver.Device, error) {
 	if !module.Shared {
-		return p.drivers.Open(module.Spec)
+		return p.drivers.OpenModule(module.Module)
 	}
 	client := probeclient.New(module.Probe, p.pod.Namespace, p.credentials, p.dial, clock.RealClock{})
 	via := remote.New(module.Probe, client, p.cluster.ids.next())
 	context.AfterFunc(p.ctx, via.Close)
-	return via.Open(module.UID), nil
+	return via.Open(module.UID, &module.Spec), nil
 }
 
 func (p *program) serve(port int, handler http.Handler) {

@@ -148,7 +148,7 @@ func (s *server) controllers() []func(context.Context) error {
 	states = iomodule.New(iomodule.Options{
 		Client: client, Modules: physical.IOModules(), Controllers: physical.Controllers(),
 		Pods: core.Pods(), ConfigMaps: core.ConfigMaps(), Nodes: core.Nodes(),
-		Follow: iomodule.FollowProbes(s.certificate, s.dial, now), Distrusted: probes.Reconsider, Clock: now,
+		Follow: iomodule.FollowProbes(s.certificate, s.dial, now), Distrusted: probes.Reconsider, Recorder: recorder, Clock: now,
 	})
 	runtimes := unitruntime.New(unitruntime.Options{
 		Image: "unit-runtime", Host: host, Installation: installation, EnsureCertificate: noSecret, Recorder: recorder, Clock: now,

@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/fieldplane/fieldplane/pkg/field/skewtest"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -22,33 +23,12 @@ type skew struct {
 // apply returns a document from or for a pod. The disturbance's variant selects the object that gets the field.
 func (s *skew) apply(pod *corev1.Pod, data []byte) []byte {
 	d := s.current.Load()
-	if d == nil || !affects(*d, pod) {
+	if d == nil || !affects(*d, pod) || !json.Valid(data) {
 		return data
 	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	var document map[string]any
-	if decoder.Decode(&document) != nil || decoder.More() {
-		return data
-	}
-	objects := objectsIn(document)
-	objects[d.Variant%len(objects)]["fieldOfALaterVersion"] = "1"
-	return append(must(json.Marshal(document)), '\n')
-}
-
-func objectsIn(value any) (objects []map[string]any) {
-	switch value := value.(type) {
-	case map[string]any:
-		objects = append(objects, value)
-		for _, key := range slices.Sorted(maps.Keys(value)) {
-			objects = append(objects, objectsIn(value[key])...)
-		}
-	case []any:
-		for _, item := range value {
-			objects = append(objects, objectsIn(item)...)
-		}
-	}
-	return objects
+	variants := skewtest.Variants(data)
+	paths := slices.Sorted(maps.Keys(variants))
+	return append(variants[paths[d.Variant%len(paths)]], '\n')
 }
 
 // wrap applies the skew to the requests and responses of a pod.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
@@ -93,17 +92,7 @@ func TestHoldInterruptsNeighbourOnSameDevice(t *testing.T) {
 
 // gateway returns a living unit with its outputs, and four absent units with a timeout.
 func (s site) gateway(framing v1alpha1.ModbusFraming, timeout time.Duration) (driver.Device, []driver.Channel, []driver.Device) {
-	gateway := modbustest.New("127.0.0.1:0")
-	if framing == v1alpha1.ModbusFramingRTU {
-		gateway.SpeakRTU()
-	}
-	var channels []driver.Channel
-	for register := range uint16(12) {
-		gateway.Unit(1).SetHolding(register, 30)
-		channels = append(channels, driver.Channel{Address: fmt.Sprint("holding:", register), DataType: driver.Int16})
-	}
-	s.must(gateway.StartIn(s.network))
-	s.Cleanup(func() { _ = gateway.Close() })
+	gateway, _, channels := s.startGateway(framing, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)
 	var specs []v1alpha1.IOModuleSpec
 	for unit := range int32(5) {
 		connection := &v1alpha1.ModbusConnection{Endpoint: gateway.Endpoint(), UnitID: new(unit + 1), Framing: framing}

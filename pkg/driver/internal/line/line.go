@@ -106,6 +106,8 @@ type Line struct {
 	waiting       []*waiter
 	overtakes     int
 	reservedUntil time.Time
+	// previous is the class that had the line last. Reads of holds give way only after many of their own.
+	previous Class
 }
 
 type waiter struct {
@@ -210,7 +212,7 @@ func (l *Line) grant() {
 	class := l.waiting[next].Class
 	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
 	switch {
-	case class == Suspect || class == HoldWrite || class == HoldRead && now.After(l.reservedUntil):
+	case class == Suspect || class == HoldWrite || class == HoldRead && l.previous != HoldRead:
 		l.overtakes = 0
 	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
 		next = overtaken
@@ -219,6 +221,7 @@ func (l *Line) grant() {
 		l.overtakes++
 	}
 	l.current = l.waiting[next]
+	l.previous = l.current.Class
 	l.started = now
 	l.waiting = slices.Delete(l.waiting, next, next+1)
 	close(l.current.turn)

@@ -63,3 +63,37 @@ func TestLineSurvivesCancelledWait(t *testing.T) {
 		l.Release()
 	})
 }
+
+// Req: S-14
+func TestHoldGoesFirstAfterAnyOvertakes(t *testing.T) {
+	for before := range 2 * maxOvertakes {
+		synctest.Test(t, func(t *testing.T) {
+			var l Line
+			turns := make(chan Class, 1)
+			join := func(class Class) {
+				go func() {
+					if l.Acquire(t.Context(), Request{Class: class}) == nil {
+						turns <- class
+					}
+				}()
+				synctest.Wait()
+			}
+			join(HoldSuspect)
+			<-turns
+			for range before {
+				join(Suspect)
+				join(HoldSuspect)
+				l.Release()
+				<-turns
+			}
+			for _, want := range []Class{HoldRead, HoldWrite} {
+				join(HoldRead)
+				join(want)
+				l.Release()
+				if have := <-turns; have != want {
+					t.Errorf("after %d requests: have class %d, want %d", before, have, want)
+				}
+			}
+		})
+	}
+}

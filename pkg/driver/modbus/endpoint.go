@@ -221,7 +221,11 @@ func (e *endpoint) takeTurn(ctx context.Context, d *device, q query, interrupt c
 	}
 	defer cancel()
 	hopeless := func() bool {
-		return !hold && time.Since(e.listeningSince(waiting)) >= d.timeout*3/2 && e.nothingAnsweredSince(waiting)
+		// The holds of dead units keep the line silent for long. That says nothing about a unit that answered last time.
+		if hold || e.line.UsedByHoldSince(waiting) && !e.isSuspect(d.unit) {
+			return false
+		}
+		return time.Since(e.listeningSince(waiting)) >= d.timeout*3/2 && e.nothingAnsweredSince(waiting)
 	}
 	var err error
 	for {

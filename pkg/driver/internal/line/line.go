@@ -227,6 +227,13 @@ func (l *Line) grant() {
 	close(l.current.turn)
 }
 
+// UsedByHoldSince reports whether a hold has had the line since a time.
+func (l *Line) UsedByHoldSince(t time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.current != nil && l.current.Class.forHold() || l.reservedUntil.After(t)
+}
+
 // HasWaiters reports whether requests wait for the line.
 func (l *Line) HasWaiters() bool {
 	l.mu.Lock()

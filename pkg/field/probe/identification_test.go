@@ -58,7 +58,7 @@ func TestProbeBindsIndexesToBaseline(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.Apply(config)
-		samples, err := p.readDevice(t.Context(), "uid-1", []driver.Channel{{Address: "ns=1;s=Speed"}, {Address: "ns=2;s=Speed"}})
+		samples, err := p.readDevice(t.Context(), api.Target{UID: "uid-1"}, []driver.Channel{{Address: "ns=1;s=Speed"}, {Address: "ns=2;s=Speed"}})
 		if err != nil || samples[0].Err == nil || samples[1].Value != want {
 			t.Errorf("ns=2 is %s: have %+v (%v), want a refusal and %v", uri, samples, err, want)
 		}

@@ -155,7 +155,8 @@ func describe(module *v1alpha1.IOModule, c check) string {
 			return detail
 		}
 	case checkIdentity:
-		return fmt.Sprintf("%s answers instead of %s", effective.DescribeIdentity(*status.Identity), effective.IdentitiesOf(spec, status.Baseline))
+		return fmt.Sprintf("%s answers instead of %s", effective.DescribeIdentity(*status.Identity),
+			effective.IdentitiesOf(spec, status.Baseline))
 	case checkNamespaces:
 		return meta.FindStatusCondition(status.Conditions, effective.ConditionNamespacesChanged).Message
 	case checkTiming:

@@ -52,7 +52,8 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 	if status.Identity == nil || allowed.Allow(*status.Identity) {
 		return "", ""
 	}
-	return reasonIdentityNotAllowed, fmt.Sprintf("%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane accept %s -n %s",
+	return reasonIdentityNotAllowed, fmt.Sprintf(
+		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane accept %s -n %s",
 		effective.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }
 
@@ -69,7 +70,8 @@ func namespaceDifference(bound, current []string) (reason, message string) {
 		}
 		if reason == "" {
 			reason = reasonNamespaceMoved
-			message = fmt.Sprintf("ns=%d still means %s, which the server now has at index %d. Write new addresses with nsu=", index, uri, moved)
+			message = fmt.Sprintf("ns=%d still means %s, which the server now has at index %d. Write new addresses with nsu=",
+				index, uri, moved)
 		}
 	}
 	return reason, message

@@ -90,7 +90,9 @@ func TestBaselineGrowsWithinLimitsAndNeverChanges(t *testing.T) {
 }
 
 func TestChangedNamespacesHaveReason(t *testing.T) {
-	for current, want := range map[string]string{"0 a b": "", "0 a b c": "", "0 b a": reasonNamespaceMoved, "0 c a": reasonNamespaceMissing} {
+	for current, want := range map[string]string{
+		"0 a b": "", "0 a b c": "", "0 b a": reasonNamespaceMoved, "0 c a": reasonNamespaceMissing,
+	} {
 		if reason, _ := namespaceDifference([]string{"0", "a", "b"}, strings.Fields(current)); reason != want {
 			t.Errorf("%s: have %q, want %q", current, reason, want)
 		}

@@ -17,9 +17,9 @@ import (
 type Namespaced interface {
 	// Namespaces returns the URIs that the server last reported, by index. The caller must not change them.
 	Namespaces() []string
-	// BindNamespaces sets the URIs that indexes mean, and reports whether an index had another one. Indexes without a URI get the one
-	// that this device sees first. It does not use the connection.
-	BindNamespaces(uris []string) (changed bool)
+	// BindNamespaces sets the URIs that indexes mean. Indexes without a URI get the one that this device sees first.
+	// It does not use the connection.
+	BindNamespaces(uris []string)
 }
 
 // namespaceTable has the namespaces of a session by index. It never changes.
@@ -88,15 +88,13 @@ func (x *indexes) Namespaces() []string {
 }
 
 // BindNamespaces implements Namespaced.
-func (x *indexes) BindNamespaces(uris []string) (changed bool) {
+func (x *indexes) BindNamespaces(uris []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	former := x.bound
-	x.bound = address.Bind(uris, former)
+	x.bound = address.Bind(uris, x.bound)
 	if x.seen != nil {
 		x.bound = address.Bind(x.bound, x.seen.portable)
 	}
-	return former != nil && !slices.Equal(former, x.bound)
 }
 
 // observe binds the new indexes of a session. It returns the URI of each index, and the session's table.

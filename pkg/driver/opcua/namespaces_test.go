@@ -134,15 +134,11 @@ func TestNewBindingKeepsTheSession(t *testing.T) {
 		m := newMachines(t, "urn:a")
 		dev := opened(t, testDriver(Options{}), m.plain())
 		m.expect(t, dev, 1, "urn:a")
-		if dev.BindNamespaces(dev.Namespaces()) {
-			t.Error("the first baseline changed the meaning of addresses")
-		}
+		dev.BindNamespaces(dev.Namespaces())
 		m.restart("urn:b", "urn:a", "urn:c")
 		m.expect(t, dev, 2, "")
 		m.expect(t, dev, 3, "urn:c")
-		if !dev.BindNamespaces(dev.Namespaces()) {
-			t.Error("the second baseline changed nothing")
-		}
+		dev.BindNamespaces(dev.Namespaces())
 		m.expect(t, dev, 1, "urn:b")
 		m.expect(t, dev, 2, "urn:a")
 		if n := m.accepted.Load(); n != 2 {

@@ -41,7 +41,7 @@ func rangeOf(parts []address.Part) string {
 	return parts[0].Range()
 }
 
-// locationKey is the text of an address, and the index of its namespace in the session. One text may mean another namespace for each device.
+// locationKey is the text of an address, and the index of its namespace in the session. The index may differ between devices.
 type locationKey struct {
 	text      string
 	namespace uint16

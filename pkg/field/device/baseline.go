@@ -15,11 +15,11 @@ func (d Drivers) OpenModule(m Module) (driver.Device, error) {
 	return device, err
 }
 
-// SetBaseline passes a baseline, or nil, to an open device, and reports whether that changes the meaning of addresses. It disturbs neither
-// the connection nor running calls.
-func SetBaseline(device driver.Device, baseline *v1alpha1.DeviceBaseline) (changed bool) {
-	server, ok := device.(opcua.Namespaced)
-	return ok && baseline != nil && server.BindNamespaces(baseline.Namespaces)
+// SetBaseline passes a baseline, or nil, to an open device. It disturbs neither the connection nor running calls.
+func SetBaseline(device driver.Device, baseline *v1alpha1.DeviceBaseline) {
+	if server, ok := device.(opcua.Namespaced); ok && baseline != nil {
+		server.BindNamespaces(baseline.Namespaces)
+	}
 }
 
 // Namespaces returns the namespaces that an OPC UA server last reported, or nil.

@@ -166,9 +166,7 @@ type replacement struct {
 func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
 	e = replacement{module: m, old: p.supervisors[m.Name]}
 	if e.old != nil && e.old.module.Same(m) && m.Err == nil {
-		if device.SetBaseline(e.old.device, m.Baseline) {
-			e.old.rebound.Store(true)
-		}
+		device.SetBaseline(e.old.device, m.Baseline)
 		e.old.generation.Store(m.Generation)
 		p.states.setGeneration(m.Name, m.Generation)
 		return e, false

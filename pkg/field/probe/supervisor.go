@@ -39,9 +39,6 @@ type supervisor struct {
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
 
-	// rebound is true if addresses have got another meaning since the last check.
-	rebound atomic.Bool
-
 	state          api.ModuleState
 	identification identification
 }
@@ -125,9 +122,6 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	s.moduleMetrics.observe(err, now.Sub(started))
 	s.updateState(started, answer, err)
 
-	if s.rebound.Swap(false) {
-		s.discovery.request()
-	}
 	if err == nil && s.State().Connected {
 		s.identifyIfDue(ctx, now)
 		s.discoverIfDue(ctx, now)

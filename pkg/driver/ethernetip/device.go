@@ -174,7 +174,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return partOfAttributeError(channel)
 	}
 	v, err := d.read(ctx, at, channel.DataType)
-	if assumed := assumedValue(at, cmp.Or(channel.DataType, driver.TypeOf(value))); assumed != nil && d.tracker.WritesUnread(ctx, err) {
+	if assumed := assumedValue(at, cmp.Or(channel.DataType, driver.TypeOf(value))); assumed != nil && d.writesUnread(ctx, err) {
 		v, err = assumed, nil
 	}
 	if err != nil {
@@ -224,6 +224,15 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return &driver.Error{Reason: e.Reason, Answered: true, Err: fmt.Errorf("channel %q: the device cannot change one bit (Read-Modify-Write Tag): %w", channel.Name, e.Err)}
 	}
 	return err
+}
+
+// writesUnread reports whether a write is sent although the read before it failed with err. A device that refuses or ignores reads may
+// still take a hold value.
+func (d *device) writesUnread(ctx context.Context, err error) bool {
+	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered && e.Reason != driver.ReasonConfigurationError {
+		return driver.IsForHold(ctx)
+	}
+	return d.tracker.WritesUnread(ctx, err)
 }
 
 // assumedValue returns a whole tag of type t without reading it, or nil. The device refuses a write with a wrong type.

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"errors"
 	"os"
 
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
@@ -24,8 +25,14 @@ func (r *Runtime) Config() *config.Config { return r.configs.Load().current }
 func (r *Runtime) Apply(c *config.Config) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
-	r.outputs.SetUnit(c.Unit)
 	former := r.formerConfig()
+	if former.Hash != "" && former.Unit.UID != c.Unit.UID && isa88.Active(r.outputs.State()) {
+		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the former one.
+		r.outputs.SetUnit(former.Unit)
+		r.keep(configs{current: former, err: errors.New("the config is for another Unit, and the former one is not at rest")})
+		return
+	}
+	r.outputs.SetUnit(c.Unit)
 	err := c.CheckReplaces(former)
 	if err != nil && former.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
 		r.keep(configs{current: former, waiting: c, err: err})

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -71,4 +72,18 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Req: S-05
+func TestReplacedUnitGetsItsHoldValues(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		io, _ := plant(s)
+		s.order(1, isa88.Running, "")
+		after(2 * time.Second)
+		s.apply(strings.Replace(plantConfig(), "unit-1", "unit-2", 1))
+		s.AwaitEnd(t.Context())
+		if got := io.writes(); got != ioHolds {
+			t.Errorf("written %q, want %q", got, ioHolds)
+		}
+	})
 }

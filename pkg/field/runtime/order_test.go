@@ -257,7 +257,7 @@ func TestInvalidAndOldOrdersAreRefused(t *testing.T) {
 func TestOrderOfDeletedUnitIsRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
-		s.order(100, isa88.Held, "e")
+		s.order(100, isa88.Aborted, "e")
 		after(5 * time.Second)
 		_ = io.writes()
 		c, err := config.Parse([]byte(plantConfig()))

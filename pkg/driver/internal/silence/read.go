@@ -127,7 +127,6 @@ func (t *Tracker) store(ctx context.Context, channels []driver.Channel, s search
 	if t.searches == nil || len(t.searches) >= maxSearches {
 		t.searches = map[listKey]search{}
 	}
-	t.ignores = t.ignores || len(s.silent) > 0 || len(s.doubtful) > 1
 	s.usedAt = time.Now()
 	t.searches[key] = s
 }

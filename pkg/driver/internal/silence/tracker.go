@@ -38,8 +38,8 @@ type Tracker struct {
 	device Device
 
 	mu sync.Mutex
-	// down is true from a failed call to the next successful check. ignores is true if the device has ever ignored an address.
-	down, ignores bool
+	// down is true from a failed call to the next successful check.
+	down bool
 	// latency is the duration of the last successful check. silentChecks is the number of checks without a response since then.
 	latency      time.Duration
 	silentChecks int
@@ -122,11 +122,11 @@ func (t *Tracker) nextReplacement() Check {
 }
 
 // WritesUnread reports whether a write is sent although the read before it failed with err. That applies to holds of a device that
-// responds, but is known to ignore reads.
+// has answered its last check: it may ignore only reads.
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return driver.IsForHold(ctx) && Is(err) && t.ignores && t.silentChecks == 0
+	return driver.IsForHold(ctx) && Is(err) && t.silentChecks == 0
 }
 
 // Is reports whether err means that the device did not respond to a request.

@@ -34,7 +34,10 @@ func (m *module) requestTime() time.Duration {
 }
 
 // noticeTime is the longest time from a change of an output until the Unit no longer reports success.
-func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() }
+func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() + m.lineTime() }
+
+// lineTime is how long the other devices of a shared line can delay a reading.
+func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) * m.requestTime() }
 
 // writeTime is the longest time until an output has its hold value. The request in progress and each write can take a requestTime.
 func (m *module) writeTime() time.Duration {

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -26,12 +24,11 @@ func stopCommandsAreObeyed(m *moment, u *unit, report suspect) {
 
 // dueOutputs returns the outputs that must get their hold values now.
 func (m *moment) dueOutputs(u *unit) []*tag {
-	written := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
 	if u.phase != holding || len(u.Spec.NodeSelector) > 0 && !u.promised.plain {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
-		skipped := written != nil && written.Reason == "HoldValuesSkipped" && (m.contested(u, t) || !u.promised.plain)
+		skipped := u.reason() == "HoldValuesSkipped" && (m.contested(u, t) || !u.promised.plain)
 		return skipped || !m.writable(t) || !u.inForce(t)
 	})
 }

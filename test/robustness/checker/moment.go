@@ -62,6 +62,14 @@ func (u *unit) reportsSuccess() bool {
 	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
 }
 
+// reason returns the reason of the condition HoldValuesWritten, or "".
+func (u *unit) reason() string {
+	if condition := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten); condition != nil {
+		return condition.Reason
+	}
+	return ""
+}
+
 // wasIn reports whether the Unit had one of some states during a span.
 func (u *unit) wasIn(span history.Span, states ...v1alpha1.UnitState) bool {
 	return happened(u.past, span, func(state v1alpha1.UnitState) bool { return slices.Contains(states, state) })

@@ -38,6 +38,8 @@ type module struct {
 	plain    bool
 	// outputs is the number of the Unit's outputs at this module.
 	outputs int
+	// neighbours is the number of other devices on its line.
+	neighbours int
 }
 
 // place is a point of a device.
@@ -151,6 +153,11 @@ func (m *moment) require(p *plan, namespace, name string) *module {
 	}
 	if added.device < 0 {
 		return nil
+	}
+	for other := range m.Devices {
+		if other != added.device && m.sameLine(other, added.device) {
+			added.neighbours++
+		}
 	}
 	added.plain = added.isPlain(&m.Devices[added.device])
 	p.modules = append(p.modules, added)

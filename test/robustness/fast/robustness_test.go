@@ -31,7 +31,7 @@ const (
 	// slack is the time for the store, the network and the config files.
 	slack = time.Second
 	// stuckAfter is the real time after which a run has certainly stopped.
-	stuckAfter = time.Minute
+	stuckAfter = 5 * time.Minute
 )
 
 func TestMain(m *testing.M) {

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -10,11 +11,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// maxAttempts is how many edits a user tries. Many random edits are invalid, and the guard refuses most of an editor's.
-const maxAttempts = 30
+// maxAttempts is how many edits of one object a user tries. Many are invalid, and the guard refuses most of an editor's.
+const maxAttempts = 10
 
 // Edit is a random edit of the objects that exist at its time.
 type Edit struct {
@@ -36,10 +38,13 @@ type editor struct {
 func (e Edit) Try(objects []history.Object, send Send) {
 	r := rand.New(rand.NewPCG(e.Seed, 0))
 	ed := editor{mutator: newMutator(r, objects), user: e.User, objects: objects, send: send}
-	try := pick(r, ed.update, ed.update, ed.update, ed.update, ed.create, ed.delete, ed.race, ed.redirect, ed.crowd)
-	for range maxAttempts {
-		if len(objects) == 0 || try(pick(r, objects...)) {
-			return
+	try := pick(r, ed.update, ed.update, ed.update, ed.update, ed.create, ed.delete, ed.delete, ed.race, ed.redirect, ed.crowd, ed.replace)
+	// The user insists on each object for a while. Otherwise the kind with the fewest rules would get most edits.
+	for _, i := range r.Perm(len(objects)) {
+		for range maxAttempts {
+			if try(objects[i]) {
+				return
+			}
 		}
 	}
 }
@@ -52,6 +57,13 @@ func (e editor) create(object history.Object) bool {
 
 func (e editor) delete(object history.Object) bool {
 	return e.send(e.edit(http.MethodDelete, object, ""))
+}
+
+// replace deletes an object and creates it again at once.
+func (e editor) replace(object history.Object) bool {
+	again := e.renamed(object)
+	again.SetName(object.GetName())
+	return e.delete(object) && e.send(e.edit(http.MethodPost, again, ""))
 }
 
 // race sends two edits, so that the server checks each without knowing the other.
@@ -104,7 +116,13 @@ func (e editor) edit(method string, object history.Object, change string) histor
 
 func (e editor) mutated(method string, object history.Object) history.Edit {
 	object = Clone(object)
-	return e.edit(method, object, "spec"+e.mutate(SpecOf(object), ""))
+	original := encode(SpecOf(object))
+	var change string
+	for bytes.Equal(encode(SpecOf(object)), original) {
+		change = e.mutate(SpecOf(object), "")
+		scheme.Scheme.Default(object)
+	}
+	return e.edit(method, object, "spec"+change)
 }
 
 // renamed returns a new object with the same specification.

@@ -88,7 +88,7 @@ func (g *generator) round() {
 	g.now += 3 * time.Second
 	g.write(unit)
 	g.pause(0, 2*time.Second, 2*time.Second)
-	g.events(unit, pick(g.r, 0, 1, 1, 2, 3))
+	g.events(unit, pick(g.r, 0, 1, 2, 2, 3, 4))
 	g.pause(0, 0, long)
 	stop := pick(g.r, v1alpha1.CommandHold, v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort)
 	g.add(history.Command{Unit: unit.Name, Name: stop}, 0)
@@ -102,7 +102,7 @@ func (g *generator) round() {
 
 func (g *generator) events(unit Unit, count int) {
 	for range count {
-		generate := pick(g.r, g.fault, g.fault, g.habit, g.habit, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.operate)
+		generate := pick(g.r, g.fault, g.fault, g.habit, g.habit, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.edit, g.operate)
 		generate(unit)
 		g.pause(0, 0, time.Second, 5*time.Second)
 	}
@@ -183,7 +183,16 @@ func (g *generator) disturbance(unit Unit) {
 }
 
 func (g *generator) edit(Unit) {
-	g.add(Edit{User: pick(g.r, history.Editor, history.Administrator), Seed: g.r.Uint64()}, g.duration())
+	duration := g.duration()
+	if !oneIn(g.r, 3) {
+		g.add(Edit{User: history.Administrator, Seed: g.r.Uint64()}, duration)
+		return
+	}
+	// Most edits of an editor are harmless, so there are several.
+	for range 5 {
+		g.add(Edit{User: history.Editor, Seed: g.r.Uint64()}, duration)
+		g.now += 100 * time.Millisecond
+	}
 }
 
 func (g *generator) add(event any, duration time.Duration) {

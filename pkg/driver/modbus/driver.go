@@ -95,7 +95,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		return newEndpoint(address, at.framing, d.opened, d.dial, d.connects)
 	})
 	dev.endpoint = e
-	dev.unit = e.attach(dev, c.UnitID)
+	e.attach(dev, c.UnitID)
 	dev.otherFraming = func() bool { return d.otherFraming(at, e) }
 	dev.release = sync.OnceFunc(func() {
 		e.detach(dev, dev.unit)

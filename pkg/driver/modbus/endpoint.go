@@ -131,7 +131,7 @@ func newEndpoint(address string, framing Framing, order uint64, dial Dial, conne
 }
 
 // attach adds a device with a unit ID.
-func (e *endpoint) attach(d *device, id byte) *unit {
+func (e *endpoint) attach(d *device, id byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	u := e.units[id]
@@ -141,7 +141,7 @@ func (e *endpoint) attach(d *device, id byte) *unit {
 	}
 	u.devices++
 	e.devices[d] = struct{}{}
-	return u
+	d.unit = u
 }
 
 // detach removes a device with a unit ID.
@@ -363,8 +363,12 @@ func (e *endpoint) slot(ctx context.Context, d *device) time.Duration {
 		// In Modbus RTU, late replies have no number, so they cannot show that a unit is slow.
 		return call.Timeout(ctx, d.timeout)
 	}
-	if d.unit.slow || !d.unit.suspect && !e.inDoubt || driver.IsForHold(ctx) {
+	if d.unit.slow || driver.IsForHold(ctx) {
 		return silence.Wait(ctx, d.timeout)
+	}
+	timeout := e.tolerableTimeout(d)
+	if !d.unit.suspect && !e.inDoubt {
+		return silence.Wait(ctx, timeout)
 	}
 	sharers := 0
 	for _, u := range e.units {
@@ -372,7 +376,19 @@ func (e *endpoint) slot(ctx context.Context, d *device) time.Duration {
 			sharers += u.devices
 		}
 	}
-	return min(d.timeout, max(minSlot, d.timeout/time.Duration(max(1, sharers))))
+	return min(timeout, max(minSlot, timeout/time.Duration(max(1, sharers))))
+}
+
+// tolerableTimeout limits the timeout of a unit that may be absent to that of the units that respond. Otherwise they would fail while
+// they wait for the line. The caller holds mu.
+func (e *endpoint) tolerableTimeout(d *device) time.Duration {
+	timeout := d.timeout
+	for other := range e.devices {
+		if !d.unit.answers && other.unit.answers {
+			timeout = min(timeout, max(other.timeout, defaultTimeout))
+		}
+	}
+	return timeout
 }
 
 // nothingAnsweredSince reports whether the whole endpoint is silent. After a connect, a device may need time before it responds.

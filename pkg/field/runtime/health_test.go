@@ -126,3 +126,26 @@ func TestDeadbandBridgesShortReturns(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-15
+func TestExchangeEndsTheWritesOfAHold(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		defer s.keepAlive()()
+		module := moduleEntry("io", 1, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}},"baseline":{"identity":{"serial":"1"}}`)
+		var outputs []string
+		for _, name := range "abcdefghijklmnopqrstuvwxyz" {
+			outputs = append(outputs, output(string(name), ""))
+		}
+		d := s.runWith(module, outputs...)
+		d.with(func(d *fakeDevice) {
+			d.delay = 500 * time.Millisecond
+			d.onWrite = func(string, any) { d.identity.Serial = "2" }
+		})
+		s.order(2, isa88.Holding, "e")
+		after(8 * time.Second)
+		require.Equal(t, api.DeviceExchanged, s.problem())
+		require.NotEmpty(t, d.writes())
+		after(time.Minute)
+		assert.Empty(t, d.writes())
+	})
+}

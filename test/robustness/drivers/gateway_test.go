@@ -89,3 +89,23 @@ func TestWriteWorksAfterMalformedReply(t *testing.T) {
 		})
 	}
 }
+
+func TestAbsentUnitsDoNotFailTheirNeighbour(t *testing.T) {
+	overPaths(t, "tcp", func(s site) {
+		_, spec, channels := s.startGateway(v1alpha1.ModbusFramingTCP, 1)
+		specs := []v1alpha1.IOModuleSpec{spec}
+		for id := range int32(3) {
+			absent := withTimeout(*spec.DeepCopy(), 30*time.Second)
+			absent.Modbus.UnitID = new(100 + id)
+			specs = append(specs, absent)
+		}
+		clients := s.open(specs...)
+		s.settle(clients[0], channels, nil, time.Minute)
+		for _, absent := range clients[1:] {
+			s.keepChecking(s.Context(), absent)
+		}
+		for range 100 {
+			s.must(s.poll(clients[0], channels, nil))
+		}
+	})
+}

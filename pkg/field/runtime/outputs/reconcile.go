@@ -142,6 +142,10 @@ func (a attempt) run(ctx context.Context) error {
 
 // write writes one hold value.
 func (a attempt) write(ctx context.Context, t *config.Tag) error {
+	// The reader may have found another device during the previous write.
+	if err := a.target.device.Exchanged(); err != nil {
+		return err
+	}
 	result := a.writer.write(ctx, a.target, kindHold, t, *t.HoldValue)
 	if result.superseded() {
 		return ctx.Err()

@@ -101,6 +101,9 @@ test-losses: build-test ## Lose two parts of a plant at a time, and write docs/r
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)
 
+test-mutants: ## Check that the robustness test finds five faults that are put into the product.
+	@$(DEV) cd test && go test -count=1 -timeout 30m -v ./robustness/mutants -build
+
 test-fresh: ## Run make run and make test on a fresh Debian. Needs root.
 	@hack/test-fresh.sh
 

@@ -10,7 +10,7 @@ import (
 
 // supervised returns the modules whose failure must hold a Unit now.
 func (m *moment) supervised(u *unit) []*module {
-	if u.phase != active || m.serverAway() {
+	if u.phase != active {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.modules), func(required *module) bool {
@@ -28,18 +28,36 @@ func (m *moment) holdTime(required *module) time.Duration {
 	return bound
 }
 
-// unwatched reports whether a Unit may have no working runtime.
+// unwatched reports whether a Unit may lack the server or a working runtime.
 func (m *moment) unwatched(u *unit) bool {
-	return m.disturbed(m.last(0), history.Runtime) || !u.promised.plain
+	return m.serverAway() || m.disturbed(m.last(0), history.Runtime) || !u.promised.plain
 }
 
 func lostDevicesHold(m *moment, u *unit, report suspect) {
-	if m.unwatched(u) && m.disturbed(m.last(0), history.Probe) {
+	if m.serverAway() || m.unwatched(u) && m.disturbed(m.last(0), history.Probe) {
 		return
 	}
 	for _, required := range m.supervised(u) {
 		if m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
 			report(m.holdTime(required), "%s runs, but %s is lost", u, required.name)
+		}
+	}
+}
+
+func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
+	if !m.serverAway() || !u.promised.plain || m.disturbed(m.last(aftermath), history.Probe, history.Runtime) {
+		return
+	}
+	for _, required := range m.supervised(u) {
+		if !m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
+			continue
+		}
+		for _, t := range u.promised.outputs {
+			run := history.Span{From: u.phaseBegan, To: m.now}
+			if !m.lineFailed(t.device, m.present()) && !m.rebound(t.device) && len(m.holdWrites(t, run)) == 0 {
+				bound := max(orderLifetime, required.faultTime()) + t.module.writeTime()
+				report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
+			}
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 const (
 	// commandTime is how long a command may wait for its execution.
 	commandTime = 10 * time.Second
+	// minRequestTime is the shortest timeout of a request of a hold.
+	minRequestTime = 2 * time.Second
 	// lossTime is the delay of hold values by one lost probe, runtime or node.
 	lossTime = 10 * time.Second
 	// probeLossTime is the delay of a fault by a lost probe.
@@ -30,7 +32,7 @@ const (
 
 // requestTime is the longest time of one request of a hold.
 func (m *module) requestTime() time.Duration {
-	return max(m.spec.Probe.Timeout.Duration, 2*time.Second) + m.connectDelay()
+	return max(m.spec.Probe.Timeout.Duration, minRequestTime) + m.connectDelay()
 }
 
 // noticeTime is the longest time from a change of an output until the Unit no longer reports success.

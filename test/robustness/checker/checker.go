@@ -44,6 +44,7 @@ func rules() []rule {
 		{"Complete/confirmed", eachUnit(holdsAreConfirmed)},
 		{"Complete/removed", eachUnit(removedOutputsAreHeld)},
 		{"Awake/lost", eachUnit(lostDevicesHold)},
+		{"Awake/serverless", eachUnit(runtimesHoldWithoutServer)},
 		{"Awake/unreadable", eachUnit(unreadableDevicesHold)},
 		{"Awake/exchanged", eachUnit(exchangedDevicesHold)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},

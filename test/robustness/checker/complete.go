@@ -29,7 +29,7 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
 		skipped := u.reason() == "HoldValuesSkipped" && (m.contested(u, t) || !u.promised.plain)
-		return skipped || !m.writable(t) || !u.inForce(t)
+		return skipped || !m.writable(u, t) || !u.inForce(t)
 	})
 }
 
@@ -55,7 +55,8 @@ func holdValuesAreWritten(m *moment, u *unit, report suspect) {
 		// A user's write can have replaced the hold value just before the hold.
 		hold := history.Span{From: u.holdBegan, To: m.now}
 		if !m.had(t, hold) && len(m.holdWrites(t, m.since(u.holdBegan))) == 0 {
-			report(t.module.writeTime()+m.lossDelay(), "%s holds, but %s does not get its hold value %v", u, t, t.hold)
+			bound := t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device)
+			report(bound, "%s holds, but %s does not get its hold value %v", u, t, t.hold)
 		}
 	}
 }
@@ -144,7 +145,7 @@ func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
 		}
 		for _, t := range former.Event.outputs {
 			after := m.since(former.To)
-			if u.removedAt(t, former.To) && m.writable(t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
+			if u.removedAt(t, former.To) && m.writable(u, t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
 				report(graceTime+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
 			}
 		}

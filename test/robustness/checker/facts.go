@@ -123,6 +123,14 @@ func (m *moment) lossDelay() (delay time.Duration) {
 	return delay
 }
 
+// connectionDelay returns the time for which the runtime of another Unit may occupy the only connection of a device with ignored requests.
+func (m *moment) connectionDelay(device int) time.Duration {
+	if m.Devices[device].OneConnection && len(m.units) > 1 && m.lineFailed(device, m.present()) {
+		return lossTime
+	}
+	return 0
+}
+
 // calm reports whether nothing has interfered with the requests to a device since a time.
 func (m *moment) calm(device int, since time.Time) bool {
 	span := m.since(since.Add(-aftermath))
@@ -137,7 +145,7 @@ func (m *moment) contested(u *unit, t *tag) bool {
 }
 
 // writable reports whether the product can give an output its hold value now.
-func (m *moment) writable(t *tag) bool {
+func (m *moment) writable(u *unit, t *tag) bool {
 	if !t.plain || m.serverAway() || m.rebound(t.device) {
 		return false
 	}
@@ -145,12 +153,12 @@ func (m *moment) writable(t *tag) bool {
 		return false
 	}
 	return !slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
-		return d.Overlaps(m.present()) && m.prevents(d, t)
+		return d.Overlaps(m.present()) && m.prevents(d, u, t)
 	})
 }
 
 // prevents reports whether a disturbance leaves no way to write an output.
-func (m *moment) prevents(d history.During[history.Disturbance], t *tag) bool {
+func (m *moment) prevents(d history.During[history.Disturbance], u *unit, t *tag) bool {
 	switch d.Event.Kind {
 	case history.Hangs, history.CutOff:
 		// The probe keeps the only connection.
@@ -158,8 +166,8 @@ func (m *moment) prevents(d history.During[history.Disturbance], t *tag) bool {
 	case history.NodeLost:
 		return m.Devices[t.device].OneConnection
 	case history.NewerConfig:
-		// The program cannot learn a new plan.
-		return m.edited(m.since(d.From))
+		// The program cannot learn a new plan, and gives up the former one in Idle.
+		return m.edited(m.since(d.From)) || u.wasInPhase(m.since(d.From), idle)
 	}
 	return false
 }

@@ -40,7 +40,7 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	}
 	span := m.causesOf(u.phaseBegan, aftermath)
 	commanded := requested(m.Commands, span, func(c history.Command) bool { return c.Unit == u.Name && isStop(c.Name) })
-	overridden := requested(m.Edits, span, func(e history.Edit) bool { return e.User == history.Administrator })
+	overridden := requested(m.Edits, m.since(span.From), func(e history.Edit) bool { return e.User == history.Administrator })
 	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
 		return m.lineFailed(required.device, span) || m.rebound(required.device)
 	})
@@ -51,7 +51,7 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	}
 }
 
-// recentWrites returns the writes that are old enough for the API to show their cause, with the indexes of their devices.
+// recentWrites returns the writes of the last slack, with the indexes of their devices.
 func (m *moment) recentWrites() iter.Seq2[int, devices.Entry] {
 	return func(yield func(int, devices.Entry) bool) {
 		for i := range m.Devices {
@@ -110,8 +110,15 @@ func otherMachinesGetNoWrites(m *moment, report suspect) {
 		case m.rebound(device):
 		case entry.Kind == devices.Misdirected:
 			report(0, "device%d: %s", device, entry)
-		case entry.Product != 0:
+		case entry.Product != 0 && !m.justExchanged(device, entry.At):
 			report(0, "device%d is another product: %s", device, entry)
 		}
 	}
+}
+
+// justExchanged reports whether a write can have been on its way when the device was exchanged.
+func (m *moment) justExchanged(device int, at time.Time) bool {
+	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
+		return f.Event.Kind == history.Exchanged && f.Event.Device == device && at.Sub(f.From).Abs() <= minRequestTime
+	})
 }

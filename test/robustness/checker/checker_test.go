@@ -1,0 +1,141 @@
+package checker
+
+import (
+	"go/build"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// script is a history of 100 s. Its Unit has two outputs with the hold value 5, and runs from second 1.
+type script struct {
+	history.History
+	tags *v1alpha1.ControlModule
+}
+
+func at(second float64) time.Time {
+	return time.Unix(1000, 0).Add(time.Duration(second * float64(time.Second)))
+}
+
+func span(from, to float64) history.Span { return history.Span{From: at(from), To: at(to)} }
+
+func newScript() *script {
+	s := &script{History: history.History{Span: span(0, 100)}, tags: &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}}}
+	module := &v1alpha1.IOModule{Spec: v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{}}}
+	v1alpha1.SetObjectDefaults_IOModule(module)
+	device := history.Device{Spec: module.Spec, Addresses: []string{"a", "b"}}
+	for _, address := range device.Addresses {
+		device.Points = append(device.Points, v1alpha1.DataTypeInt16)
+		s.tags.Spec.Tags = append(s.tags.Spec.Tags, v1alpha1.Tag{
+			Name: address, Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, HoldValue: new("5"),
+		})
+	}
+	v1alpha1.SetObjectDefaults_ControlModule(s.tags)
+	s.Devices = []history.Device{device}
+	s.Versions = []history.Version{{At: at(-1), Object: module}, {At: at(-1), Object: s.tags}}
+	return s.state(-1, v1alpha1.UnitIdle, "").command(1, v1alpha1.CommandStart).state(1, v1alpha1.UnitRunning, "")
+}
+
+func (s *script) state(second float64, state v1alpha1.UnitState, written metav1.ConditionStatus) *script {
+	u := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{State: state}}
+	u.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: written}}
+	v1alpha1.SetObjectDefaults_Unit(u)
+	s.Versions = append(s.Versions, history.Version{At: at(second), Object: u})
+	return s
+}
+
+func (s *script) command(second float64, name v1alpha1.UnitCommandName) *script {
+	s.Commands = append(s.Commands, history.Request[history.Command]{Span: span(second, second), Event: history.Command{Name: name}})
+	return s
+}
+
+func (s *script) record(second float64, kind devices.Kind, point int, value float64) *script {
+	entry := devices.Entry{At: at(second), Kind: kind, Point: point, Requested: value, Value: value}
+	s.Devices[0].Record = append(s.Devices[0].Record, entry)
+	return s
+}
+
+// hold holds the Unit at second 50, and writes the hold value to points, one in each 100 ms.
+func (s *script) hold(written metav1.ConditionStatus, points ...int) *script {
+	for i, point := range points {
+		s.record(50+float64(i)/10, devices.Write, point, 5)
+	}
+	return s.command(50, v1alpha1.CommandHold).state(50, v1alpha1.UnitHeld, written)
+}
+
+func (s *script) fault(from, to float64, kind history.FaultKind) *script {
+	fault := history.Fault{Kind: kind, Point: history.AllPoints}
+	s.Faults = append(s.Faults, history.During[history.Fault]{Span: span(from, to), Event: fault})
+	return s
+}
+
+// edit changes the second hold value at second 10.
+func (s *script) edit(user history.User, holdValue *string) *script {
+	changed := s.tags.DeepCopy()
+	changed.Generation++
+	changed.Spec.Tags[1].HoldValue = holdValue
+	s.Edits = append(s.Edits, history.Request[history.Edit]{Span: span(10, 10), Event: history.Edit{User: user, Object: changed}})
+	s.Versions = append(s.Versions, history.Version{At: at(10), Object: changed})
+	return s
+}
+
+func TestRulesFindOnlyBrokenPromises(t *testing.T) {
+	const yes, no = metav1.ConditionTrue, metav1.ConditionFalse
+	differs := func() *script { return newScript().hold(yes, 0, 1).record(60, devices.LocalChange, 0, 9) }
+	for name, test := range map[string]struct {
+		script *script
+		// rule is empty if all promises are kept.
+		rule string
+	}{
+		"correct hold":           {newScript().hold(yes, 0, 1), ""},
+		"false success":          {newScript().hold(yes, 0), "True/reached"},
+		"corrected difference":   {differs().record(62, devices.Write, 0, 5), ""},
+		"unreported difference":  {differs(), "True/kept"},
+		"uncorrected difference": {differs().state(61, v1alpha1.UnitHeld, no), "Complete/rewritten"},
+		"ignored command":        {newScript().command(50, v1alpha1.CommandStop), "Complete/obeyed"},
+		"missing write":          {newScript().hold(no, 0), "Complete/written"},
+		"unreachable outputs":    {newScript().fault(49, 100, history.PowerOff).hold(no), ""},
+		"wrong order":            {newScript().hold(yes, 1, 0), "Complete/ordered"},
+		"endless writes":         {newScript().hold(yes, slices.Repeat([]int{0, 1}, 10)...), "Complete/limited"},
+		"missing success":        {newScript().hold(no, 0, 1), "Complete/confirmed"},
+		"removed output":         {newScript().edit(history.Administrator, nil), "Complete/removed"},
+		"short loss":             {newScript().fault(10, 18, history.Silent), ""},
+		"long loss":              {newScript().fault(10, 21, history.Silent), "Awake/lost"},
+		"failing reads":          {newScript().fault(10, 30, history.FailsReads), "Awake/unreadable"},
+		"other product":          {newScript().fault(10, 30, history.Exchanged), "Awake/exchanged"},
+		"restart by itself":      {newScript().hold(yes, 0, 1).state(70, v1alpha1.UnitRunning, ""), "Quiet/started"},
+		"hold by itself":         {newScript().state(50, v1alpha1.UnitHeld, no), "Quiet/held"},
+		"write by itself":        {newScript().record(10, devices.Write, 0, 5), "Quiet/written"},
+		"other machine":          {newScript().hold(yes, 0, 1).record(51, devices.Misdirected, 0, 5), "Quiet/misdirected"},
+		"administrator's value":  {newScript().edit(history.Administrator, new("0")).hold(yes, 0), ""},
+		"editor's value":         {newScript().edit(history.Editor, new("0")).hold(yes, 0), "True/reached"},
+	} {
+		var broken []string
+		for _, violation := range Check(&test.script.History, time.Second) {
+			broken = append(broken, violation.Rule)
+		}
+		if test.rule == "" {
+			assert.Empty(t, broken, name)
+		} else {
+			assert.Contains(t, broken, test.rule, name)
+		}
+	}
+}
+
+func TestCheckerImportsNoProductLogic(t *testing.T) {
+	for _, dir := range []string{".", "../history"} {
+		pkg, err := build.ImportDir(dir, 0)
+		require.NoError(t, err)
+		for _, path := range pkg.Imports {
+			assert.NotRegexp(t, "fieldplane/(pkg|cmd|apis/.*/validation)", path)
+		}
+	}
+}

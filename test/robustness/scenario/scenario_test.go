@@ -1,0 +1,48 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+func TestSeedDeterminesTheScenario(t *testing.T) {
+	options := Options{Rounds: 3}
+	for seed := range uint64(100) {
+		assert.Equal(t, Generate(seed, options), Generate(seed, options))
+		assert.NotEqual(t, Generate(seed, options).Steps, Generate(seed+1, options).Steps)
+	}
+}
+
+func TestMutationsReachEveryField(t *testing.T) {
+	indexesAndValue := regexp.MustCompile(`\[\d+\]| .*`)
+	for _, object := range []history.Object{&v1alpha1.Unit{}, &v1alpha1.ControlModule{}, &v1alpha1.IOModule{}, &v1alpha1.DeviceProfile{}} {
+		m := newMutator(rand.New(rand.NewPCG(1, 0)), nil)
+		changed := map[string]bool{}
+		for range 20_000 {
+			changed[indexesAndValue.ReplaceAllString(m.mutate(SpecOf(object), ""), "")] = true
+		}
+		for _, path := range fieldPaths(SpecOf(object).Type(), "") {
+			assert.True(t, changed[path], "%s: spec%s", history.KindOf(object), path)
+		}
+	}
+}
+
+func fieldPaths(t reflect.Type, path string) (paths []string) {
+	if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
+		return fieldPaths(t.Elem(), path)
+	}
+	if t.Kind() != reflect.Struct || isLeaf(reflect.Zero(t)) {
+		return []string{path}
+	}
+	for field := range t.Fields() {
+		paths = append(paths, fieldPaths(field.Type, path+"."+jsonName(field))...)
+	}
+	return paths
+}

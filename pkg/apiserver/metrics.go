@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
 
@@ -40,7 +42,7 @@ type plantMetrics struct {
 	machinesByPhase, machinesAwaitingApproval        *prometheus.Desc
 	sweptAddresses, sweptMachines, sweptUnregistered *prometheus.Desc
 	modulesByState, modulesOutOfService              *prometheus.Desc
-	unitsByState, unitAlarms                         *prometheus.Desc
+	unitsByState, unitAlarms, unconfirmed            *prometheus.Desc
 }
 
 func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Time) *plantMetrics {
@@ -71,6 +73,8 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"IOModules that are out of service.", []string{"namespace"}, nil),
 		unitsByState: prometheus.NewDesc("fieldplane_units",
 			"Units by state.", []string{"namespace", "state"}, nil),
+		unconfirmed: prometheus.NewDesc("fieldplane_unit_hold_values_unconfirmed",
+			"1 for each Unit whose condition HoldValuesWritten is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
 		unitAlarms: prometheus.NewDesc("fieldplane_unit_alarms",
 			"Active alarms of a Unit's tags by priority, the 32 most urgent at most. Units without alarms have no sample.", []string{"namespace", "unit", "priority"}, nil),
 	}
@@ -80,7 +84,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 func (m *plantMetrics) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		m.controllersRunning, m.machinesByPhase, m.machinesAwaitingApproval, m.sweptAddresses, m.sweptMachines, m.sweptUnregistered,
-		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms,
+		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed,
 	} {
 		descs <- desc
 	}
@@ -162,6 +166,10 @@ func (m *plantMetrics) collectUnits(gauge func(desc *prometheus.Desc, value int,
 	states := map[series]int{}
 	for _, unit := range units {
 		states[series{namespace: unit.Namespace, state: string(cmp.Or(unit.Status.State, physicalv1alpha1.UnitIdle))}]++
+		written := meta.FindStatusCondition(unit.Status.Conditions, physicalv1alpha1.ConditionHoldValuesWritten)
+		if written != nil && written.Status != metav1.ConditionTrue {
+			gauge(m.unconfirmed, 1, unit.Namespace, unit.Name, written.Reason)
+		}
 		alarms := map[physicalv1alpha1.AlarmPriority]int{}
 		for i := range unit.Status.Alarms {
 			alarms[unit.Status.Alarms[i].Priority]++

@@ -50,6 +50,9 @@ func TestPlantMetrics(t *testing.T) {
 	}
 	for i, state := range []physicalv1alpha1.UnitState{physicalv1alpha1.UnitRunning, physicalv1alpha1.UnitRunning, physicalv1alpha1.UnitHeld, ""} {
 		unit := &physicalv1alpha1.Unit{ObjectMeta: named("site-a", fmt.Sprint(i)), Status: physicalv1alpha1.UnitStatus{State: state}}
+		if state == physicalv1alpha1.UnitHeld {
+			unit.Status.Conditions = []metav1.Condition{{Type: "HoldValuesWritten", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}}
+		}
 		if i == 1 {
 			unit.Status.Alarms = []physicalv1alpha1.UnitAlarm{{Priority: physicalv1alpha1.AlarmHigh}, {Priority: physicalv1alpha1.AlarmLow}, {Priority: physicalv1alpha1.AlarmLow}}
 		}
@@ -118,6 +121,7 @@ fieldplane_modules{namespace="site-a",reason="Timeout",state="Fault"} 2
 fieldplane_modules_out_of_service{namespace="site-a"} 1
 fieldplane_unit_alarms{namespace="site-a",priority="High",unit="1"} 1
 fieldplane_unit_alarms{namespace="site-a",priority="Low",unit="1"} 2
+fieldplane_unit_hold_values_unconfirmed{namespace="site-a",reason="HoldValuesNotKept",unit="2"} 1
 fieldplane_units{namespace="site-a",state="Held"} 1
 fieldplane_units{namespace="site-a",state="Idle"} 1
 fieldplane_units{namespace="site-a",state="Running"} 2

@@ -27,6 +27,11 @@ var alertCases = map[string][]alertCase{
 		{`fieldplane_units{namespace="site-a",state="Holding"} 0x178 2x1
 		  fieldplane_units{namespace="site-a",state="Held"} 5x180`, ""},
 	},
+	"FieldplaneHoldValuesUnconfirmed": {
+		{`fieldplane_unit_hold_values_unconfirmed{namespace="site-a",unit="mixing",reason="HoldValuesNotKept"} _x177 1x3`,
+			"Outputs of Unit site-a/mixing may not have their hold values"},
+		{`fieldplane_unit_hold_values_unconfirmed{namespace="site-a",unit="mixing",reason="HoldValuesPending"} _x180 1`, ""},
+	},
 	"FieldplaneUnitHeld": {
 		{`fieldplane_units{namespace="site-a",state="Held"} 3x180
 		  fieldplane_units{namespace="site-b",state="Held"} 0x180`, "3 Units in site-a are Held"},
@@ -128,6 +133,14 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_store_quota_bytes{job="fieldplane-apiserver"} 1000x180`, ""},
 		// An etcd that is not embedded has no such metric.
 		{`apiserver_storage_size_bytes{job="fieldplane-apiserver",storage_cluster_id="etcd-0"} 900x180`, ""},
+	},
+	"FieldplaneStoreDiskAlmostFull": {
+		{`fieldplane_store_disk_available_bytes{instance="a"} 1073741824x180
+		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, "The disk of the store has only 1GiB free"},
+		{`fieldplane_store_disk_available_bytes{instance="a"} 209715200x180
+		  fieldplane_store_disk_size_bytes{instance="a"} 500000000x180`, "The disk of the store has only 200MiB free"},
+		{`fieldplane_store_disk_available_bytes{instance="a"} 2000000000x180
+		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, ""},
 	},
 	"FieldplaneCertificateExpires": {
 		{`fieldplane_certificate_expiration_timestamp_seconds{namespace="site-a",pod="unit-mixing"} 874800x180`,

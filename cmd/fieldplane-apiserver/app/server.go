@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -213,10 +212,7 @@ func Run(parent context.Context, options *Options) (err error) {
 	}
 	legacyregistry.Registerer().MustRegister(pki.NewExpirationMetrics(credentials.Authority, serving))
 	if embedded(storeHealth) {
-		legacyregistry.Registerer().MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "fieldplane_store_quota_bytes",
-			Help: "Size limit of the embedded etcd. apiserver_storage_size_bytes has its size.",
-		}, func() float64 { return float64(options.QuotaBytes) }))
+		legacyregistry.Registerer().MustRegister(newStoreMetrics(options.DataDir, options.QuotaBytes))
 	}
 
 	// Load the CAs of client certificates before the server accepts requests.

@@ -118,9 +118,10 @@ func siteFor(args []string) []runtime.Object {
 			},
 		}
 	}
+	taken := plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionTrue, "HoldValuesTaken", "")
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: physical.DeviceProfileSpec{Channels: channels},
-	}, plugintest.Mixer(func(u *physical.Unit) { u.Name = "mixing" }))
+	}, plugintest.Mixer(taken, func(u *physical.Unit) { u.Name = "mixing" }))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	given := map[string]bool{}
 	for _, arg := range args {

@@ -78,6 +78,9 @@ func (a *action) run(ctx context.Context, env connection.Environment, t connecti
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override}
 		_, err := units.Send(ctx, env, t, a.Command.Unit, spec)
+		if err != nil && units.WritesHoldValues(spec.Command) {
+			return nil, terminal.NewError(explain(err)+" "+units.StopLocally, "")
+		}
 		return nil, err
 	case a.Write != nil:
 		var writes []physical.TagWrite

@@ -14,6 +14,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane/devices"
 	"github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane/machines"
+	"github.com/fieldplane/fieldplane/cmd/kubectl-fieldplane/units"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -218,7 +219,6 @@ var unitConditions = []struct {
 	// wide is true if one cause, such as a lost node, often affects many Units.
 	wide bool
 }{
-	{physical.ConditionHoldValuesWritten, metav1.ConditionFalse, priorityHigh, false},
 	{physical.ConditionTransientStateTimeout, metav1.ConditionTrue, priorityHigh, false},
 	{physical.ConditionReconcileFailed, metav1.ConditionTrue, priorityHigh, false},
 	{physical.ConditionRestored, metav1.ConditionTrue, priorityMedium, true},
@@ -257,12 +257,12 @@ func (a *alarms) addUnits(s *snapshot) {
 				a.affects(one, name, priority)
 			}
 		}
+		for _, create := range a.holdAlarms(unit, held) {
+			a.affects(of(create.key, create), name, create.Priority)
+		}
 		for _, watched := range unitConditions {
 			found := meta.FindStatusCondition(unit.Status.Conditions, watched.kind)
 			if found == nil || found.Status != watched.status || !isa88.Active(state) {
-				continue
-			}
-			if found.Reason == "HoldValuesUnreachable" && a.warnWithoutHoldValues(unit) {
 				continue
 			}
 			create := alarm{Priority: watched.priority, Subject: name, What: sentence(found.Message), Todo: explainUnit(found.Reason), Link: "unit/" + name}
@@ -287,6 +287,37 @@ func (a *alarms) addUnits(s *snapshot) {
 			a.affects(one, name, priorityMedium)
 		}
 	}
+}
+
+// holdAlarms returns the alarms for missing hold values, and for causes of a hold that the state of a device does not show.
+func (a *alarms) holdAlarms(unit *physical.Unit, held bool) []alarm {
+	var all []alarm
+	add := func(key, message, todo string, since *metav1.Time) {
+		all = append(all, alarm{
+			key: key, Priority: priorityHigh, Subject: unit.Name, What: sentence(message), Todo: todo,
+			Since: milliseconds(since), Link: "unit/" + unit.Name,
+		})
+	}
+	if missing := units.MissingHoldValues(unit); missing != nil {
+		key := "unit/" + unit.Name + "/" + missing.Type
+		if missing.Status == metav1.ConditionUnknown {
+			// One lost node often affects many Units.
+			key = "unconfirmed/" + missing.Reason
+		}
+		explained := held && missing.Reason == "HoldValuesUnreachable" && a.warnWithoutHoldValues(unit)
+		if !explained {
+			add(key, missing.Message, strings.TrimSpace("Stop the equipment locally. "+explainUnit(missing.Reason)), &missing.LastTransitionTime)
+		}
+	}
+	if !held || unit.Status.Hold == nil {
+		return all
+	}
+	for _, cause := range unit.Status.Hold.Causes {
+		if todo := explainCause(cause.Cause); todo != "" && a.ofModule[cause.Module] == nil {
+			add("cause/"+string(cause.Cause)+"/"+cause.Message, cause.Message, todo, cause.At)
+		}
+	}
+	return all
 }
 
 // warnWithoutHoldValues adds a warning to the alarms of lost devices that hold the Unit: they did not get their hold values. It reports whether there are

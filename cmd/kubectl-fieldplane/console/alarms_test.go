@@ -134,7 +134,7 @@ func TestPageShowsMostUrgentAlarms(t *testing.T) {
 		all = append(all, mixer(fmt.Sprintf("line-%03d", i), tagAlarms(fmt.Sprintf("level-%d above 9 m %s", i, priority))))
 	}
 	v := alarmView(alarmsOf(plantOf(all...), now))
-	if v.head != 100 || len(v.rows) != 200 || v.rows[0].key != "tag/line-299/line-299/level-299" {
+	if v.head != 100 || len(v.rows) != 200 || v.rows[0].key != "tag/line-299/line-299/level-299/above 9 m" {
 		t.Errorf("%v more than %d, the first is %s", v.head, len(v.rows), v.rows[0].key)
 	}
 }

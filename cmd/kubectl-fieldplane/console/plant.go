@@ -69,13 +69,18 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) unitRow {
 		return row
 	}
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
+	// The state suggests that all outputs are confirmed. Show if they are pending, only sent, or have no hold values.
+	written := meta.FindStatusCondition(status.Conditions, physical.ConditionHoldValuesWritten)
+	if written != nil && written.Reason != "HoldValuesTaken" {
+		row.What = strings.TrimSpace(row.What + " Hold values: " + sentence(written.Message))
+	}
 	return row
 }
 
 // quietText returns what a Unit without an alarm waits for, and the mark of a device that is not measured or out of service.
 func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what, mark string) {
 	status := &unit.Status
-	if hold := status.Hold; hold != nil && hold.Cause == physical.HoldCauseOperator {
+	if hold := status.Hold; hold != nil && hold.Cause == physical.HoldCauseOperator && hold.PreviousState != physical.UnitIdle {
 		for _, cause := range hold.Causes {
 			if cause.Cause == physical.HoldCauseOperator && cause.Actor != "" {
 				return cause.Actor, "held it" + reasonOf(unit, physical.CommandHold), ""

@@ -18,10 +18,14 @@ const (
 // explainUnit returns what to do for the reason of a Unit's condition, or "". The condition's own message describes the problem.
 func explainUnit(reason string) string {
 	switch reason {
-	case "HoldValuesUnreachable":
-		return "Make the equipment at this device safe yourself."
-	case "HoldValuesRefused", "HoldValuesNotKept":
-		return "Make the equipment safe yourself, then correct the tag."
+	case "HoldValuesRefused":
+		return "Correct the tag or the device."
+	case "HoldValuesNotKept":
+		return "Find what changes the output, then repeat the command."
+	case "HoldValuesSkipped":
+		return "Give each output only one tag."
+	case "HoldPlanOutdated":
+		return "Check the runtime's version and the last edit of the tags."
 	case "WatchdogRefused":
 		return "Correct the watchdog tag."
 	case "StateTooLong":
@@ -40,6 +44,20 @@ func explainUnit(reason string) string {
 		return "Check the network between the runtime's node and the device."
 	case "FromSnapshot":
 		return "Check the equipment before you start the Unit."
+	default:
+		return ""
+	}
+}
+
+// explainCause returns what to do for a cause of a hold that can last while all devices are Online, or "".
+func explainCause(cause physical.HoldCause) string {
+	switch cause {
+	case physical.HoldCauseDeviceUnreadable:
+		return "Check the device and the addresses of its tags, then send RESTART."
+	case physical.HoldCauseDeviceExchanged:
+		return "Connect the right device, or accept the new one in its IOModule. Then send RESTART."
+	case physical.HoldCauseOutputRemoved:
+		return "Check the edit and the equipment, then send RESTART."
 	default:
 		return ""
 	}

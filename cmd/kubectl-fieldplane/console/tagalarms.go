@@ -3,6 +3,7 @@ package console
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -71,12 +72,22 @@ func commonKey(active *physical.UnitAlarm) string {
 
 func tagAlarm(unit string, active *physical.UnitAlarm) *alarm {
 	tag := active.ControlModule + "/" + active.Name
-	one := &alarm{key: "tag/" + unit + "/" + tag, Priority: active.Priority.Rank(), Subject: tag, What: "is " + active.Message + ".", Todo: sentence(active.Response), Link: "unit/" + unit}
-	if active.Message == "" {
-		one.What = "is outside its limits."
+	return &alarm{
+		key: "tag/" + unit + "/" + tag + "/" + active.Message, Priority: active.Priority.Rank(), Subject: tag, What: predicate(active.Message),
+		Todo: sentence(active.Response), Since: milliseconds(active.Since), Link: "unit/" + unit,
 	}
-	one.since(active.Since)
-	return one
+}
+
+// predicate returns the message of an alarm as the end of a sentence about its tag.
+func predicate(message string) string {
+	switch first, _, _ := strings.Cut(message, " "); first {
+	case "":
+		return "is outside its limits."
+	case "above", "below", "true", "false":
+		return "is " + message + "."
+	default:
+		return "has an alarm: " + message + "."
+	}
 }
 
 // mostUrgent returns the most urgent alarm of a Unit so far, or nil.

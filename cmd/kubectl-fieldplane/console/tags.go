@@ -63,6 +63,7 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 	for i := range unit.Status.Alarms {
 		if active := &unit.Status.Alarms[i]; active.Name == tag.Name && active.ControlModule == tag.ControlModule {
 			v.Alarm = active.Priority.Rank()
+			break // The most urgent alarm is first.
 		}
 	}
 	return v

@@ -79,7 +79,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) unitHead {
 		Override: s.permissions.allow(rightOverride, name), Write: s.permissions.allow(rightWrite, name),
 	}
 	if s.permissions.allow(rightCommand, name) {
-		head.Commands = commandsIn(status.State)
+		head.Commands = commandsIn(status.State, units.MissingHoldValues(unit) != nil)
 	}
 	for _, found := range units.Obstacles(name, unit, s.parts[name], s.modules, now) {
 		head.Obstacles = append(head.Obstacles, obstacleOf(found))
@@ -92,12 +92,12 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) unitHead {
 	return head
 }
 
-// commandsIn returns the commands that a state allows, the safest first. It leaves out commands that would change nothing.
-func commandsIn(state physical.UnitState) []command {
+// commandsIn returns the commands that a state allows, the safest first. A command that keeps the state needs repeat.
+func commandsIn(state physical.UnitState, repeat bool) []command {
 	var out []command
 	for _, name := range isa88.Allowed(isa88.State(state)) {
 		next, _ := isa88.Next(isa88.State(state), name)
-		if string(next) == string(state) {
+		if string(next) == string(state) && !repeat {
 			continue
 		}
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
@@ -175,6 +175,10 @@ func historyOf(unit *physical.Unit) []entry {
 			}
 		}
 		add(milliseconds(record.Time), record.Outcome == physical.CommandRefused, string(record.Command), "by "+record.Actor+because, outcome)
+		_, warnings := units.SplitWarnings(record.Message)
+		for _, warning := range warnings {
+			add(milliseconds(record.Time), true, "Warning:", warning)
+		}
 	}
 	for _, write := range status.Writes {
 		if write.Time != nil {

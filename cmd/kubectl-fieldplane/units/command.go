@@ -67,8 +67,8 @@ Tags keep their hold values. The command lists them with their values before the
 			example: `  # Start a Unit
   kubectl fieldplane start mixing`},
 		{command: v1alpha1.CommandStop, short: "Stop a Unit",
-			long: `Stop a Unit. Its tags get their hold values, and the Unit writes nothing else to a device. The command is sent at once, without
-confirmation. Reset a stopped Unit before you start it again.`,
+			long: `Stop a Unit, also an idle one. Its tags get their hold values, and the Unit writes nothing else to a device.
+The command is sent at once, without confirmation. Reset a stopped Unit before you start it again.`,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
 		{command: v1alpha1.CommandAbort, short: "Abort a Unit",
@@ -235,11 +235,11 @@ func (c *unitCommand) start(ctx context.Context) error {
 	}
 	var err error
 	if c.Target, err = c.Connect(); err != nil {
-		return err
+		return c.withStopLocally(err)
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()
-	return c.run(ctx)
+	return c.withStopLocally(c.run(ctx))
 }
 
 func (c *unitCommand) run(ctx context.Context) error {
@@ -257,6 +257,9 @@ func (c *unitCommand) run(ctx context.Context) error {
 	}
 	if err := c.follow(ctx, answer); err != nil {
 		return err
+	}
+	if c.noWait && WritesHoldValues(c.command) {
+		fmt.Fprintln(c.ErrOut, "The hold values are not checked with --no-wait.")
 	}
 	if c.command == v1alpha1.CommandRestart || c.command == v1alpha1.CommandStart {
 		c.sayAtHoldValues(ctx)
@@ -312,6 +315,9 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 			toldOf = err.Error()
 			shown.End()
 			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(toldOf))
+			if WritesHoldValues(c.command) {
+				fmt.Fprintln(c.ErrOut, StopLocally)
+			}
 		}
 		// The loop checks the context.
 		_ = c.Pause(ctx, connection.PollInterval)
@@ -387,5 +393,12 @@ func Send(ctx context.Context, env connection.Environment, t connection.Target, 
 			c.unitVerb = verb
 		}
 	}
-	return c.send(ctx)
+	answer, err := c.send(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if record := answer.Status.Record; WritesHoldValues(c.command) && (record == nil || record.Outcome != v1alpha1.CommandDone) {
+		return nil, terminal.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.command), c.seeUnit())
+	}
+	return answer, nil
 }

@@ -31,10 +31,10 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(test.transient))).AnswerUnits(plugintest.Done(test.transient), nil, nil)
 			s.NoTerminal = true
 			s.Steps = append(s.Steps, func() {})
-			s.ThenUnit(t, plugintest.InState(test.ends)).Run(t, test.name, "mixer", "--reason", " leak ").WantOK(t)
+			s.ThenUnit(t, plugintest.InState(test.ends), taken).Run(t, test.name, "mixer", "--reason", " leak ").WantOK(t)
 			name := strings.ToUpper(test.name)
 			plugintest.WantText(t, s.Out, "unit.physical.fieldplane.dev/mixer: "+name+" executed, state "+string(test.transient)+"\n"+
-				"unit.physical.fieldplane.dev/mixer is "+string(test.ends)+"\n")
+				"unit.physical.fieldplane.dev/mixer is "+string(test.ends)+"\nHoldValuesTaken: pump/speed\n")
 			plugintest.WantText(t, s.ErrOut, string(test.transient)+"; waiting for "+string(test.ends)+"\n")
 			want := v1alpha1.UnitCommandSpec{ID: "id-1", Command: v1alpha1.UnitCommandName(name), Reason: "leak"}
 			if sent := s.Commands(); len(sent) != 1 || sent[0] != want || !s.Client.Actions()[0].Matches("create", "units/command") {
@@ -106,7 +106,7 @@ func TestCommandOutputs(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding))).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
-			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld)).Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), taken).Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
 			plugintest.WantContains(t, s.Out, test.wants...)
 			if strings.Contains(s.Out, "executed") || !strings.Contains(s.ErrOut, "HOLD executed, state Holding\n") {
 				t.Errorf("%s\n%s", s.Out, s.ErrOut)
@@ -207,7 +207,7 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			answers := test.answers
-			s := newSession(plugintest.Mixer(func(u *v1alpha1.Unit) {
+			s := newSession(plugintest.Mixer(taken, func(u *v1alpha1.Unit) {
 				if test.stored != nil {
 					u.Status.RecentCommands = []v1alpha1.UnitCommandRecord{{ID: "other"}, *test.stored}
 				}
@@ -282,13 +282,13 @@ func TestCommandWaitsForNewState(t *testing.T) {
 				plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesRefused", "not taken: pump-3/speed")(u)
 			}}, code: terminal.ExitUnfinished,
 			wants: []string{"\rHolding; waiting for Held: HoldValuesRefused not taken: pump-3/speed",
-				"error: HOLD was executed, but the Unit is still Holding after 2s: HoldValuesRefused not taken: pump-3/speed\nThe runtime tries again every second. Correct the tag if the device refuses its hold value."}},
+				"error: HOLD was executed, but the Unit is still Holding after 2s: HoldValuesRefused not taken: pump-3/speed\n"}},
 		{name: "missing hold values are shown", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitHeld
 				plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesUnreachable", "no path reaches the device: dosing/speed of pump-3")(u)
 			}}, code: terminal.ExitUnfinished,
-			wants: []string{"mixer is Held\n", "error: the Unit is Held, but some devices do not have their hold values: no path reaches the device: dosing/speed of pump-3\n"}},
+			wants: []string{"mixer is Held\n", "error: the Unit is Held, but reports HoldValuesUnreachable: no path reaches the device: dosing/speed of pump-3\n"}},
 		{name: "not executed before the timeout", args: []string{"reset", "mixer", "--timeout", "1s"}, answer: accepted, code: terminal.ExitUnfinished,
 			wants: []string{"error: RESET was accepted but not executed within 1s\n"}},
 		{name: "--no-wait", args: []string{"reset", "mixer", "--no-wait"}, answer: accepted, wants: []string{"RESET accepted, not executed yet\n"}},
@@ -296,7 +296,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 			wants: []string{"returned no result for the command"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer()).AnswerUnits(test.answer, nil, nil)
+			s := newSession(plugintest.Mixer(taken)).AnswerUnits(test.answer, nil, nil)
 			s.Draws = true
 			for _, step := range test.then {
 				s.ThenUnit(t, step)
@@ -310,24 +310,9 @@ func TestCommandWaitsForNewState(t *testing.T) {
 	}
 }
 
-// Req: S-02
-func TestHoldValuesAreCheckedWithoutStateChange(t *testing.T) {
-	missing := plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesUnreachable", "no path reaches the device: dosing/speed of pump-3")
-	for command, state := range map[string]v1alpha1.UnitState{"hold": v1alpha1.UnitHeld, "stop": v1alpha1.UnitStopped, "abort": v1alpha1.UnitAborted, "reset": v1alpha1.UnitIdle} {
-		code := terminal.ExitUnfinished
-		if command == "reset" {
-			code = terminal.ExitDone
-		}
-		s := newSession(plugintest.Mixer(plugintest.InState(state), missing)).AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
-		if s.Code != code || strings.Contains(s.ErrOut, "error: the Unit is "+string(state)+", but some devices do not have their hold values: no path reaches the device: dosing/speed of pump-3") != (code != terminal.ExitDone) {
-			t.Errorf("%s: code %d\n%s", command, s.Code, s.ErrOut)
-		}
-	}
-}
-
 func TestWaitingSurvivesServerRestart(t *testing.T) {
 	away := true
-	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld))).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), taken)).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return away, nil, apierrors.NewServiceUnavailable("away")
 	})
@@ -352,11 +337,11 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 		}
 	}
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
+	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitPausing), nil, nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no"))
 	})
-	s.Run(t, "hold", "mixer").WantOK(t)
+	s.Run(t, "pause", "mixer").WantOK(t)
 	plugintest.WantContains(t, s.ErrOut, "Not waiting for the new state: you may not read Units")
 }
 
@@ -426,7 +411,8 @@ func TestCompletionOffersUnitsForCommand(t *testing.T) {
 		named("running"), named("stopped", plugintest.InState(v1alpha1.UnitStopped)),
 	}
 	for command, want := range map[string]string{
-		"hold": "held paused running", "restart": "held", "start": "idle", "stop": "held paused running", "abort": "held paused running stopped",
+		"hold": "held paused running", "restart": "held", "start": "idle",
+		"stop": "held idle paused running stopped", "abort": "held idle paused running stopped",
 		"reset": "stopped", "pause": "running", "resume": "paused", "mode": "held idle paused running stopped", "tags": "held idle paused running stopped", "write": "running",
 	} {
 		s := newSession(objects...).Run(t, "__complete", command, "").WantOK(t)

@@ -41,7 +41,7 @@ func (c *unitCommand) follow(ctx context.Context, answer *v1alpha1.UnitCommand) 
 					return nil
 				}
 				if toward == state {
-					return c.checkHoldValues(ctx, state)
+					return c.awaitHoldValues(ctx, shown, started)
 				}
 			case v1alpha1.CommandAccepted:
 				if c.noWait {
@@ -54,8 +54,12 @@ func (c *unitCommand) follow(ctx context.Context, answer *v1alpha1.UnitCommand) 
 			}
 		}
 		if done {
-			if finished, err := c.arrived(shown, state, toward, unit); finished || err != nil {
+			arrived, err := c.arrived(shown, state, toward, unit)
+			if err != nil {
 				return err
+			}
+			if arrived {
+				return c.awaitHoldValues(ctx, shown, started)
 			}
 			shown.Show(0, 0, c.waitingFor(unit, state, toward))
 		}
@@ -76,6 +80,8 @@ func (c *unitCommand) follow(ctx context.Context, answer *v1alpha1.UnitCommand) 
 				answer.Status.Record = record
 			}
 			answer.Status.State = unit.Status.State
+		case WritesHoldValues(c.command) && !connection.Retriable(err):
+			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
 			fmt.Fprintf(c.ErrOut, "Not waiting for the new state: you may not read Units.\n")
 			return nil
@@ -85,37 +91,6 @@ func (c *unitCommand) follow(ctx context.Context, answer *v1alpha1.UnitCommand) 
 			shown.Show(0, 0, "no answer from the server; trying again")
 		}
 	}
-}
-
-// writesHoldValues reports whether the command writes hold values.
-func (c *unitCommand) writesHoldValues() bool {
-	return c.command == v1alpha1.CommandHold || c.command == v1alpha1.CommandStop || c.command == v1alpha1.CommandAbort
-}
-
-// checkHoldValues checks a Unit that already has the new state. The answer to a command does not report on hold values.
-func (c *unitCommand) checkHoldValues(ctx context.Context, state v1alpha1.UnitState) error {
-	if !c.writesHoldValues() {
-		return nil
-	}
-	unit, err := lookAtUnit(ctx, c.Target, c.unit)
-	switch {
-	case apierrors.IsForbidden(err):
-		fmt.Fprintf(c.ErrOut, "Hold values are not checked: you may not read Units.\n")
-		return nil
-	case err != nil:
-		return terminal.NewUnfinished("it is unknown whether all devices have their hold values: "+terminal.Clean(err.Error()), c.seeUnit())
-	}
-	return c.missingHoldValues(state, unit)
-}
-
-// missingHoldValues returns an error with the devices that do not have their hold values, or nil.
-func (c *unitCommand) missingHoldValues(state v1alpha1.UnitState, unit *v1alpha1.Unit) error {
-	problem := findCondition(unit, v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse)
-	if problem == nil || !c.writesHoldValues() {
-		return nil
-	}
-	return terminal.NewUnfinished(fmt.Sprintf("the Unit is %s, but some devices do not have their hold values: %s", state, terminal.OrUnknown(terminal.Clean(problem.Message))),
-		"Make the equipment at these devices safe yourself. "+c.seeUnit())
 }
 
 // destination returns the final state of a command, or "" for a change of mode.
@@ -140,10 +115,20 @@ func (c *unitCommand) sayDone(record *v1alpha1.UnitCommandRecord, state v1alpha1
 	default:
 		fmt.Fprintf(c.say, "%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
 	}
-	if record.Message != "" {
-		fmt.Fprintf(c.say, " (%s)", terminal.Clean(record.Message))
+	result, warnings := SplitWarnings(terminal.Clean(record.Message))
+	if result != "" {
+		fmt.Fprintf(c.say, " (%s)", result)
 	}
 	fmt.Fprintln(c.say)
+	for _, warning := range warnings {
+		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+warning))
+	}
+}
+
+// SplitWarnings splits the message of an executed command into its result and its warnings.
+func SplitWarnings(message string) (result string, warnings []string) {
+	parts := strings.Split(message, "; warning: ")
+	return parts[0], parts[1:]
 }
 
 // refusedLater returns the error for a command that was accepted and then not executed.
@@ -172,7 +157,7 @@ func (c *unitCommand) arrived(shown *terminal.Progress, state, toward v1alpha1.U
 	if state == toward {
 		shown.End()
 		fmt.Fprintf(c.say, "%s is %s\n", unitResource(c.unit), state)
-		return true, c.missingHoldValues(state, unit)
+		return true, nil
 	}
 	if next, ends := isa88.Completed(isa88.State(state)); ends && v1alpha1.UnitState(next) == toward {
 		return false, nil
@@ -227,11 +212,7 @@ func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.U
 			what += ": " + why
 		}
 	}
-	goesOn := "The Unit continues by itself. "
-	if found := findCondition(unit, v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse); found != nil && found.Reason != reasonHoldValuesUnreachable {
-		goesOn = "The runtime tries again every second. Correct the tag if the device refuses its hold value. "
-	}
-	return terminal.NewUnfinished(what, goesOn+c.seeUnit())
+	return terminal.NewUnfinished(what, "The command stays valid. "+c.seeUnit())
 }
 
 func (c *unitCommand) interrupted(done bool, state, toward v1alpha1.UnitState) error {
@@ -245,9 +226,6 @@ func (c *unitCommand) interrupted(done bool, state, toward v1alpha1.UnitState) e
 func (c *unitCommand) seeUnit() string {
 	return fmt.Sprintf("Follow it with: kubectl -n %s get unit %s --watch", c.Namespace, c.unit)
 }
-
-// reasonHoldValuesUnreachable is the only reason of HoldValuesWritten that ends when the device is back.
-const reasonHoldValuesUnreachable = "HoldValuesUnreachable"
 
 // findCondition returns a condition with this status, or nil. The Unit may be nil.
 func findCondition(unit *v1alpha1.Unit, kind string, status metav1.ConditionStatus) *metav1.Condition {

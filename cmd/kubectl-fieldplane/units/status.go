@@ -38,6 +38,10 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
+	if MissingHoldValues(unit) != nil {
+		rank = RankAlarm
+		alarm = true
+	}
 	held := heldBy(unit, shownModules)
 	alarmTone := terminal.Plain
 	if alarm {
@@ -68,6 +72,15 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	}
 	row.Wide = []terminal.Span{{Text: status.RuntimePodName}, {Text: last}}
 	return row
+}
+
+// MissingHoldValues returns the condition HoldValuesWritten if a user must act: it is False, or no runtime can confirm the values.
+func MissingHoldValues(unit *v1alpha1.Unit) *metav1.Condition {
+	written := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+	if written == nil || written.Status == metav1.ConditionTrue || written.Reason == "HoldValuesPending" {
+		return nil
+	}
+	return written
 }
 
 // AlarmRow returns the row of a tag's alarm.

@@ -100,3 +100,21 @@ func TestTerminatingUnitIsAborted(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-05
+func TestTerminatingIdleUnitGetsNoCommand(t *testing.T) {
+	for _, state := range []v1alpha1.UnitState{"", v1alpha1.UnitIdle, v1alpha1.UnitResetting} {
+		p, mixer := withRuntime(t)
+		p.ours.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+			t.Errorf("have a command in state %q", state)
+			return true, &v1alpha1.UnitCommand{}, nil
+		})
+		mixer = mixer.DeepCopy()
+		mixer.Status.State = state
+		mixer.DeletionTimestamp = &metav1.Time{Time: p.clock.Now()}
+		p.put(mixer)
+		if err := p.once("mixer"); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -53,6 +55,18 @@ func TestSlowCommandKeepsPage(t *testing.T) {
 	s := dayShift(t)
 	s.answers = make(chan struct{})
 	browser.Run(t, "slow-command.mjs", s.serve(t), map[string]func() error{"answer": func() error { close(s.answers); return nil }})
+}
+
+// Req: S-13
+func TestUnconfirmedHoldAdvisesLocalStop(t *testing.T) {
+	t.Parallel()
+	s := dayShift(t)
+	answers := make(chan struct{})
+	s.client.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+		<-answers
+		return false, nil, nil
+	})
+	browser.Run(t, "unconfirmed-hold.mjs", s.serve(t), map[string]func() error{"answer": func() error { close(answers); return nil }})
 }
 
 // Req: U-04

@@ -116,6 +116,12 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	}
 	s.runPlugin(t, 0, []string{"stop", "mixing"}, "Stopped")
 	s.runPlugin(t, 0, []string{"reset", "mixing"}, "Idle")
+	s.runPlugin(t, 1, []string{"hold", "mixing"}, "send STOP", "stop the equipment locally")
+	d.Unit(1).SetHolding(speedRegister, 77)
+	s.runPlugin(t, 0, []string{"stop", "mixing"}, "Idle → Stopping", "HoldValuesTaken")
+	if value := d.Unit(1).Holding(speedRegister); value != 5 {
+		t.Errorf("the device has %d after STOP from Idle", value)
+	}
 
 	must(t, follower.Process.Signal(syscall.SIGINT))
 	if err := follower.Wait(); err != nil {

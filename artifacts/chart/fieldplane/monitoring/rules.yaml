@@ -21,6 +21,17 @@ spec:
           Some outputs may not have their hold values. Run `kubectl fieldplane status -n {{ $labels.namespace }}`, and bring the equipment of
           these Units to a safe state by other means.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneHoldValuesUnconfirmed
+      expr: max by (namespace, unit) (fieldplane_unit_hold_values_unconfirmed) > 0
+      for: 1m
+      labels:
+        severity: critical
+      annotations:
+        summary: 'Outputs of Unit {{ $labels.namespace }}/{{ $labels.unit }} may not have their hold values'
+        description: >-
+          Stop the equipment locally. Run `kubectl describe unit {{ $labels.unit }} -n {{ $labels.namespace }}`: the condition
+          HoldValuesWritten names the outputs.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneUnitHeld
       expr: sum by (namespace) (fieldplane_units{state="Held"}) > 0
       for: 1m
@@ -187,8 +198,21 @@ spec:
       annotations:
         summary: 'The store is {{ $value | humanizePercentage }} full'
         description: >-
-          At 100 % the server accepts only deletes. Restart it to defragment the store. If that does not help, delete objects, or raise
-          --embedded-etcd-quota-bytes.
+          At 100 % the server accepts only deletes, and no HOLD. Restart it to defragment the store. If that does not help,
+          delete objects, or raise --embedded-etcd-quota-bytes.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneStoreDiskAlmostFull
+      # etcd reserves its log in files of 64 MB, so a small disk needs more than 15 %.
+      expr: >-
+        min(fieldplane_store_disk_available_bytes < 0.15 * fieldplane_store_disk_size_bytes
+        or fieldplane_store_disk_available_bytes < 256 * 1024 * 1024)
+      for: 1m
+      labels:
+        severity: critical
+      annotations:
+        summary: 'The disk of the store has only {{ $value | humanize1024 }}B free'
+        description: >-
+          If it is full, the server cannot store HOLD, STOP or ABORT. Enlarge the volume, or delete other files on it.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneCertificateExpires
       expr: min by (namespace, pod, certificate) (fieldplane_certificate_expiration_timestamp_seconds) - time() < 14 * 86400

@@ -124,3 +124,17 @@ export function act<T = void>(action: object): Promise<T> {
     send({ do: { id, ...action } })
   })
 }
+
+// confirmation is the time after which the page reports HOLD, STOP or ABORT as not confirmed. The plugin keeps trying.
+const confirmation = 5000
+const stopLocally = 'Outputs may not have their hold values: stop the equipment locally.'
+
+// sendCommand sends a command to a Unit. Each failure of HOLD, STOP or ABORT advises to stop the equipment locally.
+export function sendCommand(command: { unit: string; name: string; reason?: string; override?: boolean }): Promise<void> {
+  const sent = act({ command })
+  if (!['HOLD', 'STOP', 'ABORT'].includes(command.name)) return sent
+  const late = new Promise<void>((_, reject) => setTimeout(reject, confirmation, new Error(`${command.name} is not confirmed yet.`)))
+  return Promise.race([sent, late]).catch((error: Error) => {
+    throw error.message.includes(stopLocally) ? error : new Error(`${error.message} ${stopLocally}`)
+  })
+}

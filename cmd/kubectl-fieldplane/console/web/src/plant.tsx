@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals'
-import { act, frame, head, order, row, watch } from './link'
+import { frame, head, order, row, watch, sendCommand } from './link'
 import { List, narrow } from './list'
 import type { Alarm, UnitRow } from './model'
 import { Act, Mark, Priority, Sentence, Value } from './parts'
@@ -29,7 +29,7 @@ export function Plant() {
 // Notices are alarms that affect no Unit, such as machines that wait for approval.
 const Notices = ({ of }: { of: Alarm[] }) => of.length === 0 ? null : (
   <ul class="notices" aria-label="Other alarms">{of.map(alarm => (
-    <li key={alarm.what}>
+    <li key={`${alarm.subject} ${alarm.what}`}>
       <Priority of={alarm.priority} /><Sentence subject={alarm.subject} what={alarm.what} todo={alarm.todo} /><span class="space" />
       <a class="button" href={link(frame.value!.site, alarm.link)} aria-label={`Show ${alarm.subject}`}>Show</a>
     </li>
@@ -68,7 +68,7 @@ function Unit({ name }: { name: string }) {
 // Next is the command that the user would send next. HOLD is sent at once. The others first show what they do.
 function Next({ unit, site }: { unit: UnitRow; site: string }) {
   if (unit.command === 'HOLD') {
-    return <Act main label={`HOLD ${unit.name}`} run={() => act({ command: { unit: unit.name, name: 'HOLD' } })}>HOLD</Act>
+    return <Act main label={`HOLD ${unit.name}`} run={() => sendCommand({ unit: unit.name, name: 'HOLD' })}>HOLD</Act>
   }
   return <a class="button" aria-label={`${unit.command} ${unit.name}`} href={to(site, 'unit', unit.name, unit.command)}>{unit.command}</a>
 }

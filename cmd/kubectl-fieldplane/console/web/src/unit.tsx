@@ -1,6 +1,6 @@
 import { type Signal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import { act, frame, head, order, outage, row } from './link'
+import { act, frame, head, order, outage, row, sendCommand } from './link'
 import { List, narrow } from './list'
 import type { Alarm, Chain, Command, Obstacle, Tag, UnitHead } from './model'
 import { Act, Mark, Priority, Sentence, Value } from './parts'
@@ -26,7 +26,7 @@ export function Unit() {
       </header>
       {chosen && <Review key={chosen.name} unit={unit} command={chosen} site={site} />}
       {!chosen && unit.alarms?.map(alarm => (
-        <section key={alarm.what} class={`panel line urgent${alarm.priority}`}>
+        <section key={`${alarm.subject} ${alarm.what}`} class={`panel line urgent${alarm.priority}`}>
           <Priority of={alarm.priority} />
           <span><Sentence subject={alarm.subject === unit.name ? '' : alarm.subject} what={alarm.what} todo={alarm.todo} />
             {alarm.since ? <small class="dim"> Since {clock(alarm.since)}.</small> : null}</span>
@@ -55,14 +55,14 @@ const Grouped = ({ alarms }: { alarms: Alarm[] }) => (
   <details class="panel">
     <summary>{alarms.length} more {alarms.length === 1 ? 'alarm' : 'alarms'} of tags</summary>
     <ul class="obstacles">{alarms.map(alarm => (
-      <li key={alarm.subject}><Priority of={alarm.priority} /><span><Sentence subject={alarm.subject} what={alarm.what} todo={alarm.todo} />{alarm.since ? <small class="dim">Since {clock(alarm.since)}.</small> : null}</span></li>
+      <li key={`${alarm.subject} ${alarm.what}`}><Priority of={alarm.priority} /><span><Sentence subject={alarm.subject} what={alarm.what} todo={alarm.todo} />{alarm.since ? <small class="dim">Since {clock(alarm.since)}.</small> : null}</span></li>
     ))}</ul>
   </details>
 )
 
 // Send is a button for a command. Only HOLD is sent at once.
 function Send({ unit, command, site }: { unit: string; command: Command; site: string }) {
-  if (command.name === 'HOLD') return <Act main run={() => act({ command: { unit, name: 'HOLD' } })}>HOLD</Act>
+  if (command.name === 'HOLD') return <Act main run={() => sendCommand({ unit, name: 'HOLD' })}>HOLD</Act>
   return <a class="button" href={to(site, 'unit', unit, command.name)}>{command.name}</a>
 }
 
@@ -73,7 +73,7 @@ function Review({ unit, command, site }: { unit: UnitHead; command: Command; sit
   useEffect(() => title.current?.focus(), [])
   const obstacles = command.starts ? unit.obstacles ?? [] : []
   const close = openIfStillHere(to(site, 'unit', unit.name))
-  const send = (override: boolean) => act({ command: { unit: unit.name, name: command.name, reason: reason.value, override } }).then(close)
+  const send = (override: boolean) => sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override }).then(close)
   const kept = command.starts ? order.value.filter(key => row<Tag>(key)?.value.before !== undefined).length : 0
   return (
     <section class="panel review" aria-labelledby="review" onKeyDown={event => { if (event.key === 'Escape') close() }}>

@@ -73,7 +73,7 @@ func unreadableDevicesHold(m *moment, u *unit, report suspect) {
 			}
 		}
 		if allFail && len(periods) > 0 && !m.unwatched(u) {
-			bound := slices.Min(periods) + required.requestTime() + m.holdTime(required)
+			bound := slices.Min(periods) + required.requestTime() + m.holdTime(required) + m.connectionDelay(required.device)
 			report(bound, "%s runs, but no tag of %s can be read", u, required.name)
 		}
 	}

@@ -138,6 +138,10 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 
 // removedOutputsAreHeld checks the outputs that an edit has taken from an active Unit.
 func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
+	if u.phase == deleted && m.disturbed(m.since(u.phaseBegan), history.Probe, history.Runtime) {
+		// The runtime of a deleted Unit gets no successor and no new config.
+		return
+	}
 	for _, former := range u.plans[:len(u.plans)-1] {
 		removal := history.Span{From: former.To.Add(-m.slack), To: former.To.Add(-1)}
 		if !former.Event.plain || former.From.After(removal.From) || u.wasInPhase(removal, idle) || u.wasInPhase(removal, holding) {

@@ -4,6 +4,7 @@ package mutants
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,12 +65,20 @@ func TestFastFormFindsEachMutant(t *testing.T) {
 	}
 }
 
-// find runs the seeds of make test, which pass without the mutant.
+// find runs batches of seeds until one breaks the mutant's rule.
 func (m mutant) find(t *testing.T, overlay string) {
-	output, _ := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "../fast", "-shrink=false").CombinedOutput()
-	found := regexp.MustCompile(`seed \d+ at \S+ s: `+m.rule+`: .*`).FindAll(output, -1)
-	require.NotEmpty(t, found, "no seed breaks the rule %s:\n%.2000s", m.rule, output)
-	t.Logf("found %d times, first by %s", len(found), found[0])
+	const batch, lastSeed = 50, 500
+	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
+	var output []byte
+	for seed := 1; seed < lastSeed; seed += batch {
+		args := []string{"test", "-overlay", overlay, "../fast", "-shrink=false", fmt.Sprint("-seed=", seed), fmt.Sprint("-seeds=", batch)}
+		output, _ = exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+		if found := violation.Find(output); found != nil {
+			t.Logf("found by %s", found)
+			return
+		}
+	}
+	t.Errorf("no seed breaks the rule %s:\n%.2000s", m.rule, output)
 }
 
 // writeOverlay returns the path of a file for go test -overlay.

@@ -28,3 +28,12 @@ func (c *Cluster) RestartAPIServer(ctx context.Context, args ...string) error {
 	}
 	return c.waitHealthy(ctx, name, admin, c.URL()+"/readyz")
 }
+
+// PauseAPIServer makes the kube-apiserver hang until resume is called.
+func (c *Cluster) PauseAPIServer() (resume func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	process := c.components[slices.IndexFunc(c.components, func(process *child.Process) bool { return process.Name() == "kube-apiserver" })]
+	process.Signal(syscall.SIGSTOP)
+	return func() { process.Signal(syscall.SIGCONT) }
+}

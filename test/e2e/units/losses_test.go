@@ -8,11 +8,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
@@ -20,8 +24,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/localcluster"
 )
 
-// lossLimit is the time until all outputs have their hold values, unless the command reports that they do not.
-const lossLimit = 2 * time.Minute
+const (
+	// holdBound is the time from Holding until the outputs have their hold values. probeBound is the delay that a hanging probe may add.
+	holdBound  = 10 * time.Second
+	probeBound = 5 * time.Second
+	// lossLimit ends a measurement.
+	lossLimit = 50 * time.Second
+)
 
 // loss is something that a plant can lose while a Unit runs.
 type loss struct {
@@ -31,21 +40,25 @@ type loss struct {
 }
 
 const (
-	lostServer = "server"
-	lostVolume = "volume of the server"
+	lostServer  = "server"
+	lostVolume  = "volume of the server"
+	lostProbe   = "probe"
+	lostRuntime = "runtime"
+	lostNode    = "node"
+	lostField   = "network to the device"
 )
 
 func losses() []loss {
 	return []loss{
 		{name: lostServer},
 		{name: lostVolume},
-		{"probe", func(t *testing.T, c *cell) {
+		{lostProbe, func(t *testing.T, c *cell) {
 			c.hang(t, c.site.waitForModule(t, settleLimit, "pump", v1alpha1.ModuleOnline).Status.ProbePodName)
 		}},
-		{"runtime", func(t *testing.T, c *cell) { c.hang(t, c.site.unit(t, "mixing").Status.RuntimePodName) }},
-		{"node", func(t *testing.T, c *cell) { must(t, env.Cluster.KillNode(c.node)) }},
+		{lostRuntime, func(t *testing.T, c *cell) { c.hang(t, c.site.unit(t, "mixing").Status.RuntimePodName) }},
+		{lostNode, func(t *testing.T, c *cell) { must(t, env.Cluster.KillNode(c.node)) }},
 		{"kubelet", func(t *testing.T, c *cell) { must(t, env.Cluster.LoseNode(c.node)) }},
-		{"network to the device", func(t *testing.T, c *cell) { must(t, c.network.Cut("field")) }},
+		{lostField, func(t *testing.T, c *cell) { must(t, c.network.Cut("field")) }},
 		{"network to the server", func(t *testing.T, c *cell) {
 			must(t, env.Cluster.LoseNode(c.node))
 			must(t, c.network.Cut("office"))
@@ -53,21 +66,41 @@ func losses() []loss {
 	}
 }
 
+// trigger is the cause of a hold. Its value is the heading of its table in lossesDocument.
+type trigger string
+
+const (
+	byFault    trigger = "Automatic holds"
+	byOperator trigger = "Operators' holds"
+	// byBoth is for a lost server.
+	byBoth trigger = "The server's node is lost"
+)
+
 // cell is one combination of losses: a Unit on its own node that drives a pump. A second node takes over its pods when the first one is
 // lost.
 type cell struct {
 	lost    []loss
+	trigger trigger
+	// viaProbe is true if the runtime uses its devices through the probe.
+	viaProbe bool
+
 	site    site
 	node    string
 	network *harness.Network
 	// pump has the output. The Unit also requires level, a second device.
 	pump, level device
-	result      string
+	versions    *recording[*v1alpha1.Unit]
+
+	// stored and written are the times from the trigger until Holding, and until the pump has its hold value. 0 means never.
+	stored, written time.Duration
+	exitCode        int
 }
 
-func newCell(t *testing.T, number int, lost []loss) *cell {
+// start builds the cell and runs its Unit.
+func (c *cell) start(t *testing.T, number int) {
 	t.Helper()
-	c := &cell{lost: lost, site: newSite(t), node: fmt.Sprintf("cell-%d", number)}
+	c.site = newSite(t)
+	c.node = fmt.Sprintf("cell-%d", number)
 	var err error
 	c.network, err = harness.NewNetwork(number)
 	t.Cleanup(c.network.Remove)
@@ -78,15 +111,23 @@ func newCell(t *testing.T, number int, lost []loss) *cell {
 	place := map[string]string{"cell": fmt.Sprint(number)}
 	c.join(t, localcluster.Node{Name: c.node, Labels: place, Network: &c.network.Network})
 
-	placed := func(spec *v1alpha1.IOModuleSpec) { spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: place} }
+	placed := func(spec *v1alpha1.IOModuleSpec) {
+		spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: place}
+		if c.viaProbe {
+			spec.Modbus.MaxConnections = ptr.To[int32](1)
+		}
+	}
 	c.site.addModule(t, "pump", c.pump, 1, placed)
 	c.site.addModule(t, "level", c.level, 1, placed)
-	c.site.addUnit(t, "mixing", v1alpha1.UnitSpec{NodeSelector: place}, outputTag("speed", "pump", speed, "5"), readOnlyTag("level", "level", temperature))
+	c.site.addUnit(t, "mixing", v1alpha1.UnitSpec{NodeSelector: place},
+		outputTag("speed", "pump", speed, "5"), readOnlyTag("level", "level", temperature))
 	c.site.ready(t, "mixing")
 	c.site.run(t, "mixing", v1alpha1.CommandStart)
 	c.site.set(t, "mixing", "speed", "1200")
 	c.join(t, localcluster.Node{Name: c.node + "-spare", Labels: place})
-	return c
+	if c.trigger != byBoth {
+		c.versions = recordObject[*v1alpha1.Unit](t, "mixing", c.site.units().Watch)
+	}
 }
 
 func (c *cell) join(t *testing.T, node localcluster.Node) {
@@ -112,109 +153,180 @@ func (c *cell) name() string {
 	for _, l := range c.lost {
 		names = append(names, l.name)
 	}
-	return strings.Join(names, " and ")
+	name := cmp.Or(strings.Join(names, " and "), "nothing")
+	if c.viaProbe {
+		name += " (shared devices)"
+	}
+	return name
+}
+
+func (c *cell) loses(names ...string) bool {
+	return slices.ContainsFunc(c.lost, func(l loss) bool { return slices.Contains(names, l.name) })
 }
 
 func (c *cell) isHeld() bool { return c.pump.Unit(1).Holding(speedRegister) == 5 }
 
-// holdAndMeasure makes the second device fail and sends HOLD. The test fails if the command reports success while the output keeps its old
-// value.
-func (c *cell) holdAndMeasure(t *testing.T) {
-	began := time.Now()
-	c.level.Blackhole(true)
-	command := c.site.plugin(t, "hold", "mixing", "--timeout", "60s")
-	ended := make(chan int, 1)
-	go func() {
-		output, _ := command.CombinedOutput()
-		code := command.ProcessState.ExitCode()
-		if code == 0 && !c.isHeld() {
-			t.Errorf("%s: the command says that the Unit is held, and the output has its old value", c.name())
-		}
-		t.Logf("%s: hold ended with exit code %d after %s\n%s", c.name(), code, time.Since(began).Round(time.Second), output)
-		ended <- code
-	}()
-	held, code := time.Duration(0), -1
-	for limit := lossLimit; (held == 0 || code < 0) && time.Since(began) < limit; {
-		if held == 0 && c.isHeld() {
-			held = time.Since(began)
-		}
-		select {
-		case code = <-ended:
-			if code != 0 {
-				// The runtime may still hold without the command.
-				limit = min(limit, time.Since(began)+settleLimit)
-			}
-		case <-time.After(100 * time.Millisecond):
+// inflict causes the losses that only this cell has.
+func (c *cell) inflict(t *testing.T) {
+	for _, l := range c.lost {
+		if l.inflict != nil {
+			l.inflict(t, c)
 		}
 	}
-	c.result = fmt.Sprintf("no: `hold` ends with exit code %d", code)
-	if held > 0 {
-		c.result = fmt.Sprintf("%d s", int(held.Seconds())+1)
-	}
-	t.Logf("%s: %s", c.name(), c.result)
 }
 
-// rounds groups the cells by their shared loss: none, the server, or its volume. Each cell has one loss. With pairs, there are also cells
-// with two.
-func rounds(pairs bool) map[string][][]loss {
-	cells := map[string][][]loss{}
-	add := func(lost ...loss) {
-		shared := ""
-		for _, l := range lost {
-			if l.inflict == nil {
-				shared = l.name // the volume comes last and includes the server
-			}
-		}
-		cells[shared] = append(cells[shared], lost)
+// measure triggers the hold, and takes the time from the pump's own record.
+func (c *cell) measure(t *testing.T) {
+	began := time.Now()
+	if c.trigger != byOperator {
+		c.level.Blackhole(true)
 	}
+	if c.trigger != byFault {
+		c.sendHold(t)
+	}
+	for !c.isHeld() && time.Since(began) < lossLimit {
+		time.Sleep(100 * time.Millisecond)
+	}
+	writes := c.pump.Unit(1).Writes()
+	if i := slices.IndexFunc(writes, func(w modbustest.Write) bool { return w.Values[0] == 5 }); i >= 0 {
+		c.written = writes[i].At.Sub(began)
+	}
+	if c.versions != nil {
+		holding := c.versions.first(t, settleLimit, c.name()+": Holding", func(u *v1alpha1.Unit) bool { return u.Status.Hold != nil })
+		c.stored = holding.at.Sub(began)
+	}
+	t.Logf("%s, %s: %s", c.site.name, c.trigger, c.row())
+}
+
+// sendHold runs the command. The test fails if it reports success while the output keeps its old value.
+func (c *cell) sendHold(t *testing.T) {
+	command := c.site.plugin(t, "hold", "mixing", "--timeout", lossLimit.String())
+	output, _ := command.CombinedOutput()
+	c.exitCode = command.ProcessState.ExitCode()
+	if c.exitCode == 0 && !c.isHeld() {
+		t.Errorf("%s: hold reports success, but the output has its old value\n%s", c.name(), output)
+	}
+}
+
+// checkBounds checks the cells with at most one loss. slack is for a machine that runs other tests, too.
+func checkBounds(t *testing.T, cells []*cell, slack time.Duration) {
+	t.Helper()
+	withProbe := map[bool]time.Duration{}
+	for _, c := range cells {
+		if len(c.lost) == 0 && c.trigger == byFault {
+			withProbe[c.viaProbe] = c.stored
+		}
+		switch {
+		case c.stored < 0 || c.written < 0:
+			t.Errorf("%s, %s: the Unit was held before the trigger", c.trigger, c.name())
+		case len(c.lost) > 1 || c.loses(lostField):
+		case c.written == 0:
+			t.Errorf("%s, %s: the output did not get its hold value", c.trigger, c.name())
+		case c.trigger != byBoth && c.written-c.stored > holdBound+slack:
+			t.Errorf("%s, %s: the output got its hold value %s after Holding", c.trigger, c.name(), c.written-c.stored)
+		case c.trigger == byFault && c.loses(lostProbe) && c.stored-withProbe[c.viaProbe] > probeBound+slack:
+			t.Errorf("%s: the hold was delayed by %s", c.name(), c.stored-withProbe[c.viaProbe])
+		}
+	}
+}
+
+// round has the cells that run at the same time. shared is the loss that they all have, if any.
+type round struct {
+	name   string
+	shared string
+	cells  []*cell
+}
+
+// rounds returns cells without a loss, and with each single one. With pairs, there are also cells with two.
+func rounds(pairs bool) []*round {
+	var all []*round
+	put := func(name, shared string, c cell, by trigger) {
+		i := slices.IndexFunc(all, func(r *round) bool { return r.name == name })
+		if i < 0 {
+			i = len(all)
+			all = append(all, &round{name: name, shared: shared})
+		}
+		c.trigger = by
+		all[i].cells = append(all[i].cells, &c)
+	}
+	add := func(c cell) {
+		switch {
+		case c.loses(lostVolume):
+			put(lostVolume, lostVolume, c, byBoth)
+		case c.loses(lostServer):
+			put(lostServer, lostServer, c, byBoth)
+		case len(c.lost) > 1:
+			put("pairs and fault", "", c, byFault)
+			put("pairs and command", "", c, byOperator)
+		default:
+			put("single", "", c, byFault)
+			put("single", "", c, byOperator)
+		}
+	}
+	add(cell{})
+	add(cell{viaProbe: true})
 	every := losses()
 	for i, a := range every {
-		add(a)
+		single := cell{lost: []loss{a}}
+		add(single)
+		if single.loses(lostProbe, lostRuntime, lostNode) {
+			single.viaProbe = true
+			add(single)
+		}
 		for _, b := range every[i+1:] {
 			if pairs {
-				add(a, b)
+				add(cell{lost: []loss{a, b}})
 			}
 		}
 	}
-	return cells
+	return all
 }
 
-// Each test case takes one thing from a running Unit. Then a device fails and an operator sends HOLD. `make test-losses` also tests every
+// each calls a function for all cells at the same time.
+func (r *round) each(t *testing.T, do func(int, *cell)) {
+	var group sync.WaitGroup
+	for i, c := range r.cells {
+		group.Go(func() { do(i, c) })
+	}
+	group.Wait()
+	if t.Failed() {
+		t.FailNow()
+	}
+}
+
+// Each test case takes one thing from a running Unit. Then a device fails, or an operator sends HOLD. `make test-losses` also tests every
 // pair.
 //
-// Req: S-01, S-02, S-03, S-04, S-11
+// Req: S-01, S-02, S-03, S-04, S-11, S-17
 func TestOutputsAreHeldWhateverIsLost(t *testing.T) {
-	// "pairs" also tests every pair, "single" only single losses. Both update the table in docs/.
+	// "pairs" also tests every pair, and updates the tables in docs/. With any value, the test expects an idle machine.
 	mode := os.Getenv("FIELDPLANE_LOSSES")
-	cells := rounds(mode == "pairs")
+	slack := harness.Loaded
+	if mode != "" {
+		slack = 0
+	}
 	var all []*cell
-	for _, shared := range []string{"", lostServer, lostVolume} {
-		t.Run("shared loss: "+cmp.Or(shared, "none"), func(t *testing.T) {
-			made := make([]*cell, len(cells[shared]))
-			var group sync.WaitGroup
-			for i, lost := range cells[shared] {
-				group.Go(func() { made[i] = newCell(t, len(all)+i, lost) })
+	for _, r := range rounds(mode == "pairs") {
+		t.Run(r.name, func(t *testing.T) {
+			r.each(t, func(i int, c *cell) { c.start(t, len(all)+i) })
+			all = append(all, r.cells...)
+			if r.shared != "" {
+				// Finding the pods needs the server.
+				r.each(t, func(_ int, c *cell) { c.inflict(t) })
+				defer loseShared(t, r.shared)()
 			}
-			group.Wait()
-			if t.Failed() {
-				return
-			}
-			all = append(all, made...)
-			for _, c := range made {
-				for _, l := range c.lost {
-					if l.inflict != nil {
-						l.inflict(t, c)
-					}
+			r.each(t, func(i int, c *cell) {
+				if r.shared == "" {
+					// The nodes share one machine, so their pods should not all start at once.
+					time.Sleep(time.Duration(i) * 300 * time.Millisecond)
+					c.inflict(t)
 				}
-			}
-			defer loseShared(t, shared)()
-			for _, c := range made {
-				group.Go(func() { c.holdAndMeasure(t) })
-			}
-			group.Wait()
+				c.measure(t)
+			})
+			checkBounds(t, r.cells, slack)
 		})
 	}
-	if mode != "" && !t.Failed() {
+	if mode == "pairs" && !t.Failed() {
 		writeLosses(t, all)
 	}
 }
@@ -254,21 +366,94 @@ func loseShared(t *testing.T, what string) (restore func()) {
 // lossesDocument is the page with the results.
 const lossesDocument = "docs/reference/losses.md"
 
+// row returns the line of the cell in its table.
+func (c *cell) row() string {
+	seconds := func(d time.Duration) string {
+		if d == 0 {
+			return "no"
+		}
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	}
+	if c.trigger == byFault {
+		return fmt.Sprintf("| %s | %s | %s |", c.name(), seconds(c.stored), seconds(c.written))
+	}
+	return fmt.Sprintf("| %s | %s | %d |", c.name(), seconds(c.written), c.exitCode)
+}
+
 func writeLosses(t *testing.T, cells []*cell) {
 	t.Helper()
 	file := filepath.Join(filepath.Dir(filepath.Dir(env.BinDir)), lossesDocument)
 	stored, err := os.ReadFile(file)
 	must(t, err)
-	const head = "| lost | outputs are at their hold values after |\n|---|---|\n"
-	text, _, found := strings.Cut(string(stored), head)
-	if !found {
-		t.Fatalf("%s has no table that begins with %q", lossesDocument, head)
-	}
-	text += head
-	for _, c := range cells {
-		text += fmt.Sprintf("| %s | %s |\n", c.name(), c.result)
+	text := string(stored)
+	for _, by := range []trigger{byFault, byOperator, byBoth} {
+		rows := regexp.MustCompile(`## ` + string(by) + `\n(?s:.*?)---\|\n((?:\|.*\n)*)`).FindStringSubmatchIndex(text)
+		if rows == nil {
+			t.Fatalf("%s has no table under the heading %q", lossesDocument, by)
+		}
+		table := ""
+		for _, c := range cells {
+			if c.trigger == by {
+				table += c.row() + "\n"
+			}
+		}
+		text = text[:rows[2]] + table + text[rows[3]:]
 	}
 	must(t, os.WriteFile(file, []byte(text), 0o644))
+}
+
+// Req: P-16
+func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
+	c := &cell{trigger: byFault}
+	c.start(t, 101)
+	resume := env.Cluster.PauseAPIServer()
+	defer resume()
+	c.level.Blackhole(true)
+	harness.Eventually(t, faultLimit, func() string {
+		if !c.isHeld() {
+			return "the output does not have its hold value"
+		}
+		return ""
+	})
+	resume()
+	if hold := c.site.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld).Status.Hold; hold.Cause != v1alpha1.HoldCauseIOModuleFault {
+		t.Errorf("the server did not hold the Unit: %+v", hold)
+	}
+}
+
+// A runtime hangs before or after it gets the order to hold. It wakes up when the Unit runs again with its successor.
+//
+// Req: S-11, S-17
+func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
+	t.Parallel()
+	for i, state := range []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHeld} {
+		t.Run(string(state), func(t *testing.T) {
+			t.Parallel()
+			c := &cell{trigger: byOperator}
+			c.start(t, 102+i)
+			if state == v1alpha1.UnitHeld {
+				c.sendHold(t)
+			}
+			former := c.site.runtimePod(t, "mixing")
+			must(t, env.Cluster.LoseNode(c.node))
+			freeze(t, former)
+			c.sendHold(t)
+			c.site.waitForSuccessor(t, "mixing", former)
+			c.site.run(t, "mixing", v1alpha1.CommandRestart)
+			c.site.set(t, "mixing", "speed", "900")
+			must(t, syscall.Kill(pidOf(t, former), syscall.SIGCONT))
+			harness.Eventually(t, settleLimit, func() string {
+				if c.pump.Open() > 2 {
+					return "the former runtime is still connected"
+				}
+				return ""
+			})
+			t.Logf("written: %q", c.pump.written(1))
+			if c.isHeld() {
+				c.site.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
+			}
+		})
+	}
 }
 
 // Req: S-11. The node of a runtime loses the server, and its kubelet. A successor takes over. Then the former runtime loses a device, and

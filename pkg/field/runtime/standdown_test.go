@@ -166,6 +166,36 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 	}
 }
 
+// A former runtime wakes up, executes an old order to hold, and stands down at once.
+//
+// Req: S-11
+func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
+	for delay := time.Duration(0); delay < 8*time.Second; delay += 700 * time.Millisecond {
+		for _, byFormer := range []bool{true, false} {
+			bubble(t, func(t *testing.T, s *site) {
+				defer s.keepAlive()()
+				io, _ := plant(s)
+				s.order(1, isa88.Holding, "e")
+				after(3 * time.Second)
+				s.putOrder(api.Order{Revision: 2, State: isa88.Running, Doubled: true})
+				if _, refused := s.write("m/set", "9"); refused != nil {
+					t.Fatal(refused)
+				}
+				after(delay)
+				s.putOrder(api.Order{Revision: 3, State: isa88.Running})
+				if !byFormer {
+					after(10 * time.Second)
+				}
+				io.with(func(f *fakeDevice) { f.values["set"] = int16(25) })
+				after(10 * time.Second)
+				if have := s.Report().Overwritten; (len(have) == 1) != byFormer {
+					t.Errorf("%s after the user's write, by the former runtime %t: reported %v", delay, byFormer, have)
+				}
+			})
+		}
+	}
+}
+
 // A hanging server may send an old order late.
 //
 // Req: S-11

@@ -37,7 +37,7 @@ func (g *Gate) accept(o api.Order) *api.Error {
 		g.standDown(o.Writer)
 	}
 	if o.Writer == g.options.PodUID && isa88.Holdable(o.State) {
-		g.setpoints.expect(o)
+		g.setpoints.expect(o, g.options.Clock.Now())
 	}
 	latch := before.latch
 	if latch != nil && o.LatchAcknowledged == latch.ID && !isa88.Holdable(o.State) {

@@ -32,6 +32,8 @@ type setpoints struct {
 	// doubled and commanded are from the last order. doubtful is true if an order since the last hold was Doubtful.
 	doubled, doubtful bool
 	commanded         string
+	// doubledUntil is the time at which devices show the last writes of a former runtime that has stood down or ended.
+	doubledUntil time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []api.TagKey
 }
@@ -40,8 +42,9 @@ type setpoints struct {
 type setpoint struct {
 	tag    *config.Tag
 	device *values.Device
-	// last is the last raw value that was read, or nil.
-	last any
+	// last is the last raw value that was read, or nil. It was requested at lastAt.
+	last   any
+	lastAt time.Time
 	// wanted is the raw value of the last user's write, which the device accepted at wantedAt, or nil.
 	wanted   any
 	wantedAt time.Time
@@ -100,9 +103,12 @@ func (s *setpoints) recordAccepted(t *config.Tag, raw any, now time.Time) {
 }
 
 // expect takes what users wrote through former runtimes from an order.
-func (s *setpoints) expect(o api.Order) {
+func (s *setpoints) expect(o api.Order, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.doubled && !o.Doubled {
+		s.doubledUntil = now.Add(holdValueSettles)
+	}
 	s.doubled = o.Doubled
 	if o.Commanded == s.commanded && (s.doubtful || !o.Doubtful) {
 		return
@@ -128,14 +134,26 @@ func (s *setpoints) observe(readings []values.Reading) {
 		if p == nil || r.Raw == nil || !p.tag.SameValue(r.Tag) {
 			continue
 		}
-		foreign := s.doubled && !p.sentHoldValue && !r.At.Before(p.heldUntil)
-		if foreign && p.last != nil && !p.tag.IsHoldValue(p.last) && p.tag.IsHoldValue(r.Raw) {
+		if (s.doubled || p.lastAt.Before(s.doubledUntil)) && p.showsForeignHoldValue(r) {
 			s.addOverwritten(p.tag.TagKey)
 		}
 		p.last = r.Raw
+		p.lastAt = r.At
 		s.checkInherited(p)
 		p.updateAlarm(r.At)
 	}
+}
+
+// showsForeignHoldValue reports whether a new reading is a hold value that this runtime did not write.
+func (p *setpoint) showsForeignHoldValue(r values.Reading) bool {
+	if p.sentHoldValue || r.At.Before(p.heldUntil) || !p.tag.IsHoldValue(r.Raw) {
+		return false
+	}
+	if p.last != nil && !p.tag.IsHoldValue(p.last) {
+		return true
+	}
+	// A user's value may be overwritten before any reading shows it.
+	return p.hasSent && p.wanted != nil && p.tag.OnDifference != v1alpha1.DifferenceAccept && r.At.Sub(p.wantedAt) >= holdValueSettles
 }
 
 // checkInherited compares the first value of a tag with the last value from users. The caller holds the lock.

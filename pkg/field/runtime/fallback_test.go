@@ -76,11 +76,12 @@ func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
 				after(c.lost)
 				s.order(2, isa88.Holding, "e")
 				for range 300 {
+					have := s.holding()
 					if written := d.writes(); written != "" && written != "speed=5" {
 						t.Fatalf("have %q, want speed=5", written)
 					} else if written != "" {
 						break
-					} else if have := s.holding(); !strings.HasPrefix(have, "waits") {
+					} else if !strings.HasPrefix(have, "waits") {
 						t.Fatalf("have state %s and no hold value in the device", have)
 					}
 					after(100 * time.Millisecond)

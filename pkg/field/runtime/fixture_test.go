@@ -32,6 +32,8 @@ type fakeDevice struct {
 	units   map[string]string
 	link    *driver.Error
 	delay   time.Duration
+	// linePeriod is how often the line has time for the device.
+	linePeriod time.Duration
 	// hangs blocks all calls until it is closed.
 	hangs chan struct{}
 	// writeHangs blocks only writes.
@@ -143,6 +145,12 @@ func (f *fakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 		f.onWrite(c.Address, value)
 	}
 	return nil
+}
+
+func (f *fakeDevice) Pace(period time.Duration, _ bool) driver.Pace {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return driver.Pace{Period: max(period, f.linePeriod)}
 }
 
 func (f *fakeDevice) Identify(ctx context.Context) (driver.Identity, error) {

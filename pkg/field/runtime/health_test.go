@@ -149,3 +149,21 @@ func TestExchangeEndsTheWritesOfAHold(t *testing.T) {
 		assert.Empty(t, d.writes())
 	})
 }
+
+// Req: S-13
+func TestSilentDeviceDoesNotProlongItsReading(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		defer s.keepAlive()()
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
+		s.order(2, isa88.Holding, "e")
+		after(3 * time.Second)
+		require.Equal(t, "taken", s.holding())
+		d.with(func(d *fakeDevice) {
+			d.link = &driver.Error{Reason: driver.ReasonTimeout}
+			d.delay = 2 * time.Second
+			d.linePeriod = 10 * time.Second
+		})
+		after(7500 * time.Millisecond)
+		assert.Equal(t, "unreachable", s.holding())
+	})
+}

@@ -193,7 +193,11 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 		}
 		c := circumstances{now: w.options.Clock.Now(), lost: w.lost()}
 		if w.device != nil {
-			c.readPeriod = max(readPeriod, w.device.Pace().Period)
+			c.readPeriod = readPeriod
+			// A line asks a silent device less often. That must not make its last reading count for longer.
+			if !w.device.State().Failing {
+				c.readPeriod = max(readPeriod, w.device.Pace().Period)
+			}
 			c.maxAge = 2*c.readPeriod + w.device.HoldCallTime(len(w.outputs))
 		}
 		for _, o := range w.outputs {

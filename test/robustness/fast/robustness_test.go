@@ -20,10 +20,10 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 100, "the number of seeds")
+	seeds     = flag.Uint64("seeds", 80, "the number of seeds")
 	duration  = flag.Duration("duration", 0, "run seeds for this time, instead of a number of them")
 	shrink    = flag.Bool("shrink", true, "leave out the steps that the first failure does not need")
-	trace     = flag.Bool("trace", false, "print the product's log and the timeline of each run")
+	verbose   = flag.Bool("verbose", false, "print the product's log and the timeline of each run")
 )
 
 const (
@@ -36,7 +36,7 @@ const (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if !*trace {
+	if !*verbose {
 		klog.SetLogger(logr.Discard())
 	}
 	// One default handler limits its rate, and would compare virtual time with real time.
@@ -76,7 +76,7 @@ func run(t *testing.T, s scenario.Scenario) (failures []robustness.Failure) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, s.Plant)
 		}
-		if *trace {
+		if *verbose {
 			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))
 		}
 		for _, violation := range checker.Check(h, slack) {

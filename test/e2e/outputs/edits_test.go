@@ -1,0 +1,58 @@
+//go:build extended
+
+package outputs
+
+import (
+	"fmt"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// An administrator who deletes outputs gets a warning, and the Unit is held before they leave.
+func deletedControlModule(s *site) {
+	s.run()
+	s.expectWords(env.MustKubectl(s, "", "delete", "controlmodule", controlName, "-n", s.namespace), "Warning", unitName)
+	s.waitForHeld(v1alpha1.HoldCauseOutputRemoved)
+	if !s.atHoldValues(pump, discharge, agitator) {
+		s.Error("the Unit is Held, but an output does not have its hold value")
+	}
+}
+
+// Only an administrator may set a timeout that is too short for the device. Hold writes do not use it.
+func shortTimeout(s *site) {
+	const patch = `{"probe":{"timeout":"50ms"}}`
+	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
+	s.run()
+	s.device.Delay(120 * time.Millisecond)
+	if err := s.patchModule(editor, patch); !apierrors.IsForbidden(err) {
+		s.Errorf("the editor gets %v, want 403", err)
+	}
+	s.must(s.patchModule(s.admin, patch))
+	s.waitUntil(settleLimit, "the Unit holds", func() bool { return s.status().Hold != nil })
+	s.waitForOutputs(pump, discharge, agitator)
+}
+
+// Only an administrator may add modules to the line of a running Unit. Their timeouts do not delay hold writes.
+func absentNeighbours(s *site) {
+	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
+	s.run()
+	long := &metav1.Duration{Duration: 30 * time.Second}
+	for id := range int32(4) {
+		name := fmt.Sprint("absent-", id)
+		spec := s.device.Spec()
+		spec.Modbus.UnitID = new(10 + id)
+		spec.Probe = &v1alpha1.ProbeSettings{Period: long, Timeout: long}
+		if err := s.addModule(editor, name, spec); !apierrors.IsForbidden(err) {
+			s.Fatalf("the editor gets %v, want 403", err)
+		}
+		s.must(s.addModule(s.admin, name, spec))
+	}
+	// The probe needs a moment to begin its first request to an absent unit.
+	time.Sleep(3 * time.Second)
+	s.must(s.command(v1alpha1.CommandHold))
+	s.waitForOutputs(pump, discharge, agitator)
+}

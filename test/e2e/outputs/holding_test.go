@@ -1,0 +1,149 @@
+//go:build extended
+
+package outputs
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+)
+
+// An output that leaves its hold value is reported and written again. A second HOLD writes all outputs.
+func outputChangesWhileHeld(s *site) {
+	s.run()
+	s.expectSuccess("hold")
+	s.must(s.device.Restart(300*time.Millisecond, map[int]float64{pump: 100}))
+	s.expectCorrection(pump)
+
+	repeated := time.Now()
+	s.expectSuccess("hold")
+	if points := s.writesSince(repeated); len(points) < 3 {
+		s.Errorf("the second HOLD writes only points %v", points)
+	}
+}
+
+func (s *site) expectCorrection(point int) {
+	s.Helper()
+	s.waitForHoldValues(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
+	s.waitForAlarm(point)
+	s.waitForOutputs(point)
+	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+	s.expectState(v1alpha1.UnitHeld)
+}
+
+// A Unit of another namespace may use the same output. It gets a warning, and the held Unit notices its writes.
+func secondWriter(s *site) {
+	s.run()
+	s.expectSuccess("hold")
+	other := newSite(s.T, s.device)
+	other.create()
+	output := other.plugin(0, "start")
+	s.expectWords(output, "Warning", "pump")
+	if strings.Contains(output, s.namespace) {
+		s.Errorf("START names the other namespace:\n%s", output)
+	}
+	other.retry(func() error { return other.write(77, pump) })
+	s.expectCorrection(pump)
+}
+
+// Outputs whose writes get no reply do not stop the next one, and all are named.
+func ignoredWrites(s *site) {
+	s.run()
+	s.device.OnWrite(pump, devices.IgnoreWrites)
+	s.device.OnWrite(discharge, devices.IgnoreWrites)
+	s.expectFailure("hold")
+	s.waitForOutputs(agitator)
+	s.waitForHoldValues(metav1.ConditionFalse, "pump", "discharge")
+
+	s.device.OnWrite(pump, devices.TakeWrites)
+	s.device.OnWrite(discharge, devices.TakeWrites)
+	s.waitForOutputs(pump, discharge)
+	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+}
+
+// A reading confirms a write whose reply is incomplete.
+func shortReply(s *site) {
+	s.run()
+	s.device.OnWrite(pump, devices.ShortReply)
+	s.must(s.command(v1alpha1.CommandAbort))
+	s.waitForOutputs(pump, discharge, agitator)
+	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+}
+
+// Outputs are written in the declared order, which is not the alphabetical one.
+func declaredOrder(s *site) {
+	s.run()
+	held := time.Now()
+	s.expectSuccess("hold")
+	if points := s.writesSince(held); !slices.Equal(points, []int{pump, discharge, agitator}) {
+		s.Errorf("HOLD writes points %v", points)
+	}
+}
+
+// A hold value that the device limits is written four times, and then only reported.
+func clampedHoldValue(s *site) {
+	const tries = 4
+	s.run()
+	s.device.OnWrite(pump, devices.ClampWrites)
+	held := time.Now()
+	s.expectFailure("hold")
+	s.waitForHoldValues(metav1.ConditionFalse, "HoldValuesNotKept", "pump")
+	s.expectWords(s.waitForAlarm(pump), "20")
+	writes := func() int {
+		return len(slices.DeleteFunc(s.writesSince(held), func(point int) bool { return point != pump }))
+	}
+	s.waitUntil(settleLimit, "the output is written again", func() bool { return writes() >= tries })
+	time.Sleep(2 * quietTime)
+	if n := writes(); n != tries {
+		s.Errorf("the output was written %d times, want %d", n, tries)
+	}
+}
+
+// Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the hold values.
+func stopAndAbortInIdle(s *site) {
+	s.create()
+	for _, verb := range []string{"stop", "abort"} {
+		s.device.Set(pump, setpoint)
+		s.expectState(v1alpha1.UnitIdle)
+		s.expectSuccess(verb)
+		s.plugin(0, "reset")
+	}
+}
+
+// START warns about outputs without a hold value and shows active alarms. HOLD says that it has written nothing.
+func noHoldValues(s *site) {
+	created := time.Now()
+	for i := range s.tags {
+		s.tags[i].HoldValue = nil
+	}
+	s.tags[level].Alarm = &v1alpha1.TagAlarm{High: new(80.0), Response: "Check the tank."}
+	s.device.Set(level, 90)
+	s.create()
+	s.waitForAlarm(level)
+	s.expectWords(s.plugin(0, "start"), "hold value", "pump", "level")
+	s.expectWords(s.plugin(0, "hold"), "hold value")
+	s.waitForHoldValues(metav1.ConditionTrue, "NoHoldValues")
+	s.expectNoWritesSince(created)
+}
+
+// A setpoint that a power cycle changes raises an alarm, unless its tag accepts that. Only a user writes it again.
+func setpointLost(s *site) {
+	s.tags[discharge].OnDifference = v1alpha1.DifferenceAccept
+	// On a busy machine, the power cycle must still be shorter than the fault time.
+	s.module.Probe = &v1alpha1.ProbeSettings{FailureThreshold: new(int32(10))}
+	s.run()
+	cycled := time.Now()
+	s.must(s.device.Restart(1500*time.Millisecond, map[int]float64{pump: 100, discharge: 100}))
+	s.expectWords(s.waitForAlarm(pump), "30", "100")
+	time.Sleep(quietTime)
+	if message := s.alarm(discharge); message != "" {
+		s.Errorf("an accepted difference has the alarm %q", message)
+	}
+	s.expectNoWritesSince(cycled)
+	s.expectState(v1alpha1.UnitRunning)
+}

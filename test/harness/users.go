@@ -1,0 +1,50 @@
+package harness
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+)
+
+// Editor returns the client of a user who has only the roles fieldplane-edit and fieldplane-view in a namespace.
+func (e *Env) Editor(t testing.TB, namespace string) versioned.Interface {
+	t.Helper()
+	user := "editor." + namespace
+	for _, role := range []string{"fieldplane-view", "fieldplane-edit"} {
+		_, err := e.Host().RbacV1().RoleBindings(namespace).Create(t.Context(), &rbacv1.RoleBinding{
+			ObjectMeta: metav1.ObjectMeta{Name: role},
+			RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
+			Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
+		}, metav1.CreateOptions{})
+		if err != nil {
+			t.Fatalf("bind role %s: %v", role, err)
+		}
+	}
+	client := e.As(t, user)
+	trial := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{GenerateName: "trial-"}}
+	dryRun := metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}}
+	Eventually(t, 20*time.Second, func() string {
+		if _, err := client.PhysicalV1alpha1().Units(namespace).Create(t.Context(), trial, dryRun); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	return client
+}
+
+// Plugin returns a kubectl-fieldplane command that runs as the administrator.
+func (e *Env) Plugin(ctx context.Context, namespace string, args ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, filepath.Join(e.BinDir, "kubectl-fieldplane"), args...)
+	command.Args = append(command.Args, "-n", namespace)
+	command.Env = append(os.Environ(), "KUBECONFIG="+e.Cluster.Kubeconfig())
+	return command
+}

@@ -1,7 +1,7 @@
 # make lint
 version: "2"
 run:
-  build-tags: [extended]
+  build-tags: [extended, robustness]
 linters:
   default: none
   enable: [errcheck, govet, ineffassign, nolintlint, staticcheck, unconvert, unused]

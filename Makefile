@@ -9,6 +9,9 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSION ?=
 PLATFORMS ?= linux/amd64,linux/arm64
 FUZZTIME ?= 2000x
+DURATION ?= 20m
+SEED ?= $(shell date +%s)
+BATCH ?= 10
 
 # No target is a file. Targets share _local/bin, and each uses all processors.
 MAKEFLAGS += --always-make --no-print-directory
@@ -49,7 +52,7 @@ reference: ## Generate the pages of docs/reference that come from the code.
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.
-test test-integration test-extended test-node test-losses test-upgrade bench: export override KUBEBUILDER_ASSETS =
+test test-integration test-extended test-node test-losses test-robustness test-upgrade bench: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -67,7 +70,7 @@ test-fuzz: ## Run each fuzz target briefly. For a long run: FUZZTIME=5m
 
 lint: ## Run vet, staticcheck and other linters.
 	@$(DEV) go run $(GOLANGCI) run ./...
-	@$(DEV) cd test && go run $(GOLANGCI) run $$(go list -tags extended -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$$')
+	@$(DEV) cd test && go run $(GOLANGCI) run $$(go list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$$')
 	@$(DEV) cd hack/release && go run $(GOLANGCI) run ./...
 
 ##@ Test with other programs (as root on Debian, these targets install its packages)
@@ -77,7 +80,7 @@ test-all: verify lint test test-extended test-node test-race test-fuzz ## Run te
 verify: ## Check format, imports, module versions, requirements, workflows and generated files.
 	@hack/verify.sh
 
-test-extended: build-test ## Test foreign device stacks, the browser, lost networks, release files and Kubernetes 1.30. Needs root.
+test-extended: build-test ## Test foreign device stacks, faulty devices, the browser, lost networks, release files and Kubernetes 1.30. Needs root.
 	@hack/prerequisites.sh extended
 	@$(DEV) cd hack/release && go run . demo -development -platforms linux/$$(go env GOARCH)
 	@hack/run-tests.sh extended
@@ -97,6 +100,10 @@ test-race: ## Run the tests of concurrent packages with the race detector.
 test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
 	@hack/prerequisites.sh extended
 	@$(DEV) cd test && FIELDPLANE_LOSSES=pairs go test -tags extended -count=1 -timeout 60m -run TestOutputsAreHeldWhateverIsLost -v ./e2e/units
+
+test-robustness: build-test ## Try generated faults and edits on real processes: DURATION=20m SEED=1 BATCH=10
+	@$(DEV) cd test && GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
+		-duration $(DURATION) -seed $(SEED) -batch $(BATCH)
 
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)

@@ -21,7 +21,7 @@ suite_integration() {
 		$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vE '/(bench|node)$')
 }
 
-# Tests in files with the build tag "extended" need root, or programs other than Go.
+# Tests in files with the build tag "extended" need root, programs other than Go, or several minutes.
 suite_extended() {
 	local module names failed=0
 	for module in . test; do

@@ -15,10 +15,19 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 )
 
-// Editor returns the client of a user who has only the roles fieldplane-edit and fieldplane-view in a namespace.
-func (e *Env) Editor(t testing.TB, namespace string) versioned.Interface {
+// Editor returns the client of a user who has only the roles fieldplane-edit and fieldplane-view in some namespaces.
+func (e *Env) Editor(t testing.TB, namespaces ...string) versioned.Interface {
 	t.Helper()
-	user := "editor." + namespace
+	user := "editor." + namespaces[0]
+	for _, namespace := range namespaces {
+		e.allowEdits(t, user, namespace)
+	}
+	return e.As(t, user)
+}
+
+// allowEdits binds the roles of an editor, and waits until they apply.
+func (e *Env) allowEdits(t testing.TB, user, namespace string) {
+	t.Helper()
 	for _, role := range []string{"fieldplane-view", "fieldplane-edit"} {
 		_, err := e.Host().RbacV1().RoleBindings(namespace).Create(t.Context(), &rbacv1.RoleBinding{
 			ObjectMeta: metav1.ObjectMeta{Name: role},
@@ -38,7 +47,6 @@ func (e *Env) Editor(t testing.TB, namespace string) versioned.Interface {
 		}
 		return ""
 	})
-	return client
 }
 
 // Plugin returns a kubectl-fieldplane command that runs as the administrator.

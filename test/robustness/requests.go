@@ -45,7 +45,21 @@ func (r *run) start(ctx context.Context, start scenario.Start) {
 	r.command(ctx, history.Command{Unit: start.Unit, Name: name, Override: start.Override})
 }
 
+// Plugin is a Form that has the kubectl plugin. Run uses it for HOLD, STOP and ABORT.
+type Plugin interface {
+	// RunPlugin sends a command and waits for the hold values. It returns an error unless the exit code is 0.
+	RunPlugin(ctx context.Context, namespace, unit string, command v1alpha1.UnitCommandName) error
+}
+
 func (r *run) command(ctx context.Context, command history.Command) {
+	stops := []v1alpha1.UnitCommandName{v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort}
+	if plugin, ok := r.form.(Plugin); ok && slices.Contains(stops, command.Name) {
+		command.ByPlugin = true
+		began := time.Now()
+		err := plugin.RunPlugin(ctx, r.namespaces[command.Unit], command.Unit, command.Name)
+		record(r, &r.history.Commands, history.Request[history.Command]{Span: since(began), Event: command, Err: err})
+		return
+	}
 	body := &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: command.Name, Override: command.Override, Reason: "test"}}
 	began := time.Now()
 	_, err := r.unitClient(command.Unit).Command(ctx, command.Unit, body, metav1.CreateOptions{})

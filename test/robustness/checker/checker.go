@@ -35,6 +35,7 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		{"True/reached", eachUnit(successNeedsHoldValues)},
+		{"True/exit", eachUnit(exitCodeNeedsHoldValues)},
 		{"True/kept", eachUnit(successEndsWithDifference)},
 		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/written", eachUnit(holdValuesAreWritten)},

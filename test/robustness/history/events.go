@@ -21,6 +21,8 @@ type Command struct {
 	Unit     string
 	Name     v1alpha1.UnitCommandName
 	Override bool
+	// ByPlugin is true if the kubectl plugin has sent the command. Then a request without an error had the exit code 0.
+	ByPlugin bool
 }
 
 func (c Command) String() string {

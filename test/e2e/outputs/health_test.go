@@ -80,7 +80,7 @@ func exchangedDevice(s *site) {
 	s.expectNoRestart()
 	s.expectNoWritesSince(exchanged)
 
-	s.must(s.patchModule(s.admin, `{"allowedIdentities":[{"product":"Drive 101"}]}`))
+	s.retry(func() error { return env.Plugin(s.Context(), s.namespace, "accept", moduleName, "--yes").Run() })
 	s.waitForOutputs(pump, discharge, agitator)
 	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })
 }

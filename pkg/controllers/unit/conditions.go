@@ -141,10 +141,24 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	case len(d.modules) == 0:
 		return metav1.ConditionTrue, ReasonNoModules, "no ControlModule of the Unit has a tag"
 	case len(d.modules) == 1:
-		return metav1.ConditionTrue, ReasonModulesOnline, "the required module is Online"
+		return metav1.ConditionTrue, ReasonModulesOnline, "the required module is Online" + d.unreadableTags()
 	default:
-		return metav1.ConditionTrue, ReasonModulesOnline, fmt.Sprintf("all %d required modules are Online", len(d.modules))
+		return metav1.ConditionTrue, ReasonModulesOnline, fmt.Sprintf("all %d required modules are Online%s", len(d.modules), d.unreadableTags())
 	}
+}
+
+// unreadableTags returns the end of a message that names the tags whose reads keep failing, or "".
+func (d *draft) unreadableTags() string {
+	var names []string
+	for _, m := range d.modules {
+		if m.link.unreadableTags != "" {
+			names = append(names, m.link.unreadableTags)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return ", but these tags cannot be read: " + joinSome(names)
 }
 
 // healthOf returns the reason why a module is not healthy and a text, or "".

@@ -43,6 +43,8 @@ type link struct {
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
 	problem api.DeviceProblem
 	detail  string
+	// unreadableTags names single tags whose reads keep failing. They hold nothing.
+	unreadableTags string
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
@@ -69,12 +71,13 @@ func (l link) describe(module string) string {
 // is lost, not the device. Then spec.unknownHoldAfter applies.
 func linkOf(reported api.ModuleLink, m module) link {
 	return link{
-		connected: reported.Known && reported.Connected && reported.Problem == "",
-		lost:      reported.Known && !reported.Connected && (reported.Via == "" || m.state != v1alpha1.ModuleUnknown),
-		answers:   reported.Answers,
-		reason:    reported.Reason,
-		problem:   reported.Problem,
-		detail:    notice.Printable(reported.ProblemMessage, maxAlarmText),
+		connected:      reported.Known && reported.Connected && reported.Problem == "",
+		lost:           reported.Known && !reported.Connected && (reported.Via == "" || m.state != v1alpha1.ModuleUnknown),
+		answers:        reported.Answers,
+		reason:         reported.Reason,
+		problem:        reported.Problem,
+		detail:         notice.Printable(reported.ProblemMessage, maxAlarmText),
+		unreadableTags: notice.Printable(reported.UnreadableTags, maxAlarmText),
 	}
 }
 

@@ -242,6 +242,8 @@ type ModuleLink struct {
 	// Problem is why the Unit must not rely on the device although it may answer, or empty. ProblemMessage has the details.
 	Problem        DeviceProblem `json:"problem,omitempty"`
 	ProblemMessage string        `json:"problemMessage,omitempty"`
+	// UnreadableTags names the tags whose reads keep failing, such as "tank/level and 2 more".
+	UnreadableTags string `json:"unreadableTags,omitempty"`
 }
 
 // DeviceProblem is why a Unit must not start with a device.

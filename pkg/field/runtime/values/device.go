@@ -38,6 +38,8 @@ type Device struct {
 	settings atomic.Pointer[settings]
 	// wake notifies of new tags, and that the device is back.
 	wake notify.Broadcaster
+	// unreadableTags is the text for the report, or nil before the first read.
+	unreadableTags atomic.Pointer[string]
 
 	mu       sync.Mutex
 	health   health
@@ -207,6 +209,9 @@ func (d *Device) report() api.ModuleLink {
 	}
 	if module.Shared {
 		m.Via = viaProbe
+	}
+	if tags := d.unreadableTags.Load(); tags != nil {
+		m.UnreadableTags = *tags
 	}
 	m.Problem, m.ProblemMessage = d.problem()
 	return m

@@ -37,6 +37,7 @@ func (r *reader) run(ctx, polling context.Context) {
 		}
 		before := r.report()
 		r.round(ctx)
+		r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
 		if r.State().Failing && r.ProbeAway() && ctx.Err() == nil {
 			r.readWithoutProbe(ctx)
 		}
@@ -113,7 +114,9 @@ func (r *reader) readGroup(ctx context.Context, g *group) bool {
 	disconnected := err != nil && !slices.Contains([]driver.Reason{driver.ReasonTimeout, driver.ReasonProtocolError}, driver.ReasonOf(err))
 	r.recordHealth(started, failure, disconnected || r.schedule.allFailed())
 	if err == nil {
-		r.options.Store.record(r.source, g.tags, g.batch.SamplesOf(samples), started)
+		ofTags := g.batch.SamplesOf(samples)
+		r.options.Store.record(r.source, g.tags, ofTags, started)
+		g.failedTags.record(g.tags, ofTags, started)
 	}
 	if err != nil || deviceAnswered(samples) {
 		r.recordExchange(started, err)

@@ -16,7 +16,8 @@ type group struct {
 	// due is the time of the next read.
 	due time.Time
 	// failedAt is the time of the last read if it had no usable value, or zero.
-	failedAt time.Time
+	failedAt   time.Time
+	failedTags failedTags
 }
 
 // schedule plans the reads of a device's groups. It is not safe for concurrent use.

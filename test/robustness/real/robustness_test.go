@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-logr/logr"
+	"k8s.io/klog/v2"
+
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster"
 	"github.com/fieldplane/fieldplane/test/robustness"
@@ -39,6 +42,8 @@ const (
 var env *harness.Env
 
 func TestMain(m *testing.M) {
+	// The warnings about edits and the logs of the kubelets would hide the result.
+	klog.SetLogger(logr.Discard())
 	options := harness.Options{Nodes: []localcluster.Node{{Name: "node-1"}, {Name: "node-2"}, {Name: "node-3"}}}
 	os.Exit(harness.Run(m, options, func(started *harness.Env) { env = started }))
 }

@@ -43,7 +43,7 @@ func secondWriter(s *site) {
 	other := newSite(s.T, s.device)
 	other.create()
 	output := other.plugin(0, "start")
-	s.expectWords(output, "warning", "pump")
+	s.expectWords(output, "another namespace", "pump")
 	if strings.Contains(output, s.namespace) {
 		s.Errorf("START names the other namespace:\n%s", output)
 	}

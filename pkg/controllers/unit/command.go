@@ -112,6 +112,12 @@ func (d *draft) executeIfReady() {
 		d.refuseCommand(c, "%s. Try again in a moment", joinSome(latchMessages(latch)))
 		return
 	}
+	for _, m := range d.modules {
+		if m.link.exchanged() && !d.outOfService(m) {
+			d.refuseCommand(c, "%s", m.link.describe(m.name))
+			return
+		}
+	}
 	obstacles, overridden := d.obstacles()
 	if len(obstacles) > 0 && !c.Override {
 		d.refuseCommand(c, "%s", joinSome(obstacles))

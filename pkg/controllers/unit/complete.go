@@ -4,6 +4,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -23,7 +24,9 @@ func (d *draft) completeState() {
 	if !ok {
 		return
 	}
-	if isa88.Holds(next) && (d.awaitsPlan() || !d.reportsOnHold()) {
+	// A runtime that never gets its plan must not keep the Unit from coming to rest. HoldValuesWritten stays False.
+	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
+	if isa88.Holds(next) && (d.awaitsPlan() && !overdue || !d.reportsOnHold()) {
 		return
 	}
 	if next == isa88.Running && !d.mayRun() {

@@ -82,6 +82,7 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 		f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
 		assert.Equal(t, v1alpha1.CommandRefused, decide(f).status.LastCommand.Outcome, problem)
 		f.unit.Status.LastCommand.Override = true
-		assert.Equal(t, v1alpha1.UnitRunning, decide(storedFacts(f, decide(f))).status.State, problem)
+		runs := decide(storedFacts(f, decide(f))).status.State == v1alpha1.UnitRunning
+		assert.Equal(t, problem != api.DeviceExchanged, runs, problem)
 	}
 }

@@ -50,13 +50,16 @@ type link struct {
 // unreachable reports whether the runtime cannot reach the device now.
 func (l link) unreachable() bool { return l.lost && !l.answers }
 
+// exchanged reports whether another device answers. An override does not cover that: it may have been meant for the former device.
+func (l link) exchanged() bool { return l.problem == api.DeviceExchanged }
+
 // failed reports whether a Unit may not start with the device.
 func (l link) failed() bool { return l.unreachable() || l.problem != "" }
 
 // describe returns a text about a device that has failed.
 func (l link) describe(module string) string {
 	switch {
-	case l.problem == api.DeviceExchanged:
+	case l.exchanged():
 		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane accept %[1]s", module, l.detail)
 	case !l.unreachable():
 		return fmt.Sprintf("no tag of %s can be read (%s)", module, l.detail)
@@ -108,7 +111,7 @@ func (c *Controller) addLinks(f *facts) {
 func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range d.modules {
-		if !m.link.failed() || d.outOfService(m) || d.holdsOn(m.state) || d.lossOverridden(m) {
+		if !m.link.failed() || d.outOfService(m) || d.holdsOn(m.state) || d.lossOverridden(m) && !m.link.exchanged() {
 			continue
 		}
 		if cause := d.causeOfFailure(m); cause != "" {
@@ -121,7 +124,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 // causeOfFailure returns the cause for a device that has failed, or "" if it is too early or the hold already names the device.
 func (d *draft) causeOfFailure(m module) v1alpha1.HoldCause {
 	switch hold := d.status.Hold; {
-	case m.link.problem == api.DeviceExchanged:
+	case m.link.exchanged():
 		return v1alpha1.HoldCauseDeviceExchanged
 	case hold != nil && !isa88.Holdable(d.state()) && slices.Contains(hold.Modules, m.name):
 		return ""

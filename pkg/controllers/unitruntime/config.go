@@ -215,6 +215,13 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, formerly f
 	if err != nil || string(module.UID) != m.UID || !effective.SameDevice(&module.Spec, m.Spec) || m.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return entry
 	}
+	// These settings also apply to a former hold plan.
+	spec := *m.Spec
+	spec.OutOfService = module.Spec.OutOfService
+	spec.AllowedIdentities = module.Spec.AllowedIdentities
+	entry.Spec = &spec
+	entry.Baseline = module.Status.Baseline
+
 	address := ""
 	if pod, err := c.probePods.Pods(namespace).Get(module.Status.ProbePodName); err == nil && probepod.IsProbe(pod) {
 		address = addressOf(pod)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -90,7 +91,7 @@ func TestIgnoredWriteDoesNotStopTheNext(t *testing.T) {
 		assert.Equal(t, "discharge=0", d.writes())
 		assert.Equal(t, "waits Timeout", s.holding())
 		d.with(func(d *fakeDevice) { d.ignored = nil })
-		after(2 * time.Second)
+		after(4 * time.Second)
 		assert.Equal(t, "taken", s.holding())
 	})
 }
@@ -153,5 +154,54 @@ func TestChangedSetpointRaisesAnAlarm(t *testing.T) {
 		s.order(3, isa88.Holding, "e")
 		after(3 * time.Second)
 		assert.Empty(t, s.Report().Alarms)
+	})
+}
+
+// Req: S-14
+func TestWriteThatDisconnectsDoesNotStopTheNext(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
+		d.with(func(d *fakeDevice) {
+			d.ignored = map[string]bool{"pump": true}
+			d.onIgnored = func() {
+				d.link = linkDown
+				time.AfterFunc(10*time.Millisecond, d.restore)
+			}
+		})
+		s.order(2, isa88.Holding, "e")
+		after(10 * time.Second)
+		assert.Contains(t, d.writes(), "discharge=0")
+	})
+}
+
+// Req: S-13
+func TestOnlyWriteIsNotTrustedAfterRestart(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), strings.Replace(output("pump", `,"onDifference":"Report"`), "ReadWrite", "Write", 1))
+		s.order(2, isa88.Held, "e")
+		after(time.Second)
+		d.cut()
+		after(time.Minute)
+		d.restore()
+		after(time.Minute)
+		assert.Equal(t, "pump=0", d.writes())
+		assert.Equal(t, "unreachable", s.holding())
+	})
+}
+
+// Req: S-13
+func TestBusyMomentDoesNotRenewRewrites(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
+		d.with(func(d *fakeDevice) {
+			d.onWrite = func(string, any) {
+				d.values["pump"] = int16(20)
+				d.refused["pump"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+				time.AfterFunc(1100*time.Millisecond, func() { d.with(func(d *fakeDevice) { clear(d.refused) }) })
+			}
+		})
+		s.order(2, isa88.Holding, "e")
+		after(5 * time.Minute)
+		assert.Len(t, strings.Fields(d.writes()), 4)
 	})
 }

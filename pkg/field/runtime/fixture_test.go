@@ -47,9 +47,10 @@ type fakeDevice struct {
 	// lastRead is the number of channels in the last read.
 	lastRead int
 	// ignored are the addresses whose writes get no response.
-	ignored  map[string]bool
-	identity driver.Identity
-	onWrite  func(address string, value any)
+	ignored   map[string]bool
+	onIgnored func()
+	identity  driver.Identity
+	onWrite   func(address string, value any)
 }
 
 func newFake() *fakeDevice {
@@ -137,6 +138,9 @@ func (f *fakeDevice) Write(ctx context.Context, c driver.Channel, value any) err
 		return e
 	}
 	if f.ignored[c.Address] {
+		if f.onIgnored != nil {
+			f.onIgnored()
+		}
 		return &driver.Error{Reason: driver.ReasonTimeout}
 	}
 	f.values[c.Address] = value

@@ -56,7 +56,7 @@ func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 			t.Errorf("have %s, want an applied order", inJSON(r))
 		}
 		drive.with(func(f *fakeDevice) { delete(f.ignored, "speed") })
-		after(2 * time.Second)
+		after(4 * time.Second)
 		if got := drive.writes(); got != "speed=0" {
 			t.Errorf("have %q, want speed=0", got)
 		}

@@ -10,8 +10,9 @@ import (
 const (
 	// settleTime is how long after a write a device may still show the former value. A PLC shows a new one after its next scan.
 	settleTime = time.Second
-	// retryDelay is the time until a write that got no response is repeated.
-	retryDelay = time.Second
+	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
+	retryDelay    = time.Second
+	maxRetryDelay = 3 * time.Second
 	// quietTime is how long an output must keep its hold value until it may be rewritten three times again.
 	quietTime = 30 * time.Second
 	// showTime is how long a corrected difference is still reported, so that it reaches the status and its alarm.
@@ -99,6 +100,9 @@ func compare(h history, c circumstances) comparison {
 	case h.response == accepted && h.wasRead && (unreadable || h.shows != nothing):
 		result.state = unreachable
 		result.problem = problem{string(api.DeviceUnreadable), "the output can no longer be read"}
+	case h.interrupted:
+		result.state = unreachable
+		result.problem = problem{"Interrupted", "the device may have restarted since the write"}
 	case h.response == accepted && unreadable:
 		result.state = sent
 	}
@@ -109,10 +113,10 @@ func compare(h history, c circumstances) comparison {
 func (h history) writeDue(shows observation, c circumstances) bool {
 	waited := c.now.Sub(h.wroteAt)
 	switch {
-	case h.response == notSent:
+	case h.response == notSent, h.interrupted && !c.writeOnce:
 		return true
 	case h.response == unanswered:
-		return waited >= retryDelay
+		return waited >= min(time.Duration(h.silences)*retryDelay, maxRetryDelay)
 	case c.writeOnce || h.writes > maxRewrites:
 		return false
 	case shows == otherValue, h.response == refused && h.shows != holdValue:

@@ -32,6 +32,8 @@ type history struct {
 	wroteAt  time.Time
 	// writes counts the answered writes, and silences the unanswered ones since then.
 	writes, silences int
+	// interrupted is true if the device may have restarted since the only write of an output that cannot be read.
+	interrupted bool
 
 	// shows is the last value that was requested after the last write, at readAt.
 	shows  observation
@@ -52,6 +54,7 @@ func (h *history) recordWrite(at time.Time, r response, failure problem) {
 	h.response = r
 	h.failure = failure
 	h.wroteAt = at
+	h.interrupted = false
 	h.shows = nothing
 	h.askedAt = time.Time{}
 	if r == unanswered {
@@ -110,7 +113,9 @@ func (h *history) confirm(at time.Time) {
 // recordReconnect records that the device answers again after a failure that ended at a time. It may have restarted.
 func (h *history) recordReconnect(failedAt time.Time, writeOnce bool) {
 	switch {
-	case h.wroteAt.After(failedAt), writeOnce && h.response == accepted:
+	case h.wroteAt.After(failedAt):
+	case writeOnce && h.response == accepted:
+		h.interrupted = !h.wasRead
 	case h.response == accepted && h.wasRead:
 		// The next reading decides.
 		h.writes = 1

@@ -26,8 +26,11 @@ func (w *writer) dueWork(m mandate) work {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var due work
+	var last []*config.Tag
 	for o, c := range w.compareAll(m) {
-		if c.write {
+		if c.write && o.disconnects > patience {
+			last = append(last, o.tag)
+		} else if c.write {
 			due.writes = append(due.writes, o.tag)
 		}
 		if o.shows != nothing && o.readFailures == 0 {
@@ -38,6 +41,7 @@ func (w *writer) dueWork(m mandate) work {
 			due.urgent = due.urgent || c.urgent
 		}
 	}
+	due.writes = append(due.writes, last...)
 	due.paths = w.hold.paths
 	due.none = len(w.outputs) == 0
 	return due
@@ -49,10 +53,13 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 	if !m.holds() || !m.stored || due.none {
 		return idleWait
 	}
-	if !due.paths.due(d, w.options.Clock.Now(), len(due.writes)+len(due.reads) > 0) {
+	if !due.paths.due(d, w.options.Clock.Now(), due) {
 		return tick
 	}
-	defer w.options.Changes.Notify()
+	started := w.options.Clock.Now()
+	if len(due.writes) > 0 || due.urgent {
+		defer w.options.Changes.Notify()
+	}
 	defer w.wake.Notify()
 	errs := map[route]error{}
 	for _, r := range due.paths.routes(d) {
@@ -62,25 +69,25 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 			return tick
 		}
 		if errs[r] == nil {
-			w.recordReached(r)
+			w.recordReached(r, started)
 			return tick
 		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hold.epoch == m.number {
-		w.hold.paths.recordFailure(d, w.options.Clock.Now(), errs)
+		w.hold.paths.recordFailure(d, started, w.options.Clock.Now(), errs)
 	}
 	return tick
 }
 
-func (w *writer) recordReached(r route) {
+func (w *writer) recordReached(r route, started time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.hold.paths.failures > 0 {
 		w.recordReconnect(w.hold.paths.triedAt)
 	}
-	w.hold.paths = paths{triedAt: w.options.Clock.Now(), otherWorked: r == otherRoute}
+	w.hold.paths = paths{triedAt: w.options.Clock.Now(), took: w.options.Clock.Since(started), otherWorked: r == otherRoute}
 }
 
 // attempt is one try to do the due work on one path. Its errors mean that the path does not reach the device.
@@ -146,6 +153,7 @@ func (a attempt) write(ctx context.Context, t *config.Tag) error {
 	if err := a.target.device.Exchanged(); err != nil {
 		return err
 	}
+	answering := !a.target.device.State().Failing
 	result := a.writer.write(ctx, a.target, kindHold, t, *t.HoldValue)
 	if result.superseded() {
 		return ctx.Err()
@@ -157,6 +165,9 @@ func (a attempt) write(ctx context.Context, t *config.Tag) error {
 	if result.response == unanswered {
 		// Go on with the next output if the device ignores only this one.
 		if a.target.device.CheckNow(ctx, a.target.path) != nil {
+			if answering {
+				a.record([]*config.Tag{t}, func(o *output) { o.disconnects++ })
+			}
 			return result.err
 		}
 		if err := a.target.device.Verify(ctx, a.target.path); err != nil {
@@ -183,8 +194,13 @@ func (a attempt) read(ctx context.Context, tags []*config.Tag) error {
 		return err
 	}
 	a.record(tags, func(o *output) {
-		if o.askedAt.Before(started) {
+		switch {
+		case !o.askedAt.Before(started):
+		case driver.IsForHold(ctx):
 			o.recordReading(started, nothing, "")
+		default:
+			// The line may only be busy. The read becomes urgent before the last one expires.
+			o.askedAt = started
 		}
 	})
 	return nil

@@ -95,7 +95,8 @@ func (w *writer) supervises(m mandate) bool {
 		return false
 	}
 	for o, c := range w.compareAll(m) {
-		if !c.safe && (!w.writeOnce(o) || o.response == notSent) {
+		exempt := w.writeOnce(o) && o.response == accepted || w.outOfService() && o.response != notSent
+		if !c.safe && !exempt {
 			return false
 		}
 	}

@@ -65,15 +65,18 @@ func invalid(reason driver.Reason, format string, args ...any) writeResult {
 
 // resultOf classifies the error of a driver's Write.
 func resultOf(err error) writeResult {
-	_, typed := errors.AsType[*driver.Error](err)
+	e, typed := errors.AsType[*driver.Error](err)
 	switch {
 	case err == nil:
 		return writeResult{response: accepted}
 	case driver.ReasonOf(err) == driver.ReasonDeviceBusy:
 		// The device asks for another attempt.
 		return writeResult{unanswered, err}
-	case values.Answered(err):
+	case typed && e.Answered:
 		return writeResult{refused, err}
+	case values.Answered(err):
+		// A driver or a probe refused the value, and the device has not seen it.
+		return writeResult{unanswered, err}
 	case !driver.MaybeDone(err):
 		return writeResult{notSent, err}
 	case errors.Is(err, context.Canceled):

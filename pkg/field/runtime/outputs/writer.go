@@ -26,6 +26,8 @@ const (
 	readPeriod = time.Second
 	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
 	idleWait = time.Hour
+	// maxExplained limits the outputs whose errors are in a report. The server limits its size.
+	maxExplained = 64
 
 	differenceResponse = "The output is not in its safe state. Check the equipment locally, then repeat the command"
 )
@@ -34,6 +36,8 @@ const (
 type output struct {
 	tag *config.Tag
 	history
+	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
+	disconnects int
 	// alarmSince is the begin of the output's alarm, or zero.
 	alarmSince time.Time
 }
@@ -204,6 +208,9 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 			c.readable = o.tag.Readable()
 			c.writeOnce = w.writeOnce(o)
 			result := compare(o.history, c)
+			if o.tag.Problem != "" {
+				result = comparison{state: unreachable, problem: problem{reasonNotWritable, o.tag.Problem}}
+			}
 			if m.skipped[o.tag.TagKey] {
 				result = comparison{state: unreachable, problem: problem{api.ReasonSkipped, "another tag writes the same output"}, safe: true}
 			}
@@ -274,6 +281,9 @@ func (w *writer) report(m mandate, report *api.Report) {
 		default:
 			entry := entryOf(o.tag, c.problem)
 			entry.Unreachable = c.state == unreachable || c.state == differs && w.outOfService()
+			if len(report.Outstanding) >= maxExplained && c.reason != api.ReasonNotKept {
+				entry.Message = ""
+			}
 			report.Outstanding = append(report.Outstanding, entry)
 		}
 	}

@@ -80,6 +80,7 @@ func (d *Device) inherit(former *Device) {
 }
 
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
+	device.SetBaseline(d.Driver, m.Baseline)
 	list := d.settings.Load().tagList
 	if !slices.EqualFunc(list.tags, tags, config.SameTag) {
 		list = &tagList{tags, batches}

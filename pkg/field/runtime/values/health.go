@@ -16,6 +16,8 @@ const (
 	unreadableAfter = 5 * time.Second
 	// unreadableWithoutProbe is added instead while the probe is away, because the runtime needs some seconds to notice that.
 	unreadableWithoutProbe = time.Second
+	// briefFailures is the number of refused reads in a row that do not count as an interruption.
+	briefFailures = 2
 
 	// statusNoCommunicationLastUsableValue is what an OPC UA gateway reports with the last value of a device that it has lost.
 	statusNoCommunicationLastUsableValue driver.StatusCode = 0x408F0000
@@ -65,6 +67,9 @@ func (h *health) recordFailure(started, ended time.Time, err error, whole bool) 
 	h.failures++
 	if whole {
 		h.failure = cmp.Or(h.failure, err)
+	}
+	// A device that is busy for a moment, for example after a write, has not restarted.
+	if whole && (!Answered(err) || h.failures > briefFailures) {
 		h.interruptedAt = ended
 	}
 }

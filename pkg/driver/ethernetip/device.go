@@ -161,7 +161,7 @@ func (d *device) read(ctx context.Context, at address.Address, t driver.DataType
 
 // Write implements driver.Device. It reads the tag first, because a write needs the type in the device, which may be narrower than the
 // channel's. A write changes only the value of the channel: the device itself changes single bits, and Write refuses a channel if other
-// data would be overwritten.
+// data would be overwritten. A hold tries the declared type first, because the device may ignore reads.
 func (d *device) Write(ctx context.Context, channel driver.Channel, value any) error {
 	if channel.Count > 1 {
 		return channel.Array()
@@ -173,6 +173,9 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if at.PartOfAttribute() {
 		return partOfAttributeError(channel)
 	}
+	if declared := assumedValue(at, channel.DataType); declared != nil && driver.IsForHold(ctx) && !d.identityOnly {
+		return d.writeDeclared(ctx, channel, declared, value)
+	}
 	v, err := d.read(ctx, at, channel.DataType)
 	if assumed := assumedValue(at, cmp.Or(channel.DataType, driver.TypeOf(value))); assumed != nil && d.writesUnread(ctx, err) {
 		v, err = assumed, nil
@@ -180,6 +183,25 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if err != nil {
 		return err
 	}
+	return d.write(ctx, channel, v, value)
+}
+
+// writeDeclared writes a tag without reading it. After a refusal, it writes again if the tag has another type in the device.
+func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, declared *locatedValue, value any) error {
+	err := d.write(ctx, channel, declared, value)
+	if e, ok := errors.AsType[*driver.Error](err); !ok || !e.Answered {
+		return err
+	}
+	actual, readErr := d.read(ctx, declared.address, channel.DataType)
+	if readErr != nil || actual.reading.code == declared.reading.code {
+		return err
+	}
+	return d.write(ctx, channel, actual, value)
+}
+
+// write replaces v with value.
+func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedValue, value any) error {
+	at := v.address
 	r, err := v.reading.attributeValue(v.place, channel.DataType)
 	if err != nil {
 		return err

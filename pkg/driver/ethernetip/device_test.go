@@ -776,3 +776,21 @@ func TestMutatedRepliesDoNotPanic(t *testing.T) {
 		mustCheck(t, open(t, newDriver(), Config{Endpoint: dev.Endpoint()}))
 	})
 }
+
+// Req: S-05
+func TestHoldReadsOnlyAfterRefusal(t *testing.T) {
+	for value, want := range map[any]int{int16(7): 1, int32(7): 3} {
+		synctest.Test(t, func(t *testing.T) {
+			dev := plc(t)
+			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
+			mustCheck(t, d)
+			before := dev.Requests()
+			channel := driver.Channel{Address: "Program:Main.Step", DataType: driver.TypeOf(value)}
+			err := d.Write(driver.ForHold(t.Context()), channel, value)
+			requests, data := dev.Requests()-before, dev.Bytes(channel.Address)
+			if err != nil || requests != want || !bytes.Equal(data, []byte{7, 0}) {
+				t.Errorf("%T: have %v after %d requests and error %v, want 7 after %d", value, data, requests, err, want)
+			}
+		})
+	}
+}

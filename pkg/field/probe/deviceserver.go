@@ -178,11 +178,15 @@ func (p *Probe) share(ctx context.Context, to api.Target) (s *supervisor, joined
 	}
 	switch state, known := p.states.find(uid); {
 	case refused != nil:
-		return nil, nil, nil, notSupervised("this probe cannot use the module: %s", driver.CauseOf(refused))
+		return nil, nil, nil, unusable(refused)
 	case s != nil, known && state.UID == uid:
 		return nil, nil, nil, replacingError()
 	}
 	return nil, nil, nil, notSupervised("this probe has no module with UID %q", uid)
+}
+
+func unusable(cause error) *peer.Error {
+	return notSupervised("this probe cannot use the module: %s", driver.CauseOf(cause))
 }
 
 func notSupervised(format string, args ...any) *peer.Error {
@@ -255,6 +259,12 @@ func (p *Probe) readDevice(ctx context.Context, to api.Target, channels []driver
 }
 
 func (p *Probe) writeShared(ctx context.Context, to api.Target, r api.WriteRequest, value any) (err error) {
+	p.mu.Lock()
+	broken := p.refused[to.UID]
+	p.mu.Unlock()
+	if broken != nil && !driver.IsForHold(ctx) {
+		return unusable(broken)
+	}
 	s, ctx, leave, err := p.share(ctx, to)
 	if err != nil {
 		return err

@@ -90,7 +90,7 @@ func (p *Probe) Apply(c *Config) {
 	}
 	var stopping []*supervisor
 	for name, s := range p.supervisors {
-		if m, ok := wanted[name]; !ok || m.Err != nil {
+		if m, ok := wanted[name]; !ok || m.Err != nil && m.UID != s.module.UID {
 			stopping = append(stopping, s)
 			delete(p.supervisors, name)
 		}
@@ -155,7 +155,7 @@ func (p *Probe) removeBroken(m device.Module) {
 // replacement is a new or changed module.
 type replacement struct {
 	module device.Module
-	// device is the new device; err is set if there is none.
+	// device is the new device; err is set if there is none. With both, the device is that of the last valid entry.
 	device driver.Device
 	err    error
 	// old is nil if the module was not supervised.
@@ -165,24 +165,40 @@ type replacement struct {
 // prepare opens the device of a module that is new or changed.
 func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
 	e = replacement{module: m, old: p.supervisors[m.Name]}
-	if e.old != nil && e.old.module.Same(m) && m.Err == nil {
+	broken, wasBroken := p.broken[m.Name]
+	if e.old != nil && e.old.module.Same(m) && m.Err == nil && !wasBroken {
 		device.SetBaseline(e.old.device, m.Baseline)
+		e.old.baseline = m.Baseline
 		e.old.generation.Store(m.Generation)
 		p.states.setGeneration(m.Name, m.Generation)
 		return e, false
 	}
-	if b, ok := p.broken[m.Name]; ok && b.Same(m) {
+	if wasBroken && broken.Same(m) {
 		p.broken[m.Name] = m
 		p.states.setGeneration(m.Name, m.Generation)
 		return e, false
 	}
 	if m.Err != nil {
 		e.err = m.Err
+		e.device = p.reopen(e.old)
 	} else {
 		e.device, e.err = p.open(m)
 		device.SetBaseline(e.device, m.Baseline)
 	}
 	return e, true
+}
+
+// reopen opens the device of a supervisor again, or returns nil.
+func (p *Probe) reopen(s *supervisor) driver.Device {
+	if s == nil {
+		return nil
+	}
+	d, err := p.open(s.module)
+	if err != nil {
+		return nil
+	}
+	device.SetBaseline(d, s.baseline)
+	return d
 }
 
 // startSupervisor starts to supervise a module whose old supervisor has ended.
@@ -192,9 +208,16 @@ func (p *Probe) startSupervisor(e replacement) {
 	if broken, ok := p.broken[m.Name]; ok {
 		p.removeBroken(broken)
 	}
+	states, catalogue := p.states, p.catalogue
 	if e.err != nil {
 		p.reportBroken(m, e.err)
-		return
+		if m.Err == nil || e.device == nil {
+			return
+		}
+		// The probe may have the device's only connection, which holds need. So it serves the last valid entry, but does not report on it.
+		m = old.module
+		m.Baseline = old.baseline
+		states, catalogue = newStates(p.options.Clock), newCatalogue(p.options.BootID)
 	}
 	s := &supervisor{
 		Monitor: device.NewMonitor(m, device.Options{
@@ -202,14 +225,15 @@ func (p *Probe) startSupervisor(e replacement) {
 			Pace: func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(e.device, period, lost) },
 		}),
 		module:        m,
+		baseline:      m.Baseline,
 		device:        e.device,
 		clock:         p.options.Clock,
-		states:        p.states,
+		states:        states,
 		metrics:       p.metrics,
 		moduleMetrics: &moduleMetrics{},
 		log:           p.options.Log,
 		episode:       p.nextEpisode,
-		discovery:     discovery{slots: p.discoveries, catalogue: p.catalogue, results: make(chan discoveryResult, 1)},
+		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
 		sharing:       newSharing(),
 		turns:         newPrecedence(),
 	}
@@ -220,7 +244,9 @@ func (p *Probe) startSupervisor(e replacement) {
 	} else {
 		p.catalogue.remove(m.Name)
 	}
-	p.modules.put(m.Name, s.moduleMetrics)
+	if e.err == nil {
+		p.modules.put(m.Name, s.moduleMetrics)
+	}
 	p.started++
 	p.supervisors[m.Name] = s
 	p.mu.Lock()

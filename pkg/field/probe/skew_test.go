@@ -126,3 +126,34 @@ func TestProbeServesOnlyTheSameDevice(t *testing.T) {
 		})
 	}
 }
+
+// Req: S-16
+func TestHoldsUseLastValidEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d, _ := shared(t)
+		d.write = func(context.Context, driver.Channel, any) error { return nil }
+		var sequence uint64
+		accepts := func(hold bool) bool {
+			sequence++
+			body := filled(t, new(write(sequence, "closed")))
+			return statusOf(s, api.WritePath("uid-a"), body, api.HoldHeader, strconv.FormatBool(hold)) == http.StatusOK
+		}
+		for _, step := range []struct {
+			entry       string
+			hold, valid bool
+		}{
+			{`{"name":"a","uid":"uid-a","later":1}`, true, false},
+			{`{"name":"a","uid":"uid-a","later":2}`, true, false},
+			{entry("a", "tcp://a", 1), true, true},
+			{`{"name":"a","uid":"uid-a","later":1}`, true, false},
+			{`{"name":"a","uid":"uid-b","later":1}`, false, false},
+		} {
+			s.apply(t, step.entry)
+			time.Sleep(10 * time.Second)
+			hold, user, state := accepts(true), accepts(false), s.state(t, "a")
+			if hold != step.hold || user != step.valid || state.Found != step.valid {
+				t.Errorf("%+v: have hold %t, user's write %t, state %+v", step, hold, user, state)
+			}
+		}
+	})
+}

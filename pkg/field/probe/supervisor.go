@@ -8,6 +8,7 @@ import (
 	"github.com/go-logr/logr"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/api"
@@ -38,6 +39,8 @@ type supervisor struct {
 
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
+	// baseline is the newest baseline. Only Apply uses it.
+	baseline *v1alpha1.DeviceBaseline
 
 	state          api.ModuleState
 	identification identification

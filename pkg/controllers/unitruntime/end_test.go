@@ -118,3 +118,22 @@ func TestTerminatingIdleUnitGetsNoCommand(t *testing.T) {
 		}
 	}
 }
+
+// Req: S-05
+func TestHoldDoesNotAwaitDeletedUnitsRuntime(t *testing.T) {
+	for state, want := range map[v1alpha1.UnitState]int{v1alpha1.UnitIdle: 1, v1alpha1.UnitAborting: 2} {
+		p, mixer := withRuntime(t)
+		pod := p.pod("unit-runtime-mixer")
+		pod.DeletionTimestamp = &metav1.Time{Time: p.clock.Now().Add(api.EndLimit)}
+		p.update(pod)
+		mixer = mixer.DeepCopy()
+		mixer.UID = "created-again"
+		mixer.Status.State = state
+		p.put(mixer)
+		p.settle("mixer")
+		pods, err := p.host.CoreV1().Pods(ns).List(t.Context(), metav1.ListOptions{})
+		if err != nil || len(pods.Items) != want {
+			t.Errorf("%s: have %d pods and error %v, want %d", state, len(pods.Items), err, want)
+		}
+	}
+}

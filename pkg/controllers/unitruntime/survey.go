@@ -101,6 +101,10 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		case move != "":
 			s.replace(pod, move)
 			s.moves = true
+		case !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
+			// It may take api.EndLimit to end. Hold values do not wait for that.
+			s.replace(pod, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name))
+			s.moves = true
 		case s.slow == nil && hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "":
 			// The slow successor is gone, and its node may be the only one.
 			s.replace(pod, fmt.Sprintf("pod %s finds no node", pod.Name))

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-fresh, images, bench, vulnerabilities]
+        targets: [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, vulnerabilities]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

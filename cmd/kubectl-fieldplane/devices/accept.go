@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -24,6 +27,9 @@ const acceptExample = `  # Use the device that has replaced another one
   kubectl fieldplane accept mixer`
 
 const acceptRight = "It needs patch on iomodules, and override on each Unit that uses the device and is not at rest."
+
+// identityWait is longer than the time between two reads of an identity by a probe.
+const identityWait = 15 * time.Second
 
 // acceptCommand is one run of the command.
 type acceptCommand struct {
@@ -59,7 +65,7 @@ func newAcceptCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c acceptCommand) run(ctx context.Context) error {
-	module, identity, err := c.read(ctx)
+	module, identity, err := c.awaitExchange(ctx)
 	if err != nil {
 		return err
 	}
@@ -81,6 +87,31 @@ func (c acceptCommand) run(ctx context.Context) error {
 		}
 	}
 	return c.allow(ctx, identity)
+}
+
+// awaitExchange is read, but waits for the probe if the runtime of a Unit has found the other device first.
+func (c acceptCommand) awaitExchange(ctx context.Context) (*v1alpha1.IOModule, v1alpha1.DeviceIdentity, error) {
+	deadline := time.Now().Add(identityWait)
+	for {
+		module, identity, err := c.read(ctx)
+		if err != nil || !effective.IdentitiesOf(&module.Spec, module.Status.Baseline).Allow(identity) ||
+			time.Now().After(deadline) || !c.unitReportsExchange(ctx) {
+			return module, identity, err
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// unitReportsExchange reports whether a Unit in the namespace has an exchanged device. It is false if the user may not read Units.
+func (c acceptCommand) unitReportsExchange(ctx context.Context) bool {
+	units, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).List(ctx, metav1.ListOptions{})
+	return err == nil && slices.ContainsFunc(units.Items, func(unit v1alpha1.Unit) bool {
+		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+		return health != nil && health.Reason == string(v1alpha1.HoldCauseDeviceExchanged)
+	})
 }
 
 // allow adds the identity that the user has seen, if the device still has it.

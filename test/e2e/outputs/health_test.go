@@ -80,11 +80,6 @@ func exchangedDevice(s *site) {
 	s.expectNoRestart()
 	s.expectNoWritesSince(exchanged)
 
-	// The probe can notice the exchange some seconds after the runtime.
-	s.waitUntil(settleLimit, "the IOModule shows the new product", func() bool {
-		module, err := s.admin.IOModules(s.namespace).Get(s.Context(), moduleName, metav1.GetOptions{})
-		return err == nil && module.Status.Identity != nil && module.Status.Identity.Product == "Drive 101"
-	})
 	s.retry(func() error { return env.Plugin(s.Context(), s.namespace, "accept", moduleName, "--yes").Run() })
 	s.waitForOutputs(pump, discharge, agitator)
 	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })

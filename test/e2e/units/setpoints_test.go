@@ -40,10 +40,12 @@ func TestHoldValuesAreReadBackAndSetpointsRestored(t *testing.T) {
 	d.Unit(1).Force(speedRegister, 1200)
 	must(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	unit := s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten False HoldValuesNotKept")
-	if c := meta.FindStatusCondition(unit.Status.Conditions, "HoldValuesWritten"); unit.Status.State != v1alpha1.UnitHolding || !strings.Contains(c.Message, "mixing/speed of pump (wrote 5, but the device reports 1200)") {
+	if c := meta.FindStatusCondition(unit.Status.Conditions, "HoldValuesWritten"); unit.Status.State != v1alpha1.UnitHolding || !strings.Contains(c.Message, "mixing/speed of pump (wrote 5, but the device reported 1200)") {
 		t.Errorf("the Unit is %s: %s", unit.Status.State, c.Message)
 	}
 	d.Unit(1).Release(speedRegister)
+	// The runtime may have used all its attempts.
+	must(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
 	if value := d.Unit(1).Holding(speedRegister); value != 5 {

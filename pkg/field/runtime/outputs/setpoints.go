@@ -16,7 +16,7 @@ import (
 const (
 	// setpointSettles is how long after a user's write a device may still report the previous value.
 	setpointSettles = 2 * time.Second
-	// holdValueSettles is the same for the decision whether a former runtime has written, which holds the Unit.
+	// holdValueSettles is how long after a user's write a device may still show the hold value without causing a hold.
 	holdValueSettles = 5 * time.Second
 
 	setpointResponse = "Find out what changed the value. Write it again if you still want it"

@@ -38,7 +38,7 @@ type output struct {
 	history
 	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
 	disconnects int
-	// alarmSince is the begin of the output's alarm, or zero.
+	// alarmSince is when the output's alarm began, or zero.
 	alarmSince time.Time
 }
 
@@ -55,7 +55,7 @@ type writer struct {
 
 	mu     sync.Mutex
 	config *config.Config
-	// device is nil if the module cannot be used, because of unusable.
+	// device is nil if the module cannot be used. unusable is the cause.
 	device   *values.Device
 	unusable error
 	// outputs are in the declared order.

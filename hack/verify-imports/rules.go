@@ -40,6 +40,7 @@ func rules() []rule {
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
 		{path: "pkg/pki/authority", kubernetes: true},
 		{path: "pkg/field/effective", imports: append([]string{"pkg/field/runtime/api"}, types...), kubernetes: true},
+		{path: "pkg/field/skewtest", kubernetes: true},
 		{path: "pkg/field/configfile", imports: types, kubernetes: true},
 		{path: "pkg/field/reading", imports: append([]string{"pkg/field/effective"}, types...), kubernetes: true},
 		{path: "pkg/field/device", imports: append([]string{"pkg/field/configfile", "pkg/field/effective"}, types...), kubernetes: true},

@@ -79,5 +79,6 @@ func nameHolder(file *os.File) error {
 // unlockDataDir releases the lock. It does not remove the file, because then two
 // processes could lock different files with the same name.
 func unlockDataDir(file *os.File) error {
-	return errors.Join(file.Truncate(0), file.Close())
+	// Closing is not enough: a child process shares the lock between fork and exec.
+	return errors.Join(file.Truncate(0), syscall.Flock(int(file.Fd()), syscall.LOCK_UN), file.Close())
 }

@@ -115,7 +115,8 @@ func derived(k kind, subresource, member string) bool {
 		// No controller processes a machine that is not approved, so each write updates its status.
 		return slices.Contains([]string{"status.approval", "status.phase", "status.observedGeneration", "status.conditions"}, member)
 	case k.gvk.Kind == "IOModule" && subresource == "":
-		return member == "status.conditions" // OutOfService
+		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.
+		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)
 	}
 	return false
 }

@@ -323,7 +323,7 @@ func (a *alarms) holdAlarms(unit *physical.Unit, held bool) []alarm {
 // warnWithoutHoldValues adds a warning to the alarms of lost devices that hold the Unit: they did not get their hold values. It reports whether there are
 // such devices.
 func (a *alarms) warnWithoutHoldValues(unit *physical.Unit) bool {
-	const todo = "The equipment did not get its hold values: make it safe yourself. "
+	const todo = "The equipment may not have its hold values: make it safe yourself. "
 	lost := false
 	for module, one := range a.ofModule {
 		if holds(unit, module) {

@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -100,9 +99,7 @@ func (s *skippedTags) add(unit types.NamespacedName, tags []api.TagKey) []api.Ta
 		s.units[unit] = sets.New[api.TagKey]()
 	}
 	s.units[unit].Insert(tags...)
-	return slices.SortedFunc(maps.Keys(s.units[unit]), func(a, b api.TagKey) int {
-		return cmp.Or(cmp.Compare(a.ControlModule, b.ControlModule), cmp.Compare(a.Name, b.Name))
-	})
+	return slices.SortedFunc(maps.Keys(s.units[unit]), api.TagKey.Compare)
 }
 
 func (s *skippedTags) forget(unit types.NamespacedName) {

@@ -49,7 +49,7 @@ func warning(problem string, names []string, unlisted int) string {
 func qualifiedNames(tags []api.TagKey) []string {
 	var names []string
 	for _, tag := range tags {
-		names = append(names, tag.ControlModule+"/"+tag.Name)
+		names = append(names, tag.Path())
 	}
 	return names
 }

@@ -176,10 +176,4 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	}}
 }
 
-func tagNames(keys []api.TagKey) string {
-	var names []string
-	for _, key := range keys {
-		names = append(names, key.Path())
-	}
-	return joinSome(names)
-}
+func tagNames(keys []api.TagKey) string { return joinSome(qualifiedNames(keys)) }

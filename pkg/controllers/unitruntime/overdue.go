@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/probepod"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/api"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // A pod is overdue if its Unit needs hold values and the pod is silent. It gets an early successor, which writes them.
@@ -21,7 +21,7 @@ const (
 	overdueCheck = 250 * time.Millisecond
 	// startGrace is the time in which a new leader connects to all runtimes.
 	startGrace = api.Contact
-	// stall is a gap between two searches which shows that the server did not run. It then gets the same time to read waiting reports.
+	// stall is the gap between two searches that shows a pause of the server. It then gets this much time to read waiting reports.
 	stall = 1500 * time.Millisecond
 )
 
@@ -104,15 +104,7 @@ func (c *Controller) findOverdue(listening bool) {
 
 func (c *Controller) needsHoldValues(key types.NamespacedName) bool {
 	unit, err := c.units.Units(key.Namespace).Get(key.Name)
-	if err != nil {
-		return false
-	}
-	switch unit.Status.State {
-	case v1alpha1.UnitHolding, v1alpha1.UnitHeld, v1alpha1.UnitStopping, v1alpha1.UnitStopped, v1alpha1.UnitAborting, v1alpha1.UnitAborted:
-		return true
-	default:
-		return false
-	}
+	return err == nil && isa88.Holds(isa88.State(unit.Status.State))
 }
 
 func hasEnded(pod *corev1.Pod) bool {

@@ -24,7 +24,7 @@ type SilentError struct {
 	MaybeWritten bool
 }
 
-// Error returns the duration.
+// Error implements error.
 func (*SilentError) Error() string { return fmt.Sprintf("no response for %s", api.MaxSilence) }
 
 // liveness knows whether a probe responds to requests for devices.
@@ -58,7 +58,7 @@ func (l *liveness) watch(ctx context.Context) (watched context.Context, stop fun
 	var connected atomic.Bool
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		// Count the looks and not the time, because this program may be paused too.
+		// Count checks instead of elapsed time, because this program may be paused too.
 		for quiet := time.Duration(0); quiet < api.MaxSilence; {
 			before := l.signs.Load()
 			if !sleep(ctx, lookPeriod) {
@@ -158,7 +158,7 @@ func (w *withdrawable) Read(data []byte) (int, error) {
 	return w.text.Read(data)
 }
 
-// withdraw reports whether the body is never sent.
+// withdraw prevents sending the body. It returns false if sending has already begun.
 func (w *withdrawable) withdraw() bool {
 	w.decided.Do(func() {})
 	return !w.sent

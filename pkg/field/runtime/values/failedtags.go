@@ -43,7 +43,7 @@ func unreadableTags(groups []*group) string {
 		if f.count == 0 || f.until.Sub(f.since) < unreadableAfter {
 			continue
 		}
-		if name := f.first.ControlModule + "/" + f.first.Name; first == "" || name < first {
+		if name := f.first.Path(); first == "" || name < first {
 			first = name
 		}
 		count += f.count

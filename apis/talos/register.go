@@ -31,7 +31,7 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&TalosCluster{}, &TalosClusterList{},
 		&TalosMachine{}, &TalosMachineList{},
-		&DiscoveryRequest{}, &RebootRequest{},
+		&AccessRequest{}, &DiscoveryRequest{}, &RebootRequest{},
 	)
 	return nil
 }

@@ -48,13 +48,36 @@ type TalosClusterSpec struct {
 	KubernetesVersion string
 	// Installer image. Default: the image of the Talos version.
 	InstallImage string
-	// Talos configuration patches (YAML documents, strategic merge) for all machines
-	// of the cluster, at most 32. JSON patches are not supported.
-	ConfigPatches []string
+	// Talos configuration patches, at most 32, in the order in which they apply. A patch
+	// without role and machineSelector is for all machines of the cluster.
+	ConfigPatches []ConfigPatch
 	// Addresses at which the server looks for machines in maintenance mode. Default none.
 	Discovery TalosDiscovery
 	// Stops discovery, configuration and all other work on the machines.
 	Paused bool
+}
+
+// ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
+// JSON patches are not supported. Set exactly one of inline and secretRef.
+type ConfigPatch struct {
+	// Text of the patch. All users who may read this object see it, so it must not
+	// contain passwords or keys.
+	Inline string
+	// Secret that contains the patch. Like the secrets bundle, it is in the namespace of
+	// the fieldplane server and has the label talos.fieldplane.dev/cluster.
+	SecretRef *SecretKeyReference
+	// Limits the patch to machines with this role. Only in a TalosCluster.
+	Role MachineRole
+	// Limits the patch to TalosMachines with these labels. Only in a TalosCluster.
+	MachineSelector *metav1.LabelSelector
+}
+
+// SecretKeyReference names a key of a Secret in the namespace of the fieldplane server.
+type SecretKeyReference struct {
+	// Name of the Secret.
+	Name string
+	// Key in the Secret.
+	Key string
 }
 
 // SecretReference names a Secret in the namespace of the fieldplane server.

@@ -70,9 +70,9 @@ type TalosMachineSpec struct {
 	DiskRoles []DiskRole
 	// Host name and addresses.
 	Network *MachineNetwork
-	// Talos configuration patches (YAML documents, strategic merge) for this machine, at
-	// most 32. They apply after those of the cluster. JSON patches are not supported.
-	ConfigPatches []string
+	// Talos configuration patches for this machine, at most 32. They apply after those of
+	// the cluster.
+	ConfigPatches []ConfigPatch
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
 	// Configuration is sent only to a machine with this fingerprint.
 	AcceptedFingerprint string
@@ -81,6 +81,9 @@ type TalosMachineSpec struct {
 	AcceptUnverifiedFingerprint bool
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	AcceptSharedHardware bool
+	// Accepts that the server overwrites a configuration that it did not send. It is the
+	// value of status.drift, and is valid only until that value changes.
+	AcceptedDrift string
 }
 
 // ClusterReference names a TalosCluster in the same namespace.
@@ -239,7 +242,7 @@ type TalosMachineStatus struct {
 	Approval *MachineApproval
 	// The transfer of the configuration. It is recorded before it begins.
 	Configuration *MachineConfiguration
-	// SHA-256 of the configuration that the machine received.
+	// SHA-256 of the last configuration from the server that the machine received.
 	ConfigHash string
 	// Talos version that the machine runs.
 	TalosVersion string
@@ -252,9 +255,26 @@ type TalosMachineStatus struct {
 	Update *MachineUpdate
 	// The last reboot that a user requested.
 	Reboot *MachineRebootStatus
-	// Kubernetes version in the machine's configuration: that of the API server on a
-	// control plane machine, that of the kubelet on a worker.
+	// Kubernetes version that the machine was last seen to run: that of the API server on
+	// a control plane machine, that of the kubelet on a worker.
 	KubernetesVersion string
+	// Identifies the difference between the running configuration and that of the server,
+	// while the condition Drifted is True. Copy it to spec.acceptedDrift to overwrite it.
+	Drift string
+	// Networks of Kubernetes in the running configuration.
+	ClusterNetwork *ClusterNetwork
+	// Keys of the taints that the server manages on the Node of a worker.
+	ManagedTaints []string
+}
+
+// ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.
+type ClusterNetwork struct {
+	// CIDRs of pods.
+	PodSubnets []string
+	// CIDRs of Services.
+	ServiceSubnets []string
+	// DNS domain of the cluster.
+	DNSDomain string
 }
 
 // MachineUpdate is a change of a running machine's configuration.
@@ -285,6 +305,8 @@ type MachineRebootStatus struct {
 	IntendedAt *metav1.Time
 	// When the machine was back with the new configuration.
 	CompletedAt *metav1.Time
+	// Whether the user accepted that etcd loses its quorum during the reboot.
+	AcceptQuorumLoss bool
 }
 
 // MachineHardware is the hardware that an approver should compare.
@@ -393,6 +415,9 @@ type RebootRequestSpec struct {
 	// SHA-256 of the configuration to reboot into, from the machine's
 	// status.update.hash. Default: the waiting configuration.
 	Hash string
+	// Accepts that etcd loses its quorum during the reboot, so that the Kubernetes API
+	// is down. A control plane machine needs it if etcd has fewer than three members.
+	AcceptQuorumLoss bool
 }
 
 // RebootRequestStatus is the result of a request for a reboot.

@@ -124,8 +124,12 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		// Group=talos.fieldplane.dev, Version=v1alpha1
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBootstrap"):
 		return &applyconfigurationtalosv1alpha1.ClusterBootstrapApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterNetwork"):
+		return &applyconfigurationtalosv1alpha1.ClusterNetworkApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterReference"):
 		return &applyconfigurationtalosv1alpha1.ClusterReferenceApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ConfigPatch"):
+		return &applyconfigurationtalosv1alpha1.ConfigPatchApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("DiscoveryStatus"):
 		return &applyconfigurationtalosv1alpha1.DiscoveryStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("DiskRole"):
@@ -162,6 +166,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MachineUpdateApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("NodeTaint"):
 		return &applyconfigurationtalosv1alpha1.NodeTaintApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretKeyReference"):
+		return &applyconfigurationtalosv1alpha1.SecretKeyReferenceApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretReference"):
 		return &applyconfigurationtalosv1alpha1.SecretReferenceApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("TalosCluster"):

@@ -88,8 +88,13 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitStatus{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref),
 		v1alpha1.UnitTags{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref),
 		v1alpha1.ValueRange{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref),
+		talosv1alpha1.AccessRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref),
+		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
+		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
 		talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref),
+		talosv1alpha1.ClusterNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref),
 		talosv1alpha1.ClusterReference{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref),
+		talosv1alpha1.ConfigPatch{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref),
 		talosv1alpha1.DiscoveryRequest{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_DiscoveryRequest(ref),
 		talosv1alpha1.DiscoveryRequestStatus{}.OpenAPIModelName(): schema_fieldplane_apis_talos_v1alpha1_DiscoveryRequestStatus(ref),
 		talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_DiscoveryStatus(ref),
@@ -113,6 +118,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.RebootRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref),
 		talosv1alpha1.RebootRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref),
 		talosv1alpha1.RebootRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref),
+		talosv1alpha1.SecretKeyReference{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_SecretKeyReference(ref),
 		talosv1alpha1.SecretReference{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_SecretReference(ref),
 		talosv1alpha1.TalosCluster{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_TalosCluster(ref),
 		talosv1alpha1.TalosClusterList{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_TalosClusterList(ref),
@@ -4438,6 +4444,151 @@ func schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref common.ReferenceCal
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AccessRequest requests a short-lived client certificate for a TalosCluster, in the name of the caller. POST it to talosclusters/kubeconfig for the cluster's Kubernetes API, or to talosclusters/talosconfig for the Talos API of its machines. It is not stored.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the cluster.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The requested certificate.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The certificate, and how to reach the cluster.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"spec"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName(), talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AccessRequestSpec defines the requested certificate.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"publicKey": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Public key in PEM. The private key stays with the caller.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"expirationSeconds": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Lifetime of the certificate, 60 to 28800 (8 hours). Default 3600.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"groups": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Groups in Kubernetes, or roles in Talos, at most 16. By default a certificate has no group, or the role os:reader. For more you need the verb escalate on the subresource.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"publicKey"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AccessRequestStatus has the certificate, and shows how to reach the cluster.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"certificate": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Client certificate in PEM. It cannot be revoked.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"certificateAuthority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Certificate of the cluster's CA in PEM.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"endpoints": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "URL of the Kubernetes API, or the addresses of the control plane machines.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4479,6 +4630,64 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref common.Reference
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"podSubnets": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "CIDRs of pods.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"serviceSubnets": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "CIDRs of Services.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"dnsDomain": {
+						SchemaProps: spec.SchemaProps{
+							Description: "DNS domain of the cluster.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4498,6 +4707,48 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref common.Reference
 				Required: []string{"name"},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge. JSON patches are not supported. Set exactly one of inline and secretRef.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"inline": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Text of the patch. All users who may read this object see it, so it must not contain passwords or keys.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"secretRef": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Secret that contains the patch. Like the secrets bundle, it is in the namespace of the fieldplane server and has the label talos.fieldplane.dev/cluster.",
+							Ref:         ref(talosv1alpha1.SecretKeyReference{}.OpenAPIModelName()),
+						},
+					},
+					"role": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Limits the patch to machines with this role. Only in a TalosCluster.\n\nPossible enum values:\n - `\"controlplane\"` runs etcd and the Kubernetes control plane.\n - `\"worker\"` runs workloads.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"controlplane", "worker"},
+						},
+					},
+					"machineSelector": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Limits the patch to TalosMachines with these labels. Only in a TalosCluster.",
+							Ref:         ref(v1.LabelSelector{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.SecretKeyReference{}.OpenAPIModelName(), v1.LabelSelector{}.OpenAPIModelName()},
 	}
 }
 
@@ -5437,6 +5688,13 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref common.Refere
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
+					"acceptQuorumLoss": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the user accepted that etcd loses its quorum during the reboot.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -5616,6 +5874,13 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref common.Referenc
 							Format:      "",
 						},
 					},
+					"acceptQuorumLoss": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Accepts that etcd loses its quorum during the reboot, so that the Kubernetes API is down. A control plane machine needs it if etcd has fewer than three members.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -5647,6 +5912,36 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_SecretKeyReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "SecretKeyReference names a key of a Secret in the namespace of the fieldplane server.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the Secret.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"key": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Key in the Secret.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"name", "key"},
+			},
+		},
 	}
 }
 
@@ -5825,13 +6120,12 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos configuration patches (YAML documents, strategic merge) for all machines of the cluster, at most 32. JSON patches are not supported.",
+							Description: "Talos configuration patches, at most 32, in the order in which they apply. A patch without role and machineSelector is for all machines of the cluster.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
+										Ref: ref(talosv1alpha1.ConfigPatch{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -5856,7 +6150,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.SecretReference{}.OpenAPIModelName(), talosv1alpha1.TalosDiscovery{}.OpenAPIModelName()},
+			talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.SecretReference{}.OpenAPIModelName(), talosv1alpha1.TalosDiscovery{}.OpenAPIModelName()},
 	}
 }
 
@@ -6207,13 +6501,12 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos configuration patches (YAML documents, strategic merge) for this machine, at most 32. They apply after those of the cluster. JSON patches are not supported.",
+							Description: "Talos configuration patches for this machine, at most 32. They apply after those of the cluster.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
+										Ref: ref(talosv1alpha1.ConfigPatch{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -6240,12 +6533,19 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 							Format:      "",
 						},
 					},
+					"acceptedDrift": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Accepts that the server overwrites a configuration that it did not send. It is the value of status.drift, and is valid only until that value changes.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"clusterRef", "identity"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterReference{}.OpenAPIModelName(), talosv1alpha1.DiskRole{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineInstall{}.OpenAPIModelName(), talosv1alpha1.MachineNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineRejection{}.OpenAPIModelName(), talosv1alpha1.NodeTaint{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterReference{}.OpenAPIModelName(), talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.DiskRole{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineInstall{}.OpenAPIModelName(), talosv1alpha1.MachineNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineRejection{}.OpenAPIModelName(), talosv1alpha1.NodeTaint{}.OpenAPIModelName()},
 	}
 }
 
@@ -6298,7 +6598,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"configHash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the configuration that the machine received.",
+							Description: "SHA-256 of the last configuration from the server that the machine received.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -6354,16 +6654,48 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"kubernetesVersion": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kubernetes version in the machine's configuration: that of the API server on a control plane machine, that of the kubelet on a worker.",
+							Description: "Kubernetes version that the machine was last seen to run: that of the API server on a control plane machine, that of the kubelet on a worker.",
 							Type:        []string{"string"},
 							Format:      "",
+						},
+					},
+					"drift": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identifies the difference between the running configuration and that of the server, while the condition Drifted is True. Copy it to spec.acceptedDrift to overwrite it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"clusterNetwork": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Networks of Kubernetes in the running configuration.",
+							Ref:         ref(talosv1alpha1.ClusterNetwork{}.OpenAPIModelName()),
+						},
+					},
+					"managedTaints": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Keys of the taints that the server manages on the Node of a worker.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 

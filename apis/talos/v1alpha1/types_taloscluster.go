@@ -6,6 +6,8 @@ import (
 
 // +genclient
 // +genclient:method=RequestDiscovery,verb=create,subresource=discover,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest
+// +genclient:method=RequestKubeconfig,verb=create,subresource=kubeconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
+// +genclient:method=RequestTalosconfig,verb=create,subresource=talosconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
@@ -62,13 +64,13 @@ type TalosClusterSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=512
 	InstallImage string `json:"installImage,omitempty" protobuf:"bytes,5,opt,name=installImage"`
-	// Talos configuration patches (YAML documents, strategic merge) for all machines
-	// of the cluster, at most 32. JSON patches are not supported.
+	// Talos configuration patches, at most 32, in the order in which they apply. A patch
+	// without role and machineSelector is for all machines of the cluster.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
-	ConfigPatches []string `json:"configPatches,omitempty" protobuf:"bytes,6,rep,name=configPatches"`
+	ConfigPatches []ConfigPatch `json:"configPatches,omitempty" protobuf:"bytes,6,rep,name=configPatches"`
 	// Addresses at which the server looks for machines in maintenance mode. Default none.
 	// +optional
 	Discovery TalosDiscovery `json:"discovery,omitempty" protobuf:"bytes,7,opt,name=discovery"`
@@ -76,6 +78,42 @@ type TalosClusterSpec struct {
 	// +optional
 	// +k8s:optional
 	Paused bool `json:"paused,omitempty" protobuf:"varint,8,opt,name=paused"`
+}
+
+// ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
+// JSON patches are not supported. Set exactly one of inline and secretRef.
+type ConfigPatch struct {
+	// Text of the patch. All users who may read this object see it, so it must not
+	// contain passwords or keys.
+	// +optional
+	// +k8s:optional
+	Inline string `json:"inline,omitempty" protobuf:"bytes,1,opt,name=inline"`
+	// Secret that contains the patch. Like the secrets bundle, it is in the namespace of
+	// the fieldplane server and has the label talos.fieldplane.dev/cluster.
+	// +optional
+	// +k8s:optional
+	SecretRef *SecretKeyReference `json:"secretRef,omitempty" protobuf:"bytes,2,opt,name=secretRef"`
+	// Limits the patch to machines with this role. Only in a TalosCluster.
+	// +optional
+	// +k8s:optional
+	Role MachineRole `json:"role,omitempty" protobuf:"bytes,3,opt,name=role,casttype=MachineRole"`
+	// Limits the patch to TalosMachines with these labels. Only in a TalosCluster.
+	// +optional
+	// +k8s:optional
+	// +k8s:opaqueType
+	MachineSelector *metav1.LabelSelector `json:"machineSelector,omitempty" protobuf:"bytes,4,opt,name=machineSelector"`
+}
+
+// SecretKeyReference names a key of a Secret in the namespace of the fieldplane server.
+type SecretKeyReference struct {
+	// Name of the Secret.
+	// +k8s:required
+	// +k8s:format=k8s-long-name
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// Key in the Secret.
+	// +k8s:required
+	// +k8s:maxLength=253
+	Key string `json:"key" protobuf:"bytes,2,opt,name=key"`
 }
 
 // SecretReference names a Secret in the namespace of the fieldplane server.

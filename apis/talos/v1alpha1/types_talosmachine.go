@@ -109,13 +109,13 @@ type TalosMachineSpec struct {
 	// +optional
 	// +k8s:optional
 	Network *MachineNetwork `json:"network,omitempty" protobuf:"bytes,11,opt,name=network"`
-	// Talos configuration patches (YAML documents, strategic merge) for this machine, at
-	// most 32. They apply after those of the cluster. JSON patches are not supported.
+	// Talos configuration patches for this machine, at most 32. They apply after those of
+	// the cluster.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
-	ConfigPatches []string `json:"configPatches,omitempty" protobuf:"bytes,12,rep,name=configPatches"`
+	ConfigPatches []ConfigPatch `json:"configPatches,omitempty" protobuf:"bytes,12,rep,name=configPatches"`
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
 	// Configuration is sent only to a machine with this fingerprint.
 	// +optional
@@ -131,6 +131,12 @@ type TalosMachineSpec struct {
 	// +optional
 	// +k8s:optional
 	AcceptSharedHardware bool `json:"acceptSharedHardware,omitempty" protobuf:"varint,15,opt,name=acceptSharedHardware"`
+	// Accepts that the server overwrites a configuration that it did not send. It is the
+	// value of status.drift, and is valid only until that value changes.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=64
+	AcceptedDrift string `json:"acceptedDrift,omitempty" protobuf:"bytes,16,opt,name=acceptedDrift"`
 }
 
 // ClusterReference names a TalosCluster in the same namespace.
@@ -393,7 +399,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Configuration *MachineConfiguration `json:"configuration,omitempty" protobuf:"bytes,6,opt,name=configuration"`
-	// SHA-256 of the configuration that the machine received.
+	// SHA-256 of the last configuration from the server that the machine received.
 	// +optional
 	// +k8s:optional
 	ConfigHash string `json:"configHash,omitempty" protobuf:"bytes,7,opt,name=configHash"`
@@ -424,11 +430,43 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Reboot *MachineRebootStatus `json:"reboot,omitempty" protobuf:"bytes,12,opt,name=reboot"`
-	// Kubernetes version in the machine's configuration: that of the API server on a
-	// control plane machine, that of the kubelet on a worker.
+	// Kubernetes version that the machine was last seen to run: that of the API server on
+	// a control plane machine, that of the kubelet on a worker.
 	// +optional
 	// +k8s:optional
 	KubernetesVersion string `json:"kubernetesVersion,omitempty" protobuf:"bytes,13,opt,name=kubernetesVersion"`
+	// Identifies the difference between the running configuration and that of the server,
+	// while the condition Drifted is True. Copy it to spec.acceptedDrift to overwrite it.
+	// +optional
+	// +k8s:optional
+	Drift string `json:"drift,omitempty" protobuf:"bytes,14,opt,name=drift"`
+	// Networks of Kubernetes in the running configuration.
+	// +optional
+	// +k8s:optional
+	ClusterNetwork *ClusterNetwork `json:"clusterNetwork,omitempty" protobuf:"bytes,15,opt,name=clusterNetwork"`
+	// Keys of the taints that the server manages on the Node of a worker.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	ManagedTaints []string `json:"managedTaints,omitempty" protobuf:"bytes,16,rep,name=managedTaints"`
+}
+
+// ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.
+type ClusterNetwork struct {
+	// CIDRs of pods.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	PodSubnets []string `json:"podSubnets,omitempty" protobuf:"bytes,1,rep,name=podSubnets"`
+	// CIDRs of Services.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	ServiceSubnets []string `json:"serviceSubnets,omitempty" protobuf:"bytes,2,rep,name=serviceSubnets"`
+	// DNS domain of the cluster.
+	// +optional
+	// +k8s:optional
+	DNSDomain string `json:"dnsDomain,omitempty" protobuf:"bytes,3,opt,name=dnsDomain"`
 }
 
 // MachineUpdate is a change of a running machine's configuration.
@@ -479,6 +517,10 @@ type MachineRebootStatus struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,5,opt,name=completedAt"`
+	// Whether the user accepted that etcd loses its quorum during the reboot.
+	// +optional
+	// +k8s:optional
+	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,6,opt,name=acceptQuorumLoss"`
 }
 
 // MachineHardware is the hardware that an approver should compare.
@@ -649,6 +691,11 @@ type RebootRequestSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=64
 	Hash string `json:"hash,omitempty" protobuf:"bytes,1,opt,name=hash"`
+	// Accepts that etcd loses its quorum during the reboot, so that the Kubernetes API
+	// is down. A control plane machine needs it if etcd has fewer than three members.
+	// +optional
+	// +k8s:optional
+	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,2,opt,name=acceptQuorumLoss"`
 }
 
 // RebootRequestStatus is the result of a request for a reboot.

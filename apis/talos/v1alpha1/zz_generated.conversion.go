@@ -20,6 +20,36 @@ func init() {
 // RegisterConversions adds conversion functions to the given scheme.
 // Public to allow building arbitrary schemes.
 func RegisterConversions(s *runtime.Scheme) error {
+	if err := s.AddGeneratedConversionFunc((*AccessRequest)(nil), (*talos.AccessRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_AccessRequest_To_talos_AccessRequest(a.(*AccessRequest), b.(*talos.AccessRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.AccessRequest)(nil), (*AccessRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_AccessRequest_To_v1alpha1_AccessRequest(a.(*talos.AccessRequest), b.(*AccessRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*AccessRequestSpec)(nil), (*talos.AccessRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec(a.(*AccessRequestSpec), b.(*talos.AccessRequestSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.AccessRequestSpec)(nil), (*AccessRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec(a.(*talos.AccessRequestSpec), b.(*AccessRequestSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*AccessRequestStatus)(nil), (*talos.AccessRequestStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus(a.(*AccessRequestStatus), b.(*talos.AccessRequestStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.AccessRequestStatus)(nil), (*AccessRequestStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(a.(*talos.AccessRequestStatus), b.(*AccessRequestStatus), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ClusterBootstrap)(nil), (*talos.ClusterBootstrap)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ClusterBootstrap_To_talos_ClusterBootstrap(a.(*ClusterBootstrap), b.(*talos.ClusterBootstrap), scope)
 	}); err != nil {
@@ -30,6 +60,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*ClusterNetwork)(nil), (*talos.ClusterNetwork)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ClusterNetwork_To_talos_ClusterNetwork(a.(*ClusterNetwork), b.(*talos.ClusterNetwork), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ClusterNetwork)(nil), (*ClusterNetwork)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ClusterNetwork_To_v1alpha1_ClusterNetwork(a.(*talos.ClusterNetwork), b.(*ClusterNetwork), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ClusterReference)(nil), (*talos.ClusterReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ClusterReference_To_talos_ClusterReference(a.(*ClusterReference), b.(*talos.ClusterReference), scope)
 	}); err != nil {
@@ -37,6 +77,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*talos.ClusterReference)(nil), (*ClusterReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_talos_ClusterReference_To_v1alpha1_ClusterReference(a.(*talos.ClusterReference), b.(*ClusterReference), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*ConfigPatch)(nil), (*talos.ConfigPatch)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(a.(*ConfigPatch), b.(*talos.ConfigPatch), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ConfigPatch)(nil), (*ConfigPatch)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(a.(*talos.ConfigPatch), b.(*ConfigPatch), scope)
 	}); err != nil {
 		return err
 	}
@@ -270,6 +320,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*SecretKeyReference)(nil), (*talos.SecretKeyReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference(a.(*SecretKeyReference), b.(*talos.SecretKeyReference), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.SecretKeyReference)(nil), (*SecretKeyReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_SecretKeyReference_To_v1alpha1_SecretKeyReference(a.(*talos.SecretKeyReference), b.(*SecretKeyReference), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*SecretReference)(nil), (*talos.SecretReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_SecretReference_To_talos_SecretReference(a.(*SecretReference), b.(*talos.SecretReference), scope)
 	}); err != nil {
@@ -383,6 +443,78 @@ func RegisterConversions(s *runtime.Scheme) error {
 	return nil
 }
 
+func autoConvert_v1alpha1_AccessRequest_To_talos_AccessRequest(in *AccessRequest, out *talos.AccessRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_v1alpha1_AccessRequest_To_talos_AccessRequest is an autogenerated conversion function.
+func Convert_v1alpha1_AccessRequest_To_talos_AccessRequest(in *AccessRequest, out *talos.AccessRequest, s conversion.Scope) error {
+	return autoConvert_v1alpha1_AccessRequest_To_talos_AccessRequest(in, out, s)
+}
+
+func autoConvert_talos_AccessRequest_To_v1alpha1_AccessRequest(in *talos.AccessRequest, out *AccessRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_talos_AccessRequest_To_v1alpha1_AccessRequest is an autogenerated conversion function.
+func Convert_talos_AccessRequest_To_v1alpha1_AccessRequest(in *talos.AccessRequest, out *AccessRequest, s conversion.Scope) error {
+	return autoConvert_talos_AccessRequest_To_v1alpha1_AccessRequest(in, out, s)
+}
+
+func autoConvert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec(in *AccessRequestSpec, out *talos.AccessRequestSpec, s conversion.Scope) error {
+	*out = *(*talos.AccessRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec is an autogenerated conversion function.
+func Convert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec(in *AccessRequestSpec, out *talos.AccessRequestSpec, s conversion.Scope) error {
+	return autoConvert_v1alpha1_AccessRequestSpec_To_talos_AccessRequestSpec(in, out, s)
+}
+
+func autoConvert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec(in *talos.AccessRequestSpec, out *AccessRequestSpec, s conversion.Scope) error {
+	*out = *(*AccessRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec is an autogenerated conversion function.
+func Convert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec(in *talos.AccessRequestSpec, out *AccessRequestSpec, s conversion.Scope) error {
+	return autoConvert_talos_AccessRequestSpec_To_v1alpha1_AccessRequestSpec(in, out, s)
+}
+
+func autoConvert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus(in *AccessRequestStatus, out *talos.AccessRequestStatus, s conversion.Scope) error {
+	*out = *(*talos.AccessRequestStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus is an autogenerated conversion function.
+func Convert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus(in *AccessRequestStatus, out *talos.AccessRequestStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_AccessRequestStatus_To_talos_AccessRequestStatus(in, out, s)
+}
+
+func autoConvert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(in *talos.AccessRequestStatus, out *AccessRequestStatus, s conversion.Scope) error {
+	*out = *(*AccessRequestStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus is an autogenerated conversion function.
+func Convert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(in *talos.AccessRequestStatus, out *AccessRequestStatus, s conversion.Scope) error {
+	return autoConvert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(in, out, s)
+}
+
 func autoConvert_v1alpha1_ClusterBootstrap_To_talos_ClusterBootstrap(in *ClusterBootstrap, out *talos.ClusterBootstrap, s conversion.Scope) error {
 	*out = *(*talos.ClusterBootstrap)(unsafe.Pointer(in))
 	return nil
@@ -403,6 +535,26 @@ func Convert_talos_ClusterBootstrap_To_v1alpha1_ClusterBootstrap(in *talos.Clust
 	return autoConvert_talos_ClusterBootstrap_To_v1alpha1_ClusterBootstrap(in, out, s)
 }
 
+func autoConvert_v1alpha1_ClusterNetwork_To_talos_ClusterNetwork(in *ClusterNetwork, out *talos.ClusterNetwork, s conversion.Scope) error {
+	*out = *(*talos.ClusterNetwork)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ClusterNetwork_To_talos_ClusterNetwork is an autogenerated conversion function.
+func Convert_v1alpha1_ClusterNetwork_To_talos_ClusterNetwork(in *ClusterNetwork, out *talos.ClusterNetwork, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ClusterNetwork_To_talos_ClusterNetwork(in, out, s)
+}
+
+func autoConvert_talos_ClusterNetwork_To_v1alpha1_ClusterNetwork(in *talos.ClusterNetwork, out *ClusterNetwork, s conversion.Scope) error {
+	*out = *(*ClusterNetwork)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ClusterNetwork_To_v1alpha1_ClusterNetwork is an autogenerated conversion function.
+func Convert_talos_ClusterNetwork_To_v1alpha1_ClusterNetwork(in *talos.ClusterNetwork, out *ClusterNetwork, s conversion.Scope) error {
+	return autoConvert_talos_ClusterNetwork_To_v1alpha1_ClusterNetwork(in, out, s)
+}
+
 func autoConvert_v1alpha1_ClusterReference_To_talos_ClusterReference(in *ClusterReference, out *talos.ClusterReference, s conversion.Scope) error {
 	*out = *(*talos.ClusterReference)(unsafe.Pointer(in))
 	return nil
@@ -421,6 +573,26 @@ func autoConvert_talos_ClusterReference_To_v1alpha1_ClusterReference(in *talos.C
 // Convert_talos_ClusterReference_To_v1alpha1_ClusterReference is an autogenerated conversion function.
 func Convert_talos_ClusterReference_To_v1alpha1_ClusterReference(in *talos.ClusterReference, out *ClusterReference, s conversion.Scope) error {
 	return autoConvert_talos_ClusterReference_To_v1alpha1_ClusterReference(in, out, s)
+}
+
+func autoConvert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(in *ConfigPatch, out *talos.ConfigPatch, s conversion.Scope) error {
+	*out = *(*talos.ConfigPatch)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ConfigPatch_To_talos_ConfigPatch is an autogenerated conversion function.
+func Convert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(in *ConfigPatch, out *talos.ConfigPatch, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(in, out, s)
+}
+
+func autoConvert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in *talos.ConfigPatch, out *ConfigPatch, s conversion.Scope) error {
+	*out = *(*ConfigPatch)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch is an autogenerated conversion function.
+func Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in *talos.ConfigPatch, out *ConfigPatch, s conversion.Scope) error {
+	return autoConvert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in, out, s)
 }
 
 func autoConvert_v1alpha1_DiscoveryRequest_To_talos_DiscoveryRequest(in *DiscoveryRequest, out *talos.DiscoveryRequest, s conversion.Scope) error {
@@ -899,6 +1071,26 @@ func autoConvert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in *t
 // Convert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus is an autogenerated conversion function.
 func Convert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in *talos.RebootRequestStatus, out *RebootRequestStatus, s conversion.Scope) error {
 	return autoConvert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference(in *SecretKeyReference, out *talos.SecretKeyReference, s conversion.Scope) error {
+	*out = *(*talos.SecretKeyReference)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference is an autogenerated conversion function.
+func Convert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference(in *SecretKeyReference, out *talos.SecretKeyReference, s conversion.Scope) error {
+	return autoConvert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference(in, out, s)
+}
+
+func autoConvert_talos_SecretKeyReference_To_v1alpha1_SecretKeyReference(in *talos.SecretKeyReference, out *SecretKeyReference, s conversion.Scope) error {
+	*out = *(*SecretKeyReference)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_SecretKeyReference_To_v1alpha1_SecretKeyReference is an autogenerated conversion function.
+func Convert_talos_SecretKeyReference_To_v1alpha1_SecretKeyReference(in *talos.SecretKeyReference, out *SecretKeyReference, s conversion.Scope) error {
+	return autoConvert_talos_SecretKeyReference_To_v1alpha1_SecretKeyReference(in, out, s)
 }
 
 func autoConvert_v1alpha1_SecretReference_To_talos_SecretReference(in *SecretReference, out *talos.SecretReference, s conversion.Scope) error {

@@ -6,13 +6,38 @@
 package v1alpha1
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AccessRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.AccessRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AccessRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.AccessRequestSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AccessRequestStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.AccessRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ClusterBootstrap) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBootstrap"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ClusterNetwork) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ClusterReference) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterReference"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ConfigPatch) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -128,6 +153,11 @@ func (in RebootRequestSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RebootRequestStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in SecretKeyReference) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

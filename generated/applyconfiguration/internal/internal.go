@@ -1188,6 +1188,24 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: machineName
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork
+  map:
+    fields:
+    - name: dnsDomain
+      type:
+        scalar: string
+    - name: podSubnets
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: serviceSubnets
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterReference
   map:
     fields:
@@ -1195,6 +1213,21 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch
+  map:
+    fields:
+    - name: inline
+      type:
+        scalar: string
+    - name: machineSelector
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector
+    - name: role
+      type:
+        scalar: string
+    - name: secretRef
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.DiscoveryStatus
   map:
     fields:
@@ -1501,6 +1534,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
   map:
     fields:
+    - name: acceptQuorumLoss
+      type:
+        scalar: boolean
     - name: completedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -1555,6 +1591,17 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: value
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
+  map:
+    fields:
+    - name: key
+      type:
+        scalar: string
+      default: ""
+    - name: name
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretReference
   map:
     fields:
@@ -1590,7 +1637,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         list:
           elementType:
-            scalar: string
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch
           elementRelationship: atomic
     - name: controlPlaneEndpoint
       type:
@@ -1690,6 +1737,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: acceptUnverifiedFingerprint
       type:
         scalar: boolean
+    - name: acceptedDrift
+      type:
+        scalar: string
     - name: acceptedFingerprint
       type:
         scalar: string
@@ -1704,7 +1754,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         list:
           elementType:
-            scalar: string
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch
           elementRelationship: atomic
     - name: diskRoles
       type:
@@ -1750,6 +1800,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: approval
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineApproval
+    - name: clusterNetwork
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork
     - name: conditions
       type:
         list:
@@ -1764,12 +1817,21 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: configuration
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineConfiguration
+    - name: drift
+      type:
+        scalar: string
     - name: hardware
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineHardware
     - name: kubernetesVersion
       type:
         scalar: string
+    - name: managedTaints
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
     - name: nodeName
       type:
         scalar: string
@@ -1856,6 +1918,38 @@ var schemaYAML = typed.YAMLObject(`types:
         elementType:
           namedType: __untyped_deduced_
         elementRelationship: separable
+- name: io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelector
+  map:
+    fields:
+    - name: matchExpressions
+      type:
+        list:
+          elementType:
+            namedType: io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelectorRequirement
+          elementRelationship: atomic
+    - name: matchLabels
+      type:
+        map:
+          elementType:
+            scalar: string
+    elementRelationship: atomic
+- name: io.k8s.apimachinery.pkg.apis.meta.v1.LabelSelectorRequirement
+  map:
+    fields:
+    - name: key
+      type:
+        scalar: string
+      default: ""
+    - name: operator
+      type:
+        scalar: string
+      default: ""
+    - name: values
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
 - name: io.k8s.apimachinery.pkg.apis.meta.v1.ManagedFieldsEntry
   map:
     fields:

@@ -1,4 +1,4 @@
-// Package bundle reads the secrets bundle of a TalosCluster from its Secret.
+// Package bundle reads the Secrets of a TalosCluster: its secrets bundle, and its patches.
 package bundle
 
 import (
@@ -31,7 +31,7 @@ type Problem struct {
 	Message string
 }
 
-// Store reads bundles.
+// Store reads bundles and patches.
 type Store struct {
 	secrets   corev1client.SecretsGetter
 	namespace string
@@ -50,7 +50,52 @@ func NewStore(secrets corev1client.SecretsGetter, namespace string) (*Store, err
 // call.
 func (s *Store) Load(ctx context.Context, cluster *v1alpha1.TalosCluster) (*secrets.Bundle, *Problem, error) {
 	name := cluster.Spec.SecretsRef.Name
-	where := fmt.Sprintf("Secret %s/%s of TalosCluster %s", s.namespace, name, cluster.Name)
+	data, problem, err := s.read(ctx, cluster, name, Key)
+	if err != nil || problem != nil {
+		return nil, problem, err
+	}
+	bundle, err := render.ParseBundle(data)
+	if err != nil {
+		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s: %v", s.describe(cluster, name), err)}, nil
+	}
+	return bundle, nil, nil
+}
+
+// Patches reads the patches that machines of a cluster take from Secrets. It returns only the errors of failed API calls. Other problems
+// are in the result, because they concern only the machines that need the patch.
+func (s *Store) Patches(
+	ctx context.Context, cluster *v1alpha1.TalosCluster, machines ...*v1alpha1.TalosMachine,
+) (render.SecretPatches, error) {
+	out := render.SecretPatches{}
+	for _, machine := range machines {
+		if machine.Spec.ClusterRef.Name != cluster.Name {
+			continue
+		}
+		for _, patch := range render.PatchesOf(cluster, machine) {
+			ref := patch.SecretRef
+			if ref == nil {
+				continue
+			}
+			if _, known := out[*ref]; known {
+				continue
+			}
+			text, problem, err := s.read(ctx, cluster, ref.Name, ref.Key)
+			switch {
+			case err != nil:
+				return nil, err
+			case problem != nil:
+				out[*ref] = render.SecretPatch{Problem: problem.Message}
+			default:
+				out[*ref] = render.SecretPatch{Text: text}
+			}
+		}
+	}
+	return out, nil
+}
+
+// read returns one key of a Secret that belongs to the cluster.
+func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, key string) ([]byte, *Problem, error) {
+	where := s.describe(cluster, name)
 	secret, err := s.secrets.Secrets(s.namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
@@ -59,22 +104,21 @@ func (s *Store) Load(ctx context.Context, cluster *v1alpha1.TalosCluster) (*secr
 		return nil, nil, fmt.Errorf("%s: %w", where, err)
 	}
 
-	// Check the label before reading the data. Otherwise a user could use the bundle of another cluster.
+	// Check the label before reading the data. Otherwise a user could use the Secrets of another cluster.
 	if want := LabelOf(cluster); secret.Labels[ClusterLabel] != want {
 		return nil, &Problem{
 			v1alpha1.ReasonBundleNotForThisCluster, fmt.Sprintf("%s needs the label %s: %s", where, ClusterLabel, want),
 		}, nil
 	}
-	data, ok := secret.Data[Key]
+	data, ok := secret.Data[key]
 	if !ok {
-		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", where, Key)}, nil
+		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", where, key)}, nil
 	}
+	return data, nil, nil
+}
 
-	bundle, err := render.ParseBundle(data)
-	if err != nil {
-		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s: %v", where, err)}, nil
-	}
-	return bundle, nil, nil
+func (s *Store) describe(cluster *v1alpha1.TalosCluster, name string) string {
+	return fmt.Sprintf("Secret %s/%s of TalosCluster %s", s.namespace, name, cluster.Name)
 }
 
 // LabelOf returns the value of ClusterLabel for a cluster.

@@ -39,13 +39,13 @@ func NewReader(client typed.TalosV1alpha1Interface, bundles *bundle.Store, dial 
 // Rendered returns the configuration that the server would send to the machine now, as redacted YAML. The machine need not be
 // approved, so that an approver can check it first.
 func (r *Reader) Rendered(ctx context.Context, namespace, name string) ([]byte, error) {
-	_, _, config, err := r.render(ctx, namespace, name)
+	in, err := r.input(ctx, namespace, name)
 	if err != nil {
 		return nil, err
 	}
-	text, err := render.RedactedConfig(config)
+	text, err := render.Redacted(in)
 	if err != nil {
-		return nil, apierrors.NewInternalError(err)
+		return nil, refuse(name, err.Error()) // The error contains no secrets.
 	}
 	return text, nil
 }
@@ -53,63 +53,64 @@ func (r *Reader) Rendered(ctx context.Context, namespace, name string) ([]byte, 
 // Difference returns the redacted difference between the running configuration and Rendered. It is empty if they are equal. It
 // reads from the machine over mutual TLS and checks the machine's UUID.
 func (r *Reader) Difference(ctx context.Context, namespace, name string) (string, error) {
-	stored, secrets, config, err := r.render(ctx, namespace, name)
+	in, err := r.input(ctx, namespace, name)
 	if err != nil {
 		return "", err
 	}
-	if sent := stored.Status.Configuration; sent == nil || sent.AppliedAt == nil {
+	if sent := in.Machine.Status.Configuration; sent == nil || sent.AppliedAt == nil {
 		return "", refuse(name, "the machine has no configuration yet, so there is nothing to compare")
 	}
-	running, err := r.running(ctx, stored, secrets)
+	running, err := r.running(ctx, in.Machine, in.Bundle)
 	if err != nil {
 		return "", err
 	}
-	text, err := render.Difference(running, config)
+	text, err := render.Difference(running, in)
 	if err != nil {
-		return "", apierrors.NewInternalError(err)
+		return "", refuse(name, err.Error())
 	}
 	if kinds := render.UnknownKinds(running); len(kinds) > 0 && text != "" {
-		text += fmt.Sprintf("# Not compared and not changed: %s\n", render.Redact(strings.Join(kinds, ", "), secrets))
+		text += fmt.Sprintf("# Not compared and not changed: %s\n", render.Redact(strings.Join(kinds, ", "), in.Bundle))
 	}
 	return text, nil
 }
 
-func (r *Reader) render(ctx context.Context, namespace, name string) (*v1alpha1.TalosMachine, *secrets.Bundle, []byte, error) {
-	fail := func(err error) (*v1alpha1.TalosMachine, *secrets.Bundle, []byte, error) { return nil, nil, nil, err }
-	stored, err := r.client.TalosMachines(namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return fail(unavailable(ctx, err, "the machine could not be read"))
+// input reads all objects from which a machine's configuration is rendered.
+func (r *Reader) input(ctx context.Context, namespace, name string) (render.Input, error) {
+	var in render.Input
+	var err error
+	if in.Machine, err = r.client.TalosMachines(namespace).Get(ctx, name, metav1.GetOptions{}); err != nil {
+		return in, unavailable(ctx, err, "the machine could not be read")
 	}
-	cluster, err := r.client.TalosClusters(namespace).Get(ctx, stored.Spec.ClusterRef.Name, metav1.GetOptions{})
+	clusterName := in.Machine.Spec.ClusterRef.Name
+	in.Cluster, err = r.client.TalosClusters(namespace).Get(ctx, clusterName, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		return fail(refuse(name, fmt.Sprintf("TalosCluster %q does not exist in this namespace", stored.Spec.ClusterRef.Name)))
+		return in, refuse(name, fmt.Sprintf("TalosCluster %q does not exist in this namespace", clusterName))
 	case err != nil:
-		return fail(unavailable(ctx, err, "the machine's TalosCluster could not be read"))
-	case stored.Spec.Role == "":
+		return in, unavailable(ctx, err, "the machine's TalosCluster could not be read")
+	case in.Machine.Spec.Role == "":
 		// Check this before reading the bundle, because the user can correct it.
-		return fail(refuse(name, render.ErrRoleNotSet.Error()))
+		return in, refuse(name, render.ErrRoleNotSet.Error())
 	}
-	secrets, problem, err := r.bundles.Load(ctx, cluster)
+	secrets, problem, err := r.bundles.Load(ctx, in.Cluster)
 	switch {
 	case err != nil:
-		return fail(unavailable(ctx, err, "the secrets bundle could not be read"))
+		return in, unavailable(ctx, err, "the secrets bundle could not be read")
 	case problem != nil:
-		return fail(refuse(name, problem.Reason+": "+problem.Message))
+		return in, refuse(name, problem.Reason+": "+problem.Message)
+	}
+	in.Bundle = secrets
+	if in.Secrets, err = r.bundles.Patches(ctx, in.Cluster, in.Machine); err != nil {
+		return in, unavailable(ctx, err, "the patches could not be read")
 	}
 	list, err := r.client.TalosMachines(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return fail(unavailable(ctx, err, "the cluster's machines could not be read"))
+		return in, unavailable(ctx, err, "the cluster's machines could not be read")
 	}
-	machines := make([]*v1alpha1.TalosMachine, len(list.Items))
 	for i := range list.Items {
-		machines[i] = &list.Items[i]
+		in.Machines = append(in.Machines, &list.Items[i])
 	}
-	config, err := render.Render(render.Input{Cluster: cluster, Machine: stored, Bundle: secrets, Machines: machines})
-	if err != nil {
-		return fail(refuse(name, err.Error())) // The error contains no secrets.
-	}
-	return stored, secrets, config, nil
+	return in, nil
 }
 
 // running reads the running configuration from the first address at which the machine responds.

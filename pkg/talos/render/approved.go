@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
 	"go.yaml.in/yaml/v4"
 )
 
@@ -104,7 +103,7 @@ func memberOf(path string) string {
 }
 
 func documentsOf(provider config.Provider) (map[string]document, error) {
-	text, err := provider.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
+	text, err := encode(provider)
 	if err != nil {
 		return nil, err
 	}

@@ -2,65 +2,130 @@ package render
 
 import (
 	"errors"
-	"regexp"
-	"strings"
+	"slices"
 
-	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/textdiff"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// Normalise formats a configuration like Render, without comments and in the order of the machinery, so that equal configurations have
-// equal bytes. It returns documents of a newer Talos separately and unchanged. The result contains secrets, but the error does not.
-func Normalise(data []byte) (known, unknown []byte, err error) {
-	provider, unknown, _, err := multidoc.Load(data)
+// otherValue replaces a value that users must not see, and that the server does not render.
+const otherValue = redacted + " (another value)"
+
+// Redacted returns the result of Render for users. It has *** in place of all values from the bundle and from Secrets.
+func Redacted(in Input) ([]byte, error) {
+	view, err := newView(in)
 	if err != nil {
-		return nil, nil, errors.New("render: the configuration is not readable") // the cause may quote it
+		return nil, err
 	}
-	known, err = provider.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
-	if err != nil {
-		return nil, nil, errors.New("render: the configuration cannot be written")
-	}
-	return known, unknown, nil
+	return setting.Replace(view.config, view.replacement)
 }
 
-// UnknownKinds returns the kinds of the documents of a configuration that only a newer Talos knows.
-func UnknownKinds(config []byte) []string {
-	_, _, kinds, _ := multidoc.Load(config)
-	return kinds
-}
-
-// WithUnknown adds the running documents of a newer Talos to a new configuration, so that the machine keeps them.
-func WithUnknown(config, unknown []byte) []byte { return multidoc.Join(config, unknown) }
-
-// Difference returns the unified diff of two redacted configurations for users. It is empty if only secrets
-// differ.
-func Difference(old, new []byte) (string, error) {
-	before, err := RedactedConfig(old)
+// Difference returns the unified diff from a running configuration to Redacted. It is empty if the configurations are equal.
+// Of the values that only the machine has, it shows only those that cannot be secret.
+func Difference(running []byte, in Input) (string, error) {
+	view, err := newView(in)
 	if err != nil {
 		return "", err
 	}
-	after, err := RedactedConfig(new)
+	running, _, err = Normalise(running)
 	if err != nil {
 		return "", err
 	}
-	text, err := textdiff.DiffWithCustomPaths(string(before), string(after), "old", "new")
+	before, err := setting.Replace(running, view.replacement)
+	if err != nil {
+		return "", err
+	}
+	after, err := setting.Replace(view.config, view.replacement)
+	if err != nil {
+		return "", err
+	}
+	text, err := textdiff.DiffWithCustomPaths(string(before), string(after), "running", "rendered")
 	if err != nil {
 		return "", errors.New("render: the configurations cannot be compared") // The cause may contain secrets.
 	}
-	return withoutKeys(text), nil
+	return Redact(text, in.Bundle), nil
 }
 
-// opaque matches texts that look like keys or certificates, for places that Talos does not redact, such as contents of files.
-var opaque = regexp.MustCompile(`[A-Za-z0-9+/_-]{40,}={0,2}`)
+// view decides which values of a machine's configurations users may see.
+type view struct {
+	config []byte
+	// visible has all rendered settings. It is true for those that users can read in the cluster or the machine.
+	visible map[setting.Setting]bool
+	// hiddenPaths has the paths of the others.
+	hiddenPaths map[string]bool
+}
 
-func withoutKeys(text string) string {
-	return opaque.ReplaceAllStringFunc(text, func(run string) string {
-		// Keep paths, names and digests of images. They are lower case, which a long part of a key never is.
-		if strings.ToLower(run) == run {
-			return run
+func newView(in Input) (*view, error) {
+	result, err := render(in, PatchesOf(in.Cluster, in.Machine))
+	if err != nil {
+		return nil, err
+	}
+	rendered, err := setting.List(result.config)
+	if err != nil {
+		return nil, err
+	}
+	fromSecrets, err := result.fromSecrets()
+	if err != nil {
+		return nil, err
+	}
+	fromBundle := BundleMaterial(in.Bundle)
+	v := &view{config: result.config, visible: map[setting.Setting]bool{}, hiddenPaths: map[string]bool{}}
+	for _, s := range rendered {
+		v.visible[s] = !fromSecrets[s] && !s.IsSecret() && !slices.Contains(fromBundle, s.Value)
+		if !v.visible[s] {
+			v.hiddenPaths[s.Path] = true
 		}
+	}
+	return v, nil
+}
+
+// replacement returns the text that replaces a value, or "" if users may see it.
+func (v *view) replacement(s setting.Setting) string {
+	visible, rendered := v.visible[s]
+	switch {
+	case visible, s.Value == "", s.NamesDocument():
+		return ""
+	case rendered:
 		return redacted
-	})
+	case s.IsPublic() && !v.hiddenPaths[s.Path]:
+		return ""
+	}
+	return otherValue
+}
+
+// fromSecrets returns the settings that patches from Secrets have added.
+func (r *rendering) fromSecrets() (map[setting.Setting]bool, error) {
+	added := map[setting.Setting]bool{}
+	for i, patch := range r.patches {
+		if !patch.fromSecret() {
+			continue
+		}
+		before, err := settingsOf(r.steps[i])
+		if err != nil {
+			return nil, err
+		}
+		after, err := settingsOf(r.steps[i+1])
+		if err != nil {
+			return nil, err
+		}
+		for s := range after {
+			added[s] = added[s] || !before[s]
+		}
+	}
+	return added, nil
+}
+
+func settingsOf(provider config.Provider) (map[setting.Setting]bool, error) {
+	text, err := encode(provider)
+	if err != nil {
+		return nil, errors.New("render: the configuration cannot be written") // The cause may contain secrets.
+	}
+	settings, err := setting.List(text)
+	out := make(map[setting.Setting]bool, len(settings))
+	for _, s := range settings {
+		out[s] = true
+	}
+	return out, err
 }

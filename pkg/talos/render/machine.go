@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -30,8 +31,12 @@ func machinePatch(machine *v1alpha1.TalosMachineSpec, contract *config.VersionCo
 		main["nodeLabels"] = machine.NodeLabels
 	}
 
-	if main["nodeTaints"], err = taintSection(machine.NodeTaints); err != nil {
+	taints, err := taintSection(machine.NodeTaints)
+	if err != nil {
 		return nil, err
+	}
+	if machine.Role == v1alpha1.RoleControlPlane {
+		main["nodeTaints"] = taints
 	}
 	network, err := networkDocuments(main, machine.Network, contract)
 	if err != nil {
@@ -108,6 +113,32 @@ func taintSection(taints []v1alpha1.NodeTaint) (document, error) {
 		section[taint.Key] = taint.Value + ":" + string(taint.Effect)
 	}
 	return section, nil
+}
+
+// registerTaints makes the kubelet of a worker create its Node with the taints. A worker cannot use machine.nodeTaints: Kubernetes refuses
+// each update in which a kubelet changes taints, and Talos sets the labels in the same update.
+func registerTaints(provider config.Provider, machine *v1alpha1.TalosMachineSpec) (config.Provider, error) {
+	if machine.Role != v1alpha1.RoleWorker || len(machine.NodeTaints) == 0 {
+		return provider, nil
+	}
+	const field = "registerWithTaints"
+	patched, _ := provider.Machine().Kubelet().ExtraConfig()[field].([]any)
+	var taints []document
+	for i, taint := range machine.NodeTaints {
+		hasKey := func(item any) bool {
+			other, _ := item.(document)
+			return other["key"] == taint.Key
+		}
+		if slices.ContainsFunc(patched, hasKey) {
+			return nil, fmt.Errorf("machine spec.nodeTaints[%d]: a patch has the same key in %s. Remove one of them", i, field)
+		}
+		taints = append(taints, document{"key": taint.Key, "value": taint.Value, "effect": string(taint.Effect)})
+	}
+	patch, err := yaml.Marshal(document{"machine": document{"kubelet": document{"extraConfig": document{field: taints}}}})
+	if err != nil {
+		return nil, err
+	}
+	return merge(provider, patch)
 }
 
 // networkDocuments configures host name, links, name servers and time servers. Since Talos 1.12 these are separate documents, before

@@ -2,17 +2,23 @@ package render
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"reflect"
+	"regexp"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 )
 
@@ -22,41 +28,102 @@ var (
 		"write the wanted part of the configuration in YAML, and $patch: delete to remove a part")
 )
 
-// ValidatePatch checks that a text is a valid patch: a part of a Talos configuration for a strategic merge. Only rendering shows
-// whether the result is a valid
-// configuration.
+// Patch is a patch of a cluster or a machine.
+type Patch struct {
+	v1alpha1.ConfigPatch
+	// Field shows where it is declared, for example "cluster spec.configPatches[0]".
+	Field string
+}
+
+// SecretPatches has the content of Secrets with patches.
+type SecretPatches map[v1alpha1.SecretKeyReference]SecretPatch
+
+// SecretPatch is the text of a patch, or the reason why it is not available.
+type SecretPatch struct {
+	Text    []byte
+	Problem string
+}
+
+// PatchesOf returns the patches that a machine gets, in their order.
+func PatchesOf(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) []Patch {
+	var out []Patch
+	for i, patch := range cluster.Spec.ConfigPatches {
+		if selects(patch, machine) {
+			out = append(out, Patch{ConfigPatch: patch, Field: fmt.Sprintf("cluster spec.configPatches[%d]", i)})
+		}
+	}
+	for i, patch := range machine.Spec.ConfigPatches {
+		out = append(out, Patch{ConfigPatch: patch, Field: fmt.Sprintf("machine spec.configPatches[%d]", i)})
+	}
+	return out
+}
+
+func selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
+	if patch.Role != "" && patch.Role != machine.Spec.Role {
+		return false
+	}
+	if patch.MachineSelector == nil {
+		return true
+	}
+	selector, err := metav1.LabelSelectorAsSelector(patch.MachineSelector)
+	return err == nil && selector.Matches(labels.Set(machine.Labels))
+}
+
+func (p Patch) fromSecret() bool { return p.SecretRef != nil }
+
+func secretNames(patches []Patch) []string {
+	var names []string
+	for _, patch := range patches {
+		if patch.fromSecret() && !slices.Contains(names, patch.SecretRef.Name) {
+			names = append(names, patch.SecretRef.Name)
+		}
+	}
+	return names
+}
+
+func (p Patch) applyTo(provider config.Provider, secrets SecretPatches) (config.Provider, error) {
+	if !p.fromSecret() {
+		return merge(provider, []byte(p.Inline))
+	}
+	stored, ok := secrets[*p.SecretRef]
+	if !ok || stored.Problem != "" {
+		return nil, unquotedError{errors.New(cmp.Or(stored.Problem, "Secret "+p.SecretRef.Name+" was not read"))}
+	}
+	merged, err := merge(provider, stored.Text)
+	if err != nil {
+		return nil, unquotedError{fmt.Errorf("key %s of Secret %s is not a valid patch. Find the cause with talosctl machineconfig patch",
+			p.SecretRef.Key, p.SecretRef.Name)}
+	}
+	return merged, nil
+}
+
+// ValidatePatch checks that a text is a part of a Talos configuration for a strategic merge. Only rendering shows whether the result
+// is a valid configuration.
 func ValidatePatch(patch []byte) error {
 	_, err := loadPatch(patch)
 	return err
 }
 
-func loadPatch(patch []byte) (configpatcher.StrategicMergePatch, error) {
+func loadPatch(patch []byte) (configpatcher.Patch, error) {
 	if err := checkDocuments(patch); err != nil {
 		return nil, err
 	}
 	// Do not use LoadPatches, because it opens files for some texts.
 	loaded, err := configpatcher.LoadPatch(patch)
 	if err != nil {
+		if kind := unknownKind.FindStringSubmatch(err.Error()); kind != nil {
+			return nil, fmt.Errorf("kind %s is unknown: use the documents of Talos %s or earlier", kind[1], &newestContract)
+		}
 		return nil, fmt.Errorf("must be a part of a Talos configuration: %s", oneLine(err))
 	}
-
-	merge, ok := loaded.(configpatcher.StrategicMergePatch)
-	if !ok {
+	if _, ok := loaded.(configpatcher.StrategicMergePatch); !ok {
 		return nil, errJSONPatch
 	}
-	for _, document := range merge.Documents() {
-		raw, ok := document.(*talosv1alpha1.Config)
-		if !ok {
-			continue
-		}
-		for _, field := range protectedFields(raw) {
-			if field.isSet() {
-				return nil, fmt.Errorf("must not set %s, which %s decides", field.name, decidedBy(field.name))
-			}
-		}
-	}
-	return merge, nil
+	return loaded, nil
 }
+
+// unknownKind matches the machinery's error for a document that it does not know. The error has no type.
+var unknownKind = regexp.MustCompile(`("\w{1,64}") "v1alpha1": not registered`)
 
 // maxPatch is the maximum length of a patch. It is enough for the manifests of a network plugin.
 const maxPatch = 512 << 10
@@ -121,7 +188,7 @@ func nullItem(node *yaml.Node) *yaml.Node {
 }
 
 func merge(provider config.Provider, patch []byte) (config.Provider, error) {
-	loaded, err := configpatcher.LoadPatch(patch)
+	loaded, err := loadPatch(patch)
 	if err != nil {
 		return nil, err
 	}
@@ -154,10 +221,6 @@ type protectedField struct {
 	value any
 }
 
-func (f protectedField) isSet() bool {
-	return f.value != nil && !reflect.ValueOf(f.value).IsZero()
-}
-
 func protectedFields(raw *talosv1alpha1.Config) []protectedField {
 	m := raw.MachineConfig
 	c := raw.ClusterConfig
@@ -171,6 +234,11 @@ func protectedFields(raw *talosv1alpha1.Config) []protectedField {
 	install := m.MachineInstall
 	if install == nil {
 		install = &talosv1alpha1.InstallConfig{}
+	}
+	// Talos ignores the disk if there is a selector.
+	disk := install.InstallDisk
+	if install.InstallDiskSelector != nil {
+		disk = ""
 	}
 	etcd := c.EtcdConfig
 	if etcd == nil {
@@ -186,8 +254,8 @@ func protectedFields(raw *talosv1alpha1.Config) []protectedField {
 		{"machine.token", m.MachineToken},
 		{"machine.ca", m.MachineCA},
 		{"machine.acceptedCAs", m.MachineAcceptedCAs},
-		{"machine.install.disk", install.InstallDisk},
 		{"machine.install.diskSelector", install.InstallDiskSelector},
+		{"machine.install.disk", disk},
 		{"cluster.id", c.ClusterID},
 		{"cluster.secret", c.ClusterSecret},
 		{"cluster.token", c.BootstrapToken},

@@ -3,11 +3,13 @@
 package render
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -18,14 +20,10 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
 )
 
 // ErrRoleNotSet means that the machine has no role. Talos itself would configure it as a worker.
 var ErrRoleNotSet = errors.New("render: machine role is not set")
-
-// vanillaSchematic is the id of Talos without extensions in the image factory.
-const vanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 // Input is the input of Render.
 type Input struct {
@@ -36,34 +34,58 @@ type Input struct {
 	// Machines are all machines of the cluster, including this one. While one of their API servers is older than the cluster's
 	// Kubernetes version, kubelets stay at its version.
 	Machines []*v1alpha1.TalosMachine
+	// Secrets has the patches that the cluster and the machine take from Secrets.
+	Secrets SecretPatches
 }
 
-// Render returns the machine's complete configuration as YAML without comments. It contains the cluster's secrets, but the
-// errors do not.
+// Render returns the machine's complete configuration in the form of Normalise. It contains the cluster's secrets, but the errors
+// do not.
 func Render(in Input) ([]byte, error) {
-	data, err := render(in)
-	switch {
-	case errors.Is(err, ErrRoleNotSet):
-		return nil, ErrRoleNotSet
-	case err != nil:
-		// The machinery's errors may contain secrets. Return only the redacted text.
-		return nil, fmt.Errorf("render: %s", Redact(oneLine(err), in.Bundle))
+	result, err := render(in, PatchesOf(in.Cluster, in.Machine))
+	if err != nil {
+		return nil, err
 	}
-	return data, nil
+	return result.config, nil
 }
 
-func render(in Input) ([]byte, error) {
-	cluster := &in.Cluster.Spec
+// rendering is a configuration and its history.
+type rendering struct {
+	config  []byte
+	patches []Patch
+	// steps[i] is the configuration before patches[i], and steps[i+1] the one after it.
+	steps []config.Provider
+}
+
+// render applies the patches. Its errors contain no secrets.
+func render(in Input, patches []Patch) (*rendering, error) {
+	result, err := build(in, patches)
+	if err == nil || errors.Is(err, ErrRoleNotSet) {
+		return result, err
+	}
+	// The machinery's errors can quote any part of the configuration. So an error is shown only if it also occurs without the Secrets.
+	var unquoted unquotedError
+	if names := secretNames(patches); len(names) > 0 && !errors.As(err, &unquoted) {
+		if _, err = build(in, slices.DeleteFunc(slices.Clone(patches), Patch.fromSecret)); err == nil {
+			err = fmt.Errorf("the configuration is not valid with the patch in Secret %s. Find the cause with talosctl validate",
+				strings.Join(names, " or "))
+		}
+	}
+	return nil, fmt.Errorf("render: %s", Redact(oneLine(err), in.Bundle))
+}
+
+// unquotedError is an error that contains no value of a patch.
+type unquotedError struct{ error }
+
+func build(in Input, patches []Patch) (*rendering, error) {
 	machine := &in.Machine.Spec
 	role, err := parseRole(machine.Role)
 	if err != nil {
 		return nil, err
 	}
-	contract, err := parseContract(cluster.TalosVersion)
+	contract, err := parseContract(in.Cluster.Spec.TalosVersion)
 	if err != nil {
 		return nil, err
 	}
-
 	generated, err := generateConfig(in, contract, role)
 	if err != nil {
 		return nil, err
@@ -72,46 +94,65 @@ func render(in Input) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-
 	provider, err := merge(generated, generatedPatch)
 	if err != nil {
 		return nil, err
 	}
-	protected := protect(provider)
-	choices, err := approvedIn(provider, generatedPatch)
+
+	result := &rendering{patches: patches, steps: []config.Provider{provider}}
+	for _, patch := range patches {
+		if provider, err = patch.applyTo(provider, in.Secrets); err != nil {
+			return nil, fmt.Errorf("%s: %w", patch.Field, err)
+		}
+		result.steps = append(result.steps, provider)
+	}
+	if err := result.checkDecisions(generatedPatch); err != nil {
+		return nil, err
+	}
+	if provider, err = registerTaints(provider, machine); err != nil {
+		return nil, err
+	}
+	provider, err = normalise(provider)
 	if err != nil {
 		return nil, err
 	}
-
-	for _, patches := range []struct {
-		owner string
-		list  []string
-	}{{"cluster", cluster.ConfigPatches}, {"machine", machine.ConfigPatches}} {
-		for i, patch := range patches.list {
-			name := fmt.Sprintf("%s spec.configPatches[%d]", patches.owner, i)
-			if err := ValidatePatch([]byte(patch)); err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			provider, err = merge(provider, []byte(patch))
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			if field := protected.changed(provider); field != "" {
-				return nil, fmt.Errorf("%s: must not change %s, which %s decides", name, field, decidedBy(field))
-			}
-			path, member, err := choices.changed(provider)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
-			}
-			if path != "" {
-				return nil, fmt.Errorf("%s: must not change %s, which the machine's %s decides", name, path, member)
-			}
-		}
-	}
-
 	if _, err := provider.Validate(metalMode{}); err != nil {
 		return nil, err
 	}
+	result.config, err = encode(provider)
+	return result, err
+}
+
+// checkDecisions checks that the result has all values that the approval and the bundle decide. Its error names the first patch that
+// changes one.
+func (r *rendering) checkDecisions(generatedPatch []byte) error {
+	protected := protect(r.steps[0])
+	approved, err := approvedIn(r.steps[0], generatedPatch)
+	if err != nil {
+		return err
+	}
+	check := func(provider config.Provider) error {
+		if field := protected.changed(provider); field != "" {
+			return fmt.Errorf("must not change %s, which %s decides", field, decidedBy(field))
+		}
+		path, member, err := approved.changed(provider)
+		if err == nil && path != "" {
+			return fmt.Errorf("must not change %s, which the machine's %s decides", path, member)
+		}
+		return err
+	}
+	if len(r.patches) == 0 || check(r.steps[len(r.patches)]) == nil {
+		return nil
+	}
+	for i, patch := range r.patches {
+		if err := check(r.steps[i+1]); err != nil {
+			return unquotedError{fmt.Errorf("%s: %w", patch.Field, err)}
+		}
+	}
+	return nil
+}
+
+func encode(provider config.Provider) ([]byte, error) {
 	return provider.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
 }
 
@@ -145,15 +186,11 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 	if err := checkPairing(talosOf(cluster, in.Machine), cluster.KubernetesVersion); err != nil {
 		return nil, err
 	}
-	image := cluster.InstallImage
-	if image == "" {
-		image = "factory.talos.dev/metal-installer/" + vanillaSchematic + ":" + installerVersion(cluster.TalosVersion)
-	}
 
 	input, err := generate.NewInput(in.Cluster.Name, cluster.ControlPlaneEndpoint, kubernetes,
 		generate.WithVersionContract(contract),
 		generate.WithSecretsBundle(in.Bundle),
-		generate.WithInstallImage(image),
+		generate.WithInstallImage(cmp.Or(cluster.InstallImage, DefaultInstaller(cluster.TalosVersion))),
 	)
 	if err != nil {
 		return nil, err
@@ -177,16 +214,6 @@ type metalMode struct{}
 func (metalMode) String() string        { return "metal" }
 func (metalMode) RequiresInstall() bool { return true }
 func (metalMode) InContainer() bool     { return false }
-
-// RedactedConfig returns a configuration for users, with all secrets replaced by ***.
-func RedactedConfig(data []byte) ([]byte, error) {
-	// Omit documents of a newer Talos, because any of their fields may be secret.
-	provider, _, _, err := multidoc.Load(data)
-	if err != nil {
-		return nil, errors.New("render: the configuration cannot be read") // the cause may quote it
-	}
-	return provider.RedactSecrets(redacted).EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
-}
 
 // HashOf returns the hexadecimal SHA-256 of a configuration, which identifies it in the status.
 func HashOf(config []byte) string {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v4"
 	"k8s.io/utils/ptr"
@@ -14,35 +15,36 @@ import (
 
 // Claim is a value that must be unique in the cluster.
 type Claim struct {
-	// Field is where the value is, for example spec.network.hostname.
-	Field string
 	// What is "host name" or "address".
 	What string
-	// Value is the value without a prefix length.
+	// Value is a host name without its domain, because that is the name of the Node, or an address without its prefix length.
 	Value string
 
 	network netip.Prefix
 }
 
-// Claims returns the host name and the static addresses that a machine is configured with.
-func Claims(spec *v1alpha1.TalosMachineSpec) []Claim {
-	var out []Claim
+// Same reports whether two claims are for the same value.
+func (c Claim) Same(other Claim) bool { return c.What == other.What && c.Value == other.Value }
+
+// FieldIn returns the field of a machine that makes the claim.
+func (c Claim) FieldIn(spec *v1alpha1.TalosMachineSpec) string {
 	if network := spec.Network; network != nil {
-		out = appendHostname(out, "spec.network.hostname", network.Hostname)
+		if slices.ContainsFunc(appendHostname(nil, network.Hostname), c.Same) {
+			return "spec.network.hostname"
+		}
 		for i, link := range network.Links {
 			for j, address := range link.Addresses {
-				out = appendAddress(out, fmt.Sprintf("spec.network.links[%d].addresses[%d]", i, j), address)
+				if slices.ContainsFunc(appendAddress(nil, address), c.Same) {
+					return fmt.Sprintf("spec.network.links[%d].addresses[%d]", i, j)
+				}
 			}
 		}
 	}
-	for i, patch := range spec.ConfigPatches {
-		out = append(out, PatchClaims(fmt.Sprintf("spec.configPatches[%d]", i), patch)...)
-	}
-	return out
+	return "spec.configPatches"
 }
 
-// patchedNetwork contains all fields with which a patch can set host names and addresses, in the machine section and in separate documents.
-type patchedNetwork struct {
+// networkFields contains all fields that set host names and addresses, in the machine section and in separate documents.
+type networkFields struct {
 	Kind      string
 	Name      string
 	Hostname  string
@@ -59,35 +61,32 @@ type patchedNetwork struct {
 	}
 }
 
-// PatchClaims returns the host name and the addresses that a configuration patch sets. Addresses of the loopback interface
-// and of dummy links may be the same on several machines (anycast), and so may virtual ones.
-func PatchClaims(field, patch string) []Claim {
-	if checkDocuments([]byte(patch)) != nil {
-		return nil // ValidatePatch refuses it.
-	}
+// claimsOf returns the host name and the static addresses in a configuration. Addresses of the loopback interface and of dummy links
+// may be the same on several machines (anycast), and so may virtual ones.
+func claimsOf(config []byte) []Claim {
 	var out []Claim
-	for decoder := yaml.NewDecoder(bytes.NewReader([]byte(patch))); ; {
+	for decoder := yaml.NewDecoder(bytes.NewReader(config)); ; {
 		var document yaml.Node
 		if decoder.Decode(&document) != nil {
 			return out
 		}
-		var set patchedNetwork
+		var set networkFields
 		_ = document.Decode(&set) // ignore values of other types; the rest is decoded
 		switch set.Kind {
 		case "HostnameConfig":
-			out = appendHostname(out, field, set.Hostname)
+			out = appendHostname(out, set.Hostname)
 		case "LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig":
 			for _, address := range set.Addresses {
 				if set.Name != "lo" {
-					out = appendAddress(out, field, address.Address)
+					out = appendAddress(out, address.Address)
 				}
 			}
 		case "":
-			out = appendHostname(out, field, set.Machine.Network.Hostname)
+			out = appendHostname(out, set.Machine.Network.Hostname)
 			for _, link := range set.Machine.Network.Interfaces {
 				for _, address := range link.Addresses {
 					if link.Interface != "lo" && !link.Dummy {
-						out = appendAddress(out, field, address)
+						out = appendAddress(out, address)
 					}
 				}
 			}
@@ -95,17 +94,18 @@ func PatchClaims(field, patch string) []Claim {
 	}
 }
 
-func appendHostname(claims []Claim, field, hostname string) []Claim {
+func appendHostname(claims []Claim, hostname string) []Claim {
 	if hostname == "" {
 		return claims
 	}
-	return append(claims, Claim{Field: field, What: "host name", Value: hostname})
+	name, _, _ := strings.Cut(strings.ToLower(hostname), ".")
+	return append(claims, Claim{What: "host name", Value: name})
 }
 
-func appendAddress(claims []Claim, field, address string) []Claim {
+func appendAddress(claims []Claim, address string) []Claim {
 	// A link-local address is only unique on its link.
 	if prefix, err := netip.ParsePrefix(address); err == nil && !prefix.Addr().IsLinkLocalUnicast() {
-		return append(claims, Claim{Field: field, What: "address", Value: prefix.Addr().String(), network: prefix.Masked()})
+		return append(claims, Claim{What: "address", Value: prefix.Addr().String(), network: prefix.Masked()})
 	}
 	return claims
 }
@@ -121,24 +121,38 @@ func inClusterNetwork(claims []Claim, endpoint string) []Claim {
 	return slices.DeleteFunc(slices.Clone(claims), func(c Claim) bool { return c.network.IsValid() && !inNetwork(c) })
 }
 
-// Duplicate returns the first claim of a machine that another approved machine of its cluster has too, and that machine;
+// Duplicate returns the first of the claims of in.Machine that another approved machine of in.Machines has too, and that machine;
 // nil if there is none. A machine without static addresses has the address at which it answers.
-func Duplicate(claims []Claim, machine *v1alpha1.TalosMachine, others []*v1alpha1.TalosMachine) (*Claim, *v1alpha1.TalosMachine) {
-	claims = inClusterNetwork(claims, machine.Spec.Endpoint)
-	for _, other := range others {
-		if other.Name == machine.Name || other.Spec.ClusterRef.Name != machine.Spec.ClusterRef.Name ||
-			!ptr.Deref(other.Spec.Approved, false) {
+func Duplicate(claims []Claim, in Input) (*Claim, *v1alpha1.TalosMachine) {
+	claims = inClusterNetwork(claims, in.Machine.Spec.Endpoint)
+	if len(claims) == 0 {
+		return nil, nil
+	}
+	for _, other := range in.Machines {
+		if other.Name == in.Machine.Name || other.Spec.ClusterRef.Name != in.Cluster.Name || !ptr.Deref(other.Spec.Approved, false) {
 			continue
 		}
-		otherClaims := inClusterNetwork(Claims(&other.Spec), other.Spec.Endpoint)
-		if !slices.ContainsFunc(otherClaims, func(c Claim) bool { return c.What == "address" }) && other.Spec.Endpoint != "" {
-			otherClaims = append(otherClaims, Claim{Field: "spec.endpoint", What: "address", Value: other.Spec.Endpoint})
-		}
+		otherClaims := claimsOfMachine(Input{Cluster: in.Cluster, Machine: other, Secrets: in.Secrets})
 		for _, claim := range claims {
-			if slices.ContainsFunc(otherClaims, func(c Claim) bool { return c.What == claim.What && c.Value == claim.Value }) {
+			if slices.ContainsFunc(otherClaims, claim.Same) {
 				return &claim, other
 			}
 		}
 	}
 	return nil, nil
+}
+
+func claimsOfMachine(in Input) []Claim {
+	summary, err := Preview(in)
+	if err != nil {
+		// The machine keeps the values of its approval, whatever is wrong with the patches.
+		patch, _ := machinePatch(&in.Machine.Spec, &newestContract)
+		summary.Claims = claimsOf(patch)
+	}
+	endpoint := in.Machine.Spec.Endpoint
+	claims := inClusterNetwork(summary.Claims, endpoint)
+	if endpoint != "" && !slices.ContainsFunc(claims, func(c Claim) bool { return c.What == "address" }) {
+		claims = append(claims, Claim{What: "address", Value: endpoint})
+	}
+	return claims
 }

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -9,16 +10,17 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/compatibility"
 	"github.com/siderolabs/talos/pkg/machinery/config"
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	"k8s.io/apimachinery/pkg/util/version"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// newestTalos is the newest Talos version that accepts the rendered configurations. The machinery knows versions up to 1.13, and
-// Talos 1.14 accepts the same configurations.
-var newestTalos = config.VersionContract{Major: 1, Minor: 14}
+// newestContract is the newest format of configurations that the machinery knows. Later versions of Talos accept it too.
+var newestContract = *config.TalosVersion1_13
+
+// vanillaSchematic is the id of Talos without extensions in the image factory.
+const vanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
 // parseContract returns the version contract that fixes the defaults of a cluster's configurations.
 func parseContract(talosVersion string) (*config.VersionContract, error) {
@@ -26,13 +28,16 @@ func parseContract(talosVersion string) (*config.VersionContract, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster spec.talosVersion %q: must be a version such as v1.13", talosVersion)
 	}
-	switch {
-	case contract.Greater(&newestTalos):
-		return nil, fmt.Errorf("cluster spec.talosVersion %q: the newest supported version is %s", talosVersion, &newestTalos)
-	case contract.Greater(config.TalosVersion1_13):
-		return config.TalosVersion1_13, nil
+	if contract.Greater(&newestContract) {
+		return nil, fmt.Errorf("cluster spec.talosVersion %q: the newest supported format is %s. Use that, and choose a newer Talos with "+
+			"spec.installImage", talosVersion, &newestContract)
 	}
 	return contract, nil
+}
+
+// DefaultInstaller returns the installer image of a cluster without spec.installImage.
+func DefaultInstaller(talosVersion string) string {
+	return "factory.talos.dev/metal-installer/" + vanillaSchematic + ":" + installerVersion(talosVersion)
 }
 
 // installerVersion returns the version of the default installer image, which needs a patch version. If talosVersion has none, it uses
@@ -51,13 +56,25 @@ func installerVersion(talosVersion string) string {
 // tag matches the version in the tag of an image.
 var tag = regexp.MustCompile(`:(v?\d+\.\d+\.\d+(-[0-9A-Za-z.-]+)?)(@|$)`)
 
-// imageVersion returns the version in the tag of an image, with a leading v, or "".
-func imageVersion(image string) string {
+// ImageVersion returns the version in the tag of an image, with a leading v, or "".
+func ImageVersion(image string) string {
 	match := tag.FindStringSubmatch(image)
 	if match == nil {
 		return ""
 	}
 	return "v" + strings.TrimPrefix(match[1], "v")
+}
+
+// schematic matches the id of a schematic in the name of an installer image from an image factory.
+var schematic = regexp.MustCompile(`/([0-9a-f]{64})[:@]`)
+
+// ImageSchematic returns the id of the schematic of an installer image, or "".
+func ImageSchematic(image string) string {
+	match := schematic.FindStringSubmatch(image)
+	if match == nil {
+		return ""
+	}
+	return match[1]
 }
 
 // ValidateVersions checks that configurations can be rendered for a Talos version, and that the installed Talos supports the
@@ -66,7 +83,7 @@ func ValidateVersions(talosVersion, installImage, kubernetesVersion string) erro
 	if _, err := parseContract(talosVersion); err != nil {
 		return err
 	}
-	if installed := imageVersion(installImage); installed != "" {
+	if installed := ImageVersion(installImage); installed != "" {
 		talosVersion = installed
 	}
 	return checkPairing(talosVersion, kubernetesVersion)
@@ -78,7 +95,7 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	if machine.Status.TalosVersion != "" && configured(machine) {
 		return machine.Status.TalosVersion
 	}
-	if installed := imageVersion(cluster.InstallImage); installed != "" {
+	if installed := ImageVersion(cluster.InstallImage); installed != "" {
 		return installed
 	}
 	return cluster.TalosVersion
@@ -121,54 +138,29 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	return nil
 }
 
-// ValidateUpgrade checks an upgrade of a cluster's Kubernetes version. It must not be a downgrade, must not skip a minor version,
-// and the Talos version of each machine must support the new version. machines are the cluster's approved machines.
-func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machines []*v1alpha1.TalosMachine) error {
+// ValidateUpgrade checks that a machine can change from one Kubernetes version to another. Its Talos must support the new version. The minor
+// version must not be lower than the running one, nor skip one. from counts only while the running version is unknown.
+func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine) error {
 	wanted, err := version.ParseSemantic(to)
 	if err != nil {
 		return errors.New("must be a full version such as v1.36.2")
 	}
-	for _, machine := range machines {
-		if err := checkPairing(talosOf(cluster, machine), to); err != nil {
-			return fmt.Errorf("TalosMachine %s runs Talos %s, which does not support it", machine.Name, talosOf(cluster, machine))
-		}
-		if !configured(machine) {
-			continue
-		}
-		runningVersion := machine.Status.KubernetesVersion
-		if runningVersion == "" {
-			runningVersion = from
-		}
-		current, err := version.ParseSemantic(runningVersion)
-		switch {
-		case err != nil:
-		case wanted.LessThan(current):
-			return fmt.Errorf("must not be lower than %s, which TalosMachine %s runs: Kubernetes cannot be downgraded",
-				runningVersion, machine.Name)
-		case wanted.Major() != current.Major() || wanted.Minor() > current.Minor()+1:
-			return fmt.Errorf("must be at most one minor version above %s, which TalosMachine %s runs: "+
-				"upgrade to v%d.%d first, and wait until every machine runs it",
-				runningVersion, machine.Name, current.Major(), current.Minor()+1)
-		}
+	if err := checkPairing(talosOf(cluster, machine), to); err != nil {
+		return fmt.Errorf("TalosMachine %s runs Talos %s, which does not support it", machine.Name, talosOf(cluster, machine))
 	}
-
-	if len(machines) == 0 {
-		return ValidateVersions(cluster.TalosVersion, cluster.InstallImage, to)
+	running := cmp.Or(machine.Status.KubernetesVersion, from)
+	current, err := version.ParseSemantic(running)
+	switch {
+	case err != nil || !configured(machine):
+	case wanted.Minor() < current.Minor():
+		return fmt.Errorf("must not have a lower minor version than %s, which TalosMachine %s runs: Kubernetes cannot be downgraded",
+			running, machine.Name)
+	case wanted.Major() != current.Major() || wanted.Minor() > current.Minor()+1:
+		return fmt.Errorf("must be at most one minor version above %s, which TalosMachine %s runs: "+
+			"upgrade to v%d.%d first, and wait until every machine runs it",
+			running, machine.Name, current.Major(), current.Minor()+1)
 	}
 	return nil
-}
-
-// KubernetesVersion returns the Kubernetes version in a configuration: that of the API server for a control plane machine, otherwise
-// that of the kubelet. It is "" if the image has no version.
-func KubernetesVersion(data []byte) string {
-	provider, err := configloader.NewFromBytes(data)
-	if err != nil || provider.RawV1Alpha1() == nil {
-		return ""
-	}
-	if provider.Machine().Type().IsControlPlane() {
-		return imageVersion(provider.Cluster().APIServer().Image())
-	}
-	return imageVersion(provider.Machine().Kubelet().Image())
 }
 
 // Behind returns the control plane machine with the oldest API server, if that is older than the cluster's version, otherwise nil. A

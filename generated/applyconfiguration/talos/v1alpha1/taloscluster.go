@@ -78,10 +78,22 @@ func ExtractTalosClusterDiscover(talosCluster *talosv1alpha1.TalosCluster, field
 	return ExtractTalosClusterFrom(talosCluster, fieldManager, "discover")
 }
 
+// ExtractTalosClusterKubeconfig extracts the applied configuration owned by fieldManager from
+// talosCluster for the kubeconfig subresource.
+func ExtractTalosClusterKubeconfig(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {
+	return ExtractTalosClusterFrom(talosCluster, fieldManager, "kubeconfig")
+}
+
 // ExtractTalosClusterStatus extracts the applied configuration owned by fieldManager from
 // talosCluster for the status subresource.
 func ExtractTalosClusterStatus(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {
 	return ExtractTalosClusterFrom(talosCluster, fieldManager, "status")
+}
+
+// ExtractTalosClusterTalosconfig extracts the applied configuration owned by fieldManager from
+// talosCluster for the talosconfig subresource.
+func ExtractTalosClusterTalosconfig(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {
+	return ExtractTalosClusterFrom(talosCluster, fieldManager, "talosconfig")
 }
 
 func (b TalosClusterApplyConfiguration) IsApplyConfiguration() {}

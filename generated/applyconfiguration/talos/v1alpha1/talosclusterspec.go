@@ -22,9 +22,9 @@ type TalosClusterSpecApplyConfiguration struct {
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
 	// Installer image. Default: the image of the Talos version.
 	InstallImage *string `json:"installImage,omitempty"`
-	// Talos configuration patches (YAML documents, strategic merge) for all machines
-	// of the cluster, at most 32. JSON patches are not supported.
-	ConfigPatches []string `json:"configPatches,omitempty"`
+	// Talos configuration patches, at most 32, in the order in which they apply. A patch
+	// without role and machineSelector is for all machines of the cluster.
+	ConfigPatches []ConfigPatchApplyConfiguration `json:"configPatches,omitempty"`
 	// Addresses at which the server looks for machines in maintenance mode. Default none.
 	Discovery *TalosDiscoveryApplyConfiguration `json:"discovery,omitempty"`
 	// Stops discovery, configuration and all other work on the machines.
@@ -80,9 +80,12 @@ func (b *TalosClusterSpecApplyConfiguration) WithInstallImage(value string) *Tal
 // WithConfigPatches adds the given value to the ConfigPatches field in the declarative configuration
 // and returns the receiver, so that objects can be build by chaining "With" function invocations.
 // If called multiple times, values provided by each call will be appended to the ConfigPatches field.
-func (b *TalosClusterSpecApplyConfiguration) WithConfigPatches(values ...string) *TalosClusterSpecApplyConfiguration {
+func (b *TalosClusterSpecApplyConfiguration) WithConfigPatches(values ...*ConfigPatchApplyConfiguration) *TalosClusterSpecApplyConfiguration {
 	for i := range values {
-		b.ConfigPatches = append(b.ConfigPatches, values[i])
+		if values[i] == nil {
+			panic("nil value passed to WithConfigPatches")
+		}
+		b.ConfigPatches = append(b.ConfigPatches, *values[i])
 	}
 	return b
 }

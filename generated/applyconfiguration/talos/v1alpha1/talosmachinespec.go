@@ -38,9 +38,9 @@ type TalosMachineSpecApplyConfiguration struct {
 	DiskRoles []DiskRoleApplyConfiguration `json:"diskRoles,omitempty"`
 	// Host name and addresses.
 	Network *MachineNetworkApplyConfiguration `json:"network,omitempty"`
-	// Talos configuration patches (YAML documents, strategic merge) for this machine, at
-	// most 32. They apply after those of the cluster. JSON patches are not supported.
-	ConfigPatches []string `json:"configPatches,omitempty"`
+	// Talos configuration patches for this machine, at most 32. They apply after those of
+	// the cluster.
+	ConfigPatches []ConfigPatchApplyConfiguration `json:"configPatches,omitempty"`
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
 	// Configuration is sent only to a machine with this fingerprint.
 	AcceptedFingerprint *string `json:"acceptedFingerprint,omitempty"`
@@ -49,6 +49,9 @@ type TalosMachineSpecApplyConfiguration struct {
 	AcceptUnverifiedFingerprint *bool `json:"acceptUnverifiedFingerprint,omitempty"`
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	AcceptSharedHardware *bool `json:"acceptSharedHardware,omitempty"`
+	// Accepts that the server overwrites a configuration that it did not send. It is the
+	// value of status.drift, and is valid only until that value changes.
+	AcceptedDrift *string `json:"acceptedDrift,omitempty"`
 }
 
 // TalosMachineSpecApplyConfiguration constructs a declarative configuration of the TalosMachineSpec type for use with
@@ -164,9 +167,12 @@ func (b *TalosMachineSpecApplyConfiguration) WithNetwork(value *MachineNetworkAp
 // WithConfigPatches adds the given value to the ConfigPatches field in the declarative configuration
 // and returns the receiver, so that objects can be build by chaining "With" function invocations.
 // If called multiple times, values provided by each call will be appended to the ConfigPatches field.
-func (b *TalosMachineSpecApplyConfiguration) WithConfigPatches(values ...string) *TalosMachineSpecApplyConfiguration {
+func (b *TalosMachineSpecApplyConfiguration) WithConfigPatches(values ...*ConfigPatchApplyConfiguration) *TalosMachineSpecApplyConfiguration {
 	for i := range values {
-		b.ConfigPatches = append(b.ConfigPatches, values[i])
+		if values[i] == nil {
+			panic("nil value passed to WithConfigPatches")
+		}
+		b.ConfigPatches = append(b.ConfigPatches, *values[i])
 	}
 	return b
 }
@@ -192,5 +198,13 @@ func (b *TalosMachineSpecApplyConfiguration) WithAcceptUnverifiedFingerprint(val
 // If called multiple times, the AcceptSharedHardware field is set to the value of the last call.
 func (b *TalosMachineSpecApplyConfiguration) WithAcceptSharedHardware(value bool) *TalosMachineSpecApplyConfiguration {
 	b.AcceptSharedHardware = &value
+	return b
+}
+
+// WithAcceptedDrift sets the AcceptedDrift field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AcceptedDrift field is set to the value of the last call.
+func (b *TalosMachineSpecApplyConfiguration) WithAcceptedDrift(value string) *TalosMachineSpecApplyConfiguration {
+	b.AcceptedDrift = &value
 	return b
 }

@@ -26,7 +26,7 @@ type TalosMachineStatusApplyConfiguration struct {
 	Approval *MachineApprovalApplyConfiguration `json:"approval,omitempty"`
 	// The transfer of the configuration. It is recorded before it begins.
 	Configuration *MachineConfigurationApplyConfiguration `json:"configuration,omitempty"`
-	// SHA-256 of the configuration that the machine received.
+	// SHA-256 of the last configuration from the server that the machine received.
 	ConfigHash *string `json:"configHash,omitempty"`
 	// Talos version that the machine runs.
 	TalosVersion *string `json:"talosVersion,omitempty"`
@@ -39,9 +39,16 @@ type TalosMachineStatusApplyConfiguration struct {
 	Update *MachineUpdateApplyConfiguration `json:"update,omitempty"`
 	// The last reboot that a user requested.
 	Reboot *MachineRebootStatusApplyConfiguration `json:"reboot,omitempty"`
-	// Kubernetes version in the machine's configuration: that of the API server on a
-	// control plane machine, that of the kubelet on a worker.
+	// Kubernetes version that the machine was last seen to run: that of the API server on
+	// a control plane machine, that of the kubelet on a worker.
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
+	// Identifies the difference between the running configuration and that of the server,
+	// while the condition Drifted is True. Copy it to spec.acceptedDrift to overwrite it.
+	Drift *string `json:"drift,omitempty"`
+	// Networks of Kubernetes in the running configuration.
+	ClusterNetwork *ClusterNetworkApplyConfiguration `json:"clusterNetwork,omitempty"`
+	// Keys of the taints that the server manages on the Node of a worker.
+	ManagedTaints []string `json:"managedTaints,omitempty"`
 }
 
 // TalosMachineStatusApplyConfiguration constructs a declarative configuration of the TalosMachineStatus type for use with
@@ -156,5 +163,31 @@ func (b *TalosMachineStatusApplyConfiguration) WithReboot(value *MachineRebootSt
 // If called multiple times, the KubernetesVersion field is set to the value of the last call.
 func (b *TalosMachineStatusApplyConfiguration) WithKubernetesVersion(value string) *TalosMachineStatusApplyConfiguration {
 	b.KubernetesVersion = &value
+	return b
+}
+
+// WithDrift sets the Drift field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Drift field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithDrift(value string) *TalosMachineStatusApplyConfiguration {
+	b.Drift = &value
+	return b
+}
+
+// WithClusterNetwork sets the ClusterNetwork field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ClusterNetwork field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithClusterNetwork(value *ClusterNetworkApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.ClusterNetwork = value
+	return b
+}
+
+// WithManagedTaints adds the given value to the ManagedTaints field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the ManagedTaints field.
+func (b *TalosMachineStatusApplyConfiguration) WithManagedTaints(values ...string) *TalosMachineStatusApplyConfiguration {
+	for i := range values {
+		b.ManagedTaints = append(b.ManagedTaints, values[i])
+	}
 	return b
 }

@@ -2,15 +2,11 @@
 package remark
 
 import (
-	"errors"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
-	"github.com/siderolabs/talos/pkg/machinery/config/encoder"
-	"go.yaml.in/yaml/v4"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 const redacted = "***"
@@ -53,50 +49,23 @@ func Scrub(message string, configs ...[]byte) string {
 	return Clean(keyMaterial.ReplaceAllString(message, redacted))
 }
 
-// secretValues are the values that Talos itself redacts in a configuration.
+// secretValues returns the values of a configuration that are not public, and their lines.
 func secretValues(config []byte) ([]string, bool) {
-	provider, err := configloader.NewFromBytes(config)
+	settings, err := setting.List(config)
 	if err != nil {
-		return nil, false
-	}
-	// Use a replacement that cannot occur in a configuration.
-	public, err := provider.RedactSecrets("\n").EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
-	if err != nil {
-		return nil, false
-	}
-
-	before, okBefore := scalars(config)
-	after, okAfter := scalars(public)
-	if !okBefore || !okAfter {
 		return nil, false
 	}
 	var secrets []string
-	for value := range before {
-		// Ignore short values. They may be ordinary words, and no key is that short.
-		if _, kept := after[value]; !kept && len(value) >= 6 {
-			secrets = append(secrets, value)
+	for _, s := range settings {
+		if s.IsPublic() {
+			continue
+		}
+		for line := range strings.Lines(s.Value) {
+			// Ignore short values. They may be ordinary words.
+			if line = strings.TrimSpace(line); len(line) >= 6 {
+				secrets = append(secrets, line)
+			}
 		}
 	}
 	return secrets, true
-}
-
-func scalars(documents []byte) (map[string]struct{}, bool) {
-	values := make(map[string]struct{})
-	decoder := yaml.NewDecoder(strings.NewReader(string(documents)))
-	for {
-		var node yaml.Node
-		if err := decoder.Decode(&node); err != nil {
-			return values, errors.Is(err, io.EOF)
-		}
-		collect(&node, values)
-	}
-}
-
-func collect(node *yaml.Node, values map[string]struct{}) {
-	if node.Kind == yaml.ScalarNode {
-		values[node.Value] = struct{}{}
-	}
-	for _, child := range node.Content {
-		collect(child, values)
-	}
 }

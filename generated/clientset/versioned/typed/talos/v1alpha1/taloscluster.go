@@ -36,6 +36,8 @@ type TalosClusterInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating ApplyStatus().
 	ApplyStatus(ctx context.Context, talosCluster *applyconfigurationtalosv1alpha1.TalosClusterApplyConfiguration, opts v1.ApplyOptions) (result *talosv1alpha1.TalosCluster, err error)
 	RequestDiscovery(ctx context.Context, talosClusterName string, discoveryRequest *talosv1alpha1.DiscoveryRequest, opts v1.CreateOptions) (*talosv1alpha1.DiscoveryRequest, error)
+	RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
+	RequestTalosconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
 
 	TalosClusterExpansion
 }
@@ -71,6 +73,38 @@ func (c *talosClusters) RequestDiscovery(ctx context.Context, talosClusterName s
 		SubResource("discover").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		Body(discoveryRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// RequestKubeconfig takes the representation of a accessRequest and creates it.  Returns the server's representation of the accessRequest, and an error, if there is any.
+func (c *talosClusters) RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (result *talosv1alpha1.AccessRequest, err error) {
+	result = &talosv1alpha1.AccessRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosclusters").
+		Name(talosClusterName).
+		SubResource("kubeconfig").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(accessRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// RequestTalosconfig takes the representation of a accessRequest and creates it.  Returns the server's representation of the accessRequest, and an error, if there is any.
+func (c *talosClusters) RequestTalosconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (result *talosv1alpha1.AccessRequest, err error) {
+	result = &talosv1alpha1.AccessRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosclusters").
+		Name(talosClusterName).
+		SubResource("talosconfig").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(accessRequest).
 		Do(ctx).
 		Into(result)
 	return

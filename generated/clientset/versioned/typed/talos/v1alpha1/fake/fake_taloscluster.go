@@ -51,3 +51,27 @@ func (c *fakeTalosClusters) RequestDiscovery(ctx context.Context, talosClusterNa
 	}
 	return obj.(*v1alpha1.DiscoveryRequest), err
 }
+
+// RequestKubeconfig takes the representation of a accessRequest and creates it.  Returns the server's representation of the accessRequest, and an error, if there is any.
+func (c *fakeTalosClusters) RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *v1alpha1.AccessRequest, opts v1.CreateOptions) (result *v1alpha1.AccessRequest, err error) {
+	emptyResult := &v1alpha1.AccessRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosClusterName, "kubeconfig", c.Namespace(), accessRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.AccessRequest), err
+}
+
+// RequestTalosconfig takes the representation of a accessRequest and creates it.  Returns the server's representation of the accessRequest, and an error, if there is any.
+func (c *fakeTalosClusters) RequestTalosconfig(ctx context.Context, talosClusterName string, accessRequest *v1alpha1.AccessRequest, opts v1.CreateOptions) (result *v1alpha1.AccessRequest, err error) {
+	emptyResult := &v1alpha1.AccessRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosClusterName, "talosconfig", c.Namespace(), accessRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.AccessRequest), err
+}

@@ -1,0 +1,95 @@
+package render
+
+import (
+	"cmp"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	configdocument "github.com/siderolabs/talos/pkg/machinery/config/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/container"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
+)
+
+// Normalise formats a configuration so that equal configurations have equal bytes. The result has no comments, its documents are sorted
+// by kind, and its lists have no item twice. Documents of a newer Talos are returned separately and unchanged. The result contains
+// secrets, but the error does not.
+func Normalise(data []byte) (known, unknown []byte, err error) {
+	provider, unknown, _, err := multidoc.Load(data)
+	if err != nil {
+		return nil, nil, errors.New("render: the configuration is not readable") // the cause may quote it
+	}
+	if provider, err = normalise(provider); err == nil {
+		known, err = encode(provider)
+	}
+	if err != nil {
+		return nil, nil, errors.New("render: the configuration cannot be written")
+	}
+	return known, unknown, nil
+}
+
+// UnknownKinds returns the kinds of the documents of a configuration that only a newer Talos knows.
+func UnknownKinds(config []byte) []string {
+	_, _, kinds, _ := multidoc.Load(config)
+	return kinds
+}
+
+// WithUnknown adds the running documents of a newer Talos to a new configuration, so that the machine keeps them.
+func WithUnknown(config, unknown []byte) []byte { return multidoc.Join(config, unknown) }
+
+func normalise(provider config.Provider) (config.Provider, error) {
+	documents := provider.Clone().Documents()
+	// The order of documents matters only within one kind.
+	slices.SortStableFunc(documents, func(a, b configdocument.Document) int { return cmp.Compare(a.Kind(), b.Kind()) })
+	for _, document := range documents {
+		dropRepeatedItems(reflect.ValueOf(document))
+	}
+	return container.New(documents...)
+}
+
+// dropRepeatedItems removes the later copies of an item from each list. A merge appends lists, so two patches with the same item repeat it.
+func dropRepeatedItems(value reflect.Value) {
+	switch value.Kind() {
+	case reflect.Pointer:
+		dropRepeatedItems(value.Elem())
+	case reflect.Map:
+		for _, item := range value.Seq2() {
+			dropRepeatedItems(item)
+		}
+	case reflect.Struct:
+		for field, member := range value.Fields() {
+			if field.IsExported() && !isSequence(field) {
+				dropRepeatedItems(member)
+			}
+		}
+	case reflect.Slice:
+		if value.Type().Elem().Kind() != reflect.Uint8 && value.CanSet() && value.Len() > 0 {
+			value.Set(uniqueItems(value))
+		}
+	default:
+	}
+}
+
+// isSequence reports whether a repeated item of a list has an effect.
+func isSequence(field reflect.StructField) bool {
+	name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
+	return name == "extraKernelArgs" || name == "partitions"
+}
+
+func uniqueItems(list reflect.Value) reflect.Value {
+	unique := reflect.MakeSlice(list.Type(), 0, list.Len())
+	seen := map[string]bool{}
+	for _, item := range list.Seq2() {
+		dropRepeatedItems(item)
+		text, err := yaml.Marshal(item.Interface())
+		if err != nil || !seen[string(text)] {
+			unique = reflect.Append(unique, item)
+		}
+		seen[string(text)] = true
+	}
+	return unique
+}

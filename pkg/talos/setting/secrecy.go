@@ -1,0 +1,95 @@
+package setting
+
+import (
+	"encoding/base64"
+	"net/netip"
+	"regexp"
+	"strings"
+)
+
+// A value is in one of three classes. IsSecret recognizes those that are certainly secret. IsPublic recognizes those that are
+// certainly not. The content of a file, for example, is neither: its author may publish it, but the server must not.
+
+// secretWord is the end of the names of secret fields and variables.
+const secretWord = `(password|passwd|passphrase|secret|token|(private|preshared|api|auth|access|secret)[-_]?key)`
+
+var (
+	secretField = regexp.MustCompile(`(?i)(` + secretWord + `|\.auth|\.authorization)$`)
+	secretText  = regexp.MustCompile(strings.Join([]string{
+		`PRIVATE KEY-----`,
+		// A URL with a password.
+		`://[^/@:\s]*:[^/@\s]+@`,
+		// An assignment in an environment, a command line, a query or a file. Paths, variables and booleans do not match.
+		`(?i:` + secretWord + `)[ \t]*=[ \t]*["']?[^\s"'$/{<][^\s"']{5,}`,
+		`(?im:(password|passphrase)["']?:[ \t]+["']?[^\s"'$/{<][^\s"']{5,}["']?,?$)`,
+	}, "|"))
+	secretManifest = regexp.MustCompile(`(?m)^kind:[ \t]+["']?Secret["']?$`)
+	manifestData   = regexp.MustCompile(`(?m)^(data|stringData):`)
+
+	// noSecret matches texts that are too short or too regular for a secret: booleans, small numbers and durations.
+	noSecret = regexp.MustCompile(`^(|true|false|\d{1,3}|(\d{1,3}[hms])+)$`)
+
+	// publicField matches the parts of a configuration whose fields have a fixed meaning. A new part is not public.
+	publicField = regexp.MustCompile(`^(` + strings.Join([]string{
+		`version`,
+		`machine\.(type|certSANs|kubelet|network|disks|install|time|sysctls|sysfs|features|kernel|udev|nodeLabels|nodeTaints)`,
+		`machine\.(registries\.mirrors|files\[\]\.(path|op|permissions))`,
+		`cluster\.(controlPlane|clusterName|network|apiServer|controllerManager|proxy|scheduler|discovery|coreDNS|inlineManifests\[\]\.name)`,
+		`cluster\.etcd\.(image|advertisedSubnets|listenSubnets)`,
+		`(Hostname|Resolver|TimeSync|StaticHost|Link|LinkAlias|Bond|Bridge|VLAN|VRF|DummyLink|Wireguard|DHCPv[46]|Ethernet|Layer2VIP)Config`,
+		`(NetworkDefaultAction|NetworkRule|KubeSpan|(User|Raw|Existing|Swap)?Volume|Zswap|WatchdogTimer|RegistryMirror)Config`,
+	}, "|") + `)($|[./\[])`)
+	documentType = regexp.MustCompile(`^[A-Z]\w+Config(/[^\[]+)?\.(apiVersion=v1alpha1|kind=\w+Config)$`)
+	// freeField matches the fields within these parts that can contain anything.
+	freeField = regexp.MustCompile(`\.(env|extraArgs|extraConfig|extraKernelArgs|credentialProviderConfig|authorizationConfig)($|[.\[])`)
+)
+
+// IsSecret reports whether a value is a password, a key or a token, or contains one.
+func (s Setting) IsSecret() bool {
+	if noSecret.MatchString(s.Value) || strings.HasSuffix(s.Path, ".$patch") {
+		return false
+	}
+	return secretField.MatchString(strings.TrimSuffix(s.Path, "[]")) || containsSecret(s.Value)
+}
+
+func containsSecret(text string) bool {
+	// Talos encodes keys in base64.
+	if decoded, err := base64.StdEncoding.DecodeString(text); err == nil && secretText.Match(decoded) {
+		return true
+	}
+	for manifest := range strings.SplitSeq(text, "\n---") {
+		if secretManifest.MatchString(manifest) && manifestData.MatchString(manifest) {
+			return true
+		}
+	}
+	return secretText.MatchString(text)
+}
+
+// IsPublic reports whether a value cannot be a secret, because of its field or its form.
+func (s Setting) IsPublic() bool {
+	switch {
+	case s.IsSecret():
+		return false
+	case s.NamesDocument(), noSecret.MatchString(s.Value), isAddress(s.Value), strings.HasSuffix(s.Path, ".$patch"):
+		return true
+	case strings.Contains(s.Value, "://") && strings.ContainsAny(s.Value, "?@"):
+		return false // The user or the query of a URL can be a token.
+	}
+	return publicField.MatchString(s.Path) && !freeField.MatchString(s.Path)
+}
+
+// NamesDocument reports whether a setting is the API version, the kind or the name of its document. These are part of all its paths.
+func (s Setting) NamesDocument() bool {
+	if document, ok := strings.CutSuffix(s.Path, ".name"); ok {
+		return strings.HasSuffix(document, "Config/"+s.Value)
+	}
+	return documentType.MatchString(s.Path + "=" + s.Value)
+}
+
+func isAddress(text string) bool {
+	if _, err := netip.ParsePrefix(text); err == nil {
+		return true
+	}
+	address, err := netip.ParseAddr(text)
+	return err == nil && address.Zone() == ""
+}

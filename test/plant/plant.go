@@ -11,8 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/siderolabs/talos/pkg/machinery/config"
-
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
@@ -76,15 +74,10 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 			return fmt.Errorf("talos %s: %w", s.Name, err)
 		}
 
-		variant, err := variantOf(s.Talos)
-		if err != nil {
-			return fmt.Errorf("talos %s: %w", s.Name, err)
-		}
-
 		node, err := talosnode.Start(talosnode.Options{
-			Name: s.Name, Address: address, Hardware: s.Hardware, TalosVersion: s.Talos, Variant: variant, Trustd: &trustd, Logf: logf,
+			Name: s.Name, Address: address, Hardware: s.Hardware, TalosVersion: s.Talos, Trustd: &trustd, Logf: logf,
 			Install: s.Install.Duration, Reboot: s.Reboot.Duration, Boot: s.Boot.Duration, EtcdJoin: s.EtcdJoin.Duration,
-			NoSMBIOSReads: s.NoSMBIOSReads,
+			NoSMBIOSReads: s.NoSMBIOSReads, MissingImages: s.MissingImages,
 		})
 		if err != nil {
 			return err
@@ -139,23 +132,6 @@ func (p *Plant) registerName(name string) error {
 	p.names = append(p.names, name)
 
 	return nil
-}
-
-func variantOf(version string) (talosnode.Variant, error) {
-	if version == "" {
-		return talosnode.Since113, nil
-	}
-
-	contract, err := config.ParseContractFromVersion(version)
-	if err != nil {
-		return 0, err
-	}
-
-	if contract.Greater(config.TalosVersion1_12) {
-		return talosnode.Since113, nil
-	}
-
-	return talosnode.Until112, nil
 }
 
 // Close stops all members of the plant and waits for them.

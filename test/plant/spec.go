@@ -26,7 +26,7 @@ type TalosSpec struct {
 	Name string `json:"name"`
 	// Address is a loopback address. The default port is 50000.
 	Address string `json:"address"`
-	// Talos is the Talos version, v1.13.9 by default. Maintenance mode behaves differently before v1.13.
+	// Talos is the version of the boot medium, v1.13.9 by default. Maintenance mode behaves differently before v1.13.
 	Talos string `json:"talos,omitempty"`
 
 	// Install, Reboot, Boot and EtcdJoin are the durations of these steps. If zero, the defaults of talosnode.Options
@@ -37,6 +37,8 @@ type TalosSpec struct {
 	EtcdJoin metav1.Duration `json:"etcdJoin,omitzero"`
 	// NoSMBIOSReads is the number of first readings that find no system information.
 	NoSMBIOSReads int `json:"noSMBIOSReads,omitempty"`
+	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.
+	MissingImages []string `json:"missingImages,omitempty"`
 
 	talosnode.Hardware `json:",inline"`
 }

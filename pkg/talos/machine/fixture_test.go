@@ -118,6 +118,7 @@ type node struct {
 	list    func(send func(*machineapi.FileInfo)) error
 	members func(context.Context, *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error)
 	change  func() error
+	pull    func(*machineapi.ImagePullRequest) error
 
 	mu          sync.Mutex
 	connections []net.Conn
@@ -262,4 +263,8 @@ func (n *node) Bootstrap(context.Context, *machineapi.BootstrapRequest) (*machin
 
 func (n *node) Reboot(context.Context, *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
 	return &machineapi.RebootResponse{Messages: []*machineapi.Reboot{{}}}, n.change()
+}
+
+func (n *node) ImagePull(_ context.Context, req *machineapi.ImagePullRequest) (*machineapi.ImagePullResponse, error) {
+	return &machineapi.ImagePullResponse{Messages: []*machineapi.ImagePull{{}}}, n.pull(req)
 }

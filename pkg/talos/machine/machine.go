@@ -18,7 +18,7 @@ type Role string
 const (
 	// RoleReader can read all data that are not secret.
 	RoleReader = Role(role.Reader)
-	// RoleOperator can also reboot the node.
+	// RoleOperator can also reboot the node and pull images.
 	RoleOperator = Role(role.Operator)
 	// RoleAdmin can also read and write the configuration and bootstrap etcd.
 	RoleAdmin = Role(role.Admin)
@@ -53,6 +53,7 @@ const (
 	OpEtcdMembers   Op = "list etcd members"
 	OpBootstrap     Op = "bootstrap etcd"
 	OpReboot        Op = "reboot"
+	OpPull          Op = "pull image"
 )
 
 // Role returns the lowest role that an operation needs.
@@ -60,7 +61,7 @@ func (o Op) Role() Role {
 	switch o {
 	case OpConfiguration, OpTry, OpApply, OpBootstrap:
 		return RoleAdmin
-	case OpReboot:
+	case OpReboot, OpPull:
 		return RoleOperator
 	}
 	return RoleReader
@@ -102,6 +103,10 @@ type Client interface {
 	Bootstrap(ctx context.Context) error
 	// Reboot requests a reboot of the node. Needs RoleOperator.
 	Reboot(ctx context.Context) error
+	// PullImage downloads an image to the node, unless the node has it. It returns nodeerror.Rejected if the image does not exist.
+	// If the node cannot reach the registry, the call may block for ten minutes and then returns nodeerror.NodeError. Needs
+	// RoleOperator.
+	PullImage(ctx context.Context, image Image) error
 	// Close ends the session.
 	Close() error
 }
@@ -119,6 +124,18 @@ type Status struct {
 	TalosVersion string
 	// Hostname is the host name without its domain, or "" if the node has none yet.
 	Hostname string
+	// Schematic is the id of the image factory's schematic that runs, or "" if unknown.
+	Schematic string
+	// APIServerImage is the image of the kube-apiserver container that runs on the node and is ready, or "" if there is none.
+	// The node updates it every 15 seconds. An image that is configured with a digest may appear without its tag.
+	APIServerImage string
+}
+
+// Image is a container image on a node.
+type Image struct {
+	Name string
+	// System selects containerd's system namespace, which has the images of kubelet and etcd. Otherwise the image is for pods.
+	System bool
 }
 
 // StageRunning is the stage of a node that has started completely.

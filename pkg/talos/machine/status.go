@@ -2,8 +2,10 @@ package machine
 
 import (
 	"context"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 
@@ -42,5 +44,52 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 	} else if !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
+
+	status.Schematic, err = s.schematic(ctx)
+	if err != nil && !apid.NotProvided(err) {
+		return Status{}, s.readError(ctx, OpStatus, err)
+	}
+	status.APIServerImage, err = s.apiServerImage(ctx)
+	if err != nil && !apid.NotProvided(err) {
+		return Status{}, s.readError(ctx, OpStatus, err)
+	}
 	return status, nil
+}
+
+// schematic returns the id of the schematic. The image factory records it as the version of an extension.
+func (s *session) schematic(ctx context.Context) (string, error) {
+	extensions, err := safe.StateListAll[*runtime.ExtensionStatus](ctx, s.cosi)
+	if err != nil {
+		return "", err
+	}
+	for extension := range extensions.All() {
+		if metadata := extension.TypedSpec().Metadata; metadata.Name == "schematic" {
+			return remark.Clean(metadata.Version), nil
+		}
+	}
+	return "", nil
+}
+
+// apiServerImage returns the image of the API server's container if that is ready.
+func (s *session) apiServerImage(ctx context.Context) (string, error) {
+	pods, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, s.cosi)
+	if err != nil {
+		return "", err
+	}
+	for pod := range pods.All() {
+		if !strings.HasPrefix(pod.Metadata().ID(), "kube-system/kube-apiserver-") {
+			continue
+		}
+		containers, _ := pod.TypedSpec().PodStatus["containerStatuses"].([]any)
+		for _, item := range containers {
+			container, _ := item.(map[string]any)
+			name, _ := container["name"].(string)
+			ready, _ := container["ready"].(bool)
+			image, _ := container["image"].(string)
+			if name == "kube-apiserver" && ready {
+				return remark.Clean(image), nil
+			}
+		}
+	}
+	return "", nil
 }

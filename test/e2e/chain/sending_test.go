@@ -242,8 +242,8 @@ func TestEverySupportedTalosVersionIsConfigured(t *testing.T) {
 			names := []string{"control", "worker"}
 			f := newFleetOf(t, newNodes(t, func(spec *plant.TalosSpec) { spec.Talos = version }, names...), names...)
 			// All these Talos versions support this version of Kubernetes.
-			_, err := f.clusters.Patch(t.Context(), clusterName, types.MergePatchType, []byte(`{"spec":{"kubernetesVersion":"v1.34.0"}}`),
-				metav1.PatchOptions{})
+			patch := `{"spec":{"kubernetesVersion":"v1.34.0","installImage":"ghcr.io/siderolabs/installer:` + version + `"}}`
+			_, err := f.clusters.Patch(t.Context(), clusterName, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 			require.NoError(t, err)
 			f.run(t, names...)
 			for _, name := range names {

@@ -126,12 +126,13 @@ func (n *Node) tryApply(
 	ctx context.Context, req *machineapi.ApplyConfigurationRequest, authenticated bool, entry *Received,
 ) (*machineapi.ApplyConfiguration, error) {
 	mode := req.GetMode()
+	talos := n.release()
 
-	if !authenticated && n.options.Variant == Until112 && (mode == modeStaged || mode == modeNoReboot) {
+	if !authenticated && !talos.since(13) && (mode == modeStaged || mode == modeNoReboot) {
 		return nil, status.Errorf(codes.Unimplemented, "apply configuration mode %s is not supported in maintenance mode", mode)
 	}
 
-	if authenticated && n.since114 && mode == modeReboot {
+	if authenticated && talos.since(14) && mode == modeReboot {
 		return nil, status.Errorf(codes.Unimplemented, "apply configuration mode %s is not supported", mode)
 	}
 
@@ -171,7 +172,7 @@ func (n *Node) tryApply(
 	case authenticated:
 		return nil, status.Error(codes.InvalidArgument,
 			"the applied machine configuration doesn't contain v1alpha1 config, did you mean to patch the machine config instead?")
-	case n.options.Variant == Until112 && !req.GetDryRun():
+	case !talos.since(13) && !req.GetDryRun():
 		return nil, status.Error(codes.InvalidArgument, "configuration validation failed: v1alpha1 config is required")
 	}
 
@@ -185,7 +186,7 @@ func (n *Node) tryApply(
 }
 
 func (n *Node) refusalCode() codes.Code {
-	if n.options.Variant == Until112 {
+	if !n.release().since(13) {
 		return codes.Unknown
 	}
 
@@ -199,7 +200,7 @@ func (n *Node) applyMaintenance(
 	response := &machineapi.ApplyConfiguration{Warnings: warnings, Mode: mode}
 
 	switch {
-	case n.options.Variant == Until112:
+	case !n.release().since(13):
 		response.Mode = modeReboot // Talos omits the mode, so clients read the zero value
 	case mode == modeAuto || mode == modeReboot:
 		response.Mode = modeNoReboot
@@ -207,7 +208,7 @@ func (n *Node) applyMaintenance(
 
 	if req.GetDryRun() {
 		response.ModeDetails = "Dry run summary:\nNode has no configuration yet."
-		if n.options.Variant == Since113 {
+		if n.release().since(13) {
 			response.ModeDetails = "Dry run summary:\nConfig diff:\n\n" + string(req.GetData())
 		}
 
@@ -226,7 +227,7 @@ func (n *Node) applyMaintenance(
 	}
 
 	n.persistent = cfg
-	n.goDownLocked(StageInstalling, n.options.Install, n.runLocked)
+	n.goDownLocked(StageInstalling, n.options.Install, n.installLocked)
 
 	return response, nil
 }
@@ -260,7 +261,7 @@ func (n *Node) applyRunning(
 
 	switch mode {
 	case modeTry, modeNoReboot:
-		if rebootReason != "" && !n.since114 {
+		if rebootReason != "" && !n.running.since(14) {
 			return nil, status.Error(codes.InvalidArgument, rebootReason)
 		}
 
@@ -273,7 +274,7 @@ func (n *Node) applyRunning(
 		response.Mode = modeNoReboot
 		response.ModeDetails = without
 
-		if rebootReason != "" && !n.since114 {
+		if rebootReason != "" && !n.running.since(14) {
 			response.Mode = modeReboot
 			response.ModeDetails = with
 			reason = ": " + rebootReason

@@ -128,7 +128,6 @@ func (n *Node) runLocked() error {
 	}
 
 	n.active = n.persistent
-	n.installLocked()
 
 	n.stage = StageRunning
 	n.booted = n.options.Boot == 0
@@ -185,13 +184,22 @@ func (n *Node) boot(life context.Context) {
 	}
 }
 
-// installLocked selects the system disk if the node is not installed yet.
-func (n *Node) installLocked() {
+// installLocked installs Talos if the node has no installation yet, and starts it. If the installer image does not exist, the node
+// returns to maintenance mode.
+func (n *Node) installLocked() error {
 	if n.systemDisk != "" {
-		return
+		return n.runLocked()
 	}
 
-	install := n.active.Machine().Install()
+	install := n.persistent.Machine().Install()
+	if !n.imageExists(install.Image()) {
+		n.logf("installation failed: image %s does not exist", install.Image())
+		n.eraseDiskLocked()
+
+		return n.startMaintenanceLocked()
+	}
+
+	n.running = releaseOf(install.Image(), n.medium)
 	n.systemDisk = install.Disk()
 
 	if expression, err := install.DiskMatchExpression(); err == nil && expression != nil {
@@ -201,6 +209,8 @@ func (n *Node) installLocked() {
 	}
 
 	n.logf("installed on %s", n.systemDisk)
+
+	return n.runLocked()
 }
 
 // SystemDisk returns the path of the disk with the installation, or "" before the installation.
@@ -230,6 +240,7 @@ func (n *Node) eraseDiskLocked() {
 	n.active = configuration{}
 	n.persistent = configuration{}
 	n.systemDisk = ""
+	n.running = n.medium
 }
 
 // Wipe returns the node to maintenance mode at once, as with a new disk and a new key. If its etcd has other members,
@@ -269,7 +280,7 @@ func (n *Node) bootLocked() error {
 		return n.startMaintenanceLocked()
 	}
 
-	return n.runLocked()
+	return n.installLocked()
 }
 
 func (n *Node) reboot() error {

@@ -58,6 +58,8 @@ const (
 	FaultUnready Fault = "unready"
 	// FaultNoTime means that the clock is not synchronised.
 	FaultNoTime Fault = "notime"
+	// FaultNoRegistry means that a pull of an image never ends.
+	FaultNoRegistry Fault = "noregistry"
 )
 
 // Faults returns all faults, for the help text of a command line.
@@ -65,7 +67,7 @@ func Faults() []Fault {
 	return []Fault{
 		FaultSilent, FaultClosed, FaultNotTLS, FaultSlow, FaultIdentity, FaultTakeover, FaultLateTakeover, FaultUUID,
 		FaultNoSMBIOS, FaultEarlyBoot, FaultRefuse, FaultBusy, FaultDropped, FaultUnanswered, FaultLost, FaultLostUnanswered,
-		FaultUnready, FaultNoTime,
+		FaultUnready, FaultNoTime, FaultNoRegistry,
 	}
 }
 
@@ -108,6 +110,8 @@ func (f Fault) Effect() string {
 		return "has unhealthy services"
 	case FaultNoTime:
 		return "has no time, so that Bootstrap is refused"
+	case FaultNoRegistry:
+		return "cannot pull images"
 	}
 
 	return ""

@@ -109,7 +109,7 @@ func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer
 }
 
 func (n *Node) maintenancePolicy(_ context.Context, method string) error {
-	if n.options.Variant == Until112 {
+	if !n.release().since(13) {
 		if method == "ApplyConfiguration" {
 			return nil
 		}
@@ -132,7 +132,7 @@ func apidPolicy(ctx context.Context, method string) error {
 	switch method {
 	case "Version", "EtcdMemberList", "EtcdStatus":
 		needed = role.MakeSet(role.Admin, role.Operator, role.Reader)
-	case "Reboot":
+	case "Reboot", "ImagePull":
 		needed = role.MakeSet(role.Admin, role.Operator)
 	}
 
@@ -244,7 +244,7 @@ func (a *apidAPI) Reset(_ context.Context, req *machineapi.ResetRequest) (*machi
 
 func (n *Node) version() *machineapi.VersionResponse {
 	return &machineapi.VersionResponse{Messages: []*machineapi.Version{{
-		Version:  &machineapi.VersionInfo{Tag: n.options.TalosVersion, Os: "linux", Arch: "amd64"},
+		Version:  &machineapi.VersionInfo{Tag: n.TalosVersion(), Os: "linux", Arch: "amd64"},
 		Platform: &machineapi.PlatformInfo{Name: "metal", Mode: "metal"},
 	}}}
 }

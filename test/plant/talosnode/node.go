@@ -72,9 +72,13 @@ type Options struct {
 	// Address is a loopback address with port, such as 127.0.50.1:50000. Port 0 selects a free port.
 	Address  string
 	Hardware Hardware
-	Variant  Variant
-	// TalosVersion is the Talos version. The default is v1.13.9, or v1.12.9 for Until112.
+	// Variant selects the default of TalosVersion.
+	Variant Variant
+	// TalosVersion is the version of the boot medium. The default is v1.13.9, or v1.12.9 for Until112. After the installation, the
+	// node runs the version and the schematic of its installer image.
 	TalosVersion string
+	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.
+	MissingImages []string
 	// Install is the time between the first configuration and the start of apid; 200 ms by default.
 	Install time.Duration
 	// Reboot is the time that a reboot takes; 200 ms by default.
@@ -119,8 +123,8 @@ const (
 // Node is a running simulated node.
 type Node struct {
 	options Options
-	// since114 selects the apply behaviour of Talos 1.14.
-	since114 bool
+	// medium is the release on the boot medium.
+	medium release
 
 	cancel context.CancelFunc
 	ctx    context.Context
@@ -143,6 +147,8 @@ type Node struct {
 	active, persistent configuration
 	// systemDisk is the path of the disk with the installation.
 	systemDisk string
+	// running is the release on the system disk, or else that of the boot medium.
+	running release
 	// epoch counts shutdowns. A start that belongs to an earlier epoch is cancelled.
 	epoch int
 	// life is the context of the current run of apid.
@@ -208,7 +214,7 @@ func Start(options Options) (*Node, error) {
 		options.Logf = func(string, ...any) {}
 	}
 
-	contract, err := config.ParseContractFromVersion(options.TalosVersion)
+	medium, err := newRelease(options.TalosVersion)
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", options.Name, err)
 	}
@@ -217,7 +223,8 @@ func Start(options Options) (*Node, error) {
 
 	n := &Node{
 		options:  options,
-		since114: contract.Greater(config.TalosVersion1_13),
+		medium:   medium,
+		running:  medium,
 		address:  *addr,
 		ctx:      ctx,
 		cancel:   cancel,

@@ -86,6 +86,16 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 		unmet("services", "kubelet not healthy")
 	}
 
+	if !n.kubeletRunsLocked() {
+		unmet("services", "kubelet not running")
+	}
+
+	for _, pod := range n.staticPodsLocked() {
+		if !pod.running {
+			unmet("staticPods", pod.id+" pending")
+		}
+	}
+
 	if !n.clusterUp {
 		unmet("nodeReady", "node status is not available yet")
 	}

@@ -33,10 +33,17 @@ type HandedOut struct {
 	Serial string    `json:"serial"`
 }
 
+// Pulled is an image that a client pulled to the node. System is true for containerd's system namespace.
+type Pulled struct {
+	Name   string
+	System bool
+}
+
 type record struct {
 	mu         sync.Mutex
 	received   []Received
 	identities []HandedOut
+	pulls      []Pulled
 	calls      map[string]int
 }
 
@@ -74,6 +81,21 @@ func (n *Node) Identities() []HandedOut {
 	defer n.record.mu.Unlock()
 
 	return slices.Clone(n.record.identities)
+}
+
+// Pulls returns the successful pulls, in order.
+func (n *Node) Pulls() []Pulled {
+	n.record.mu.Lock()
+	defer n.record.mu.Unlock()
+
+	return slices.Clone(n.record.pulls)
+}
+
+func (r *record) addPull(entry Pulled) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.pulls = append(r.pulls, entry)
 }
 
 func (r *record) addReceived(entry Received) {

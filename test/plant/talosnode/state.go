@@ -22,6 +22,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	timeresource "github.com/siderolabs/talos/pkg/machinery/resources/time"
@@ -59,7 +60,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 	}
 
 	for _, ns := range []resource.Namespace{
-		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName,
+		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName, k8s.NamespaceName,
 	} {
 		if err := namespaces.Register(ctx, ns, "Talos "+ns); err != nil {
 			return nil, err
@@ -73,7 +74,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{},
+		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
 		if err := types.Register(ctx, r); err != nil {
@@ -161,7 +162,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 
 	version := runtime.NewVersion()
 	version.TypedSpec().Name = "Talos"
-	version.TypedSpec().Version = n.options.TalosVersion
+	version.TypedSpec().Version = n.running.version
 
 	hostname := network.NewHostnameStatus(network.NamespaceName, network.HostnameID)
 	hostname.TypedSpec().Hostname = n.hostnameLocked()
@@ -173,6 +174,17 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 
 	if n.fault == FaultTakeover {
 		return out, nil // the other machine has no configuration
+	}
+
+	if n.running.schematic != "" {
+		extension := runtime.NewExtensionStatus(runtime.NamespaceName, "0")
+		extension.TypedSpec().Metadata.Name = "schematic"
+		extension.TypedSpec().Metadata.Version = n.running.schematic
+		out = append(out, extension)
+	}
+
+	for _, pod := range n.staticPodsLocked() {
+		out = append(out, pod.status())
 	}
 
 	if n.active.Provider != nil {

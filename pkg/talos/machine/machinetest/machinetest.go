@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -97,6 +98,8 @@ type Call struct {
 	// Mode and Config are the arguments of OpTry and OpApply.
 	Mode   machine.Mode
 	Config []byte
+	// Image is the argument of OpPull.
+	Image machine.Image
 }
 
 // Node is a simulated node. It is safe for concurrent use. Its methods return the node, so that calls can be chained.
@@ -110,6 +113,7 @@ type Node struct {
 	members  []machine.EtcdMember
 	hasData  bool
 	warnings []string
+	missing  []string
 
 	needsReboot func(running, next []byte) bool
 	before      map[machine.Op]func(context.Context, Call) error
@@ -148,7 +152,8 @@ func (n *Node) SetHardware(hardware maintenance.Hardware) *Node {
 	return n.set(func() { n.hardware = hardware })
 }
 
-// SetStatus sets the result of Status.
+// SetStatus sets the result of Status. If its APIServerImage is empty, Status returns the image in the running configuration of a
+// control plane, unless that image is missing.
 func (n *Node) SetStatus(status machine.Status) *Node { return n.set(func() { n.status = status }) }
 
 // SetConfiguration sets the running configuration.
@@ -162,6 +167,11 @@ func (n *Node) SetEtcd(members ...machine.EtcdMember) *Node {
 		n.members = slices.Clone(members)
 		n.hasData = len(members) > 0
 	})
+}
+
+// SetMissingImages sets the names of the images that do not exist. All other images can be pulled.
+func (n *Node) SetMissingImages(names ...string) *Node {
+	return n.set(func() { n.missing = slices.Clone(names) })
 }
 
 // SetWarnings sets the node's remarks on each configuration.
@@ -235,6 +245,19 @@ func (n *Node) rebootLocked() {
 		n.staged = nil
 	}
 	n.boot++
+}
+
+// apiServerImage returns the image of the API server that the running configuration starts, or "". The caller must hold the lock.
+func (n *Node) apiServerImage() string {
+	config, err := configloader.NewFromBytes(n.config)
+	if err != nil || config.RawV1Alpha1() == nil || !config.Machine().Type().IsControlPlane() {
+		return ""
+	}
+	image := config.Cluster().APIServer().Image()
+	if slices.Contains(n.missing, image) {
+		return ""
+	}
+	return image
 }
 
 // trusts reports whether the node accepts a bundle. The caller must hold the lock.

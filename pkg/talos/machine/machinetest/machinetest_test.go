@@ -67,10 +67,12 @@ func TestDialClassifiesNodes(t *testing.T) {
 
 func TestOperationNeedsRole(t *testing.T) {
 	for role, want := range map[machine.Role]map[machine.Op]bool{
-		machine.RoleReader:   {machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true},
-		machine.RoleOperator: {machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true, machine.OpReboot: true},
+		machine.RoleReader: {machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true},
+		machine.RoleOperator: {
+			machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true, machine.OpReboot: true, machine.OpPull: true,
+		},
 		machine.RoleAdmin: {
-			machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true, machine.OpReboot: true,
+			machine.OpIdentity: true, machine.OpStatus: true, machine.OpEtcdMembers: true, machine.OpReboot: true, machine.OpPull: true,
 			machine.OpConfiguration: true, machine.OpTry: true, machine.OpApply: true, machine.OpBootstrap: true,
 		},
 	} {
@@ -89,6 +91,7 @@ func TestOperationNeedsRole(t *testing.T) {
 			},
 			machine.OpBootstrap: func(ctx context.Context, c machine.Client) error { return c.Bootstrap(ctx) },
 			machine.OpReboot:    func(ctx context.Context, c machine.Client) error { return c.Reboot(ctx) },
+			machine.OpPull:      func(ctx context.Context, c machine.Client) error { return c.PullImage(ctx, machine.Image{}) },
 		} {
 			network := NewNetwork()
 			network.Node(address).SetEtcd(machine.EtcdMember{ID: 1})
@@ -234,4 +237,25 @@ func TestNetworkIsSafeForConcurrentUse(t *testing.T) {
 		})
 	}
 	wait.Wait()
+}
+
+func TestMissingImageIsNeitherPulledNorRun(t *testing.T) {
+	network := NewNetwork()
+	node := network.Node(address).SetMissingImages("api:v2")
+	client := dialed(t, network, machine.RoleOperator)
+	require.NoError(t, client.PullImage(t.Context(), machine.Image{Name: "api:v1", System: true}))
+	assert.Equal(t, machine.Image{Name: "api:v1", System: true}, node.Calls(machine.OpPull)[0].Image)
+	assert.Equal(t, nodeerror.Rejected, nodeerror.ClassOf(client.PullImage(t.Context(), machine.Image{Name: "api:v2"})))
+
+	for _, tc := range []struct{ role, image, want string }{
+		{"controlplane", "api:v1", "api:v1"},
+		{"controlplane", "api:v2", ""},
+		{"worker", "api:v1", ""},
+	} {
+		const config = "version: v1alpha1\nmachine: {type: %s}\ncluster: {apiServer: {image: %q}}"
+		node.SetConfiguration(fmt.Appendf(nil, config, tc.role, tc.image))
+		status, err := client.Status(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, tc.want, status.APIServerImage, tc)
+	}
 }

@@ -83,6 +83,9 @@ func (s *session) Status(ctx context.Context) (status machine.Status, err error)
 	err = s.do(ctx, Call{Op: machine.OpStatus}, func() error {
 		status = s.node.status
 		status.Unmet = slices.Clone(status.Unmet)
+		if status.APIServerImage == "" {
+			status.APIServerImage = s.node.apiServerImage()
+		}
 		return nil
 	})
 	if err != nil {
@@ -170,6 +173,15 @@ func (s *session) Bootstrap(ctx context.Context) error {
 func (s *session) Reboot(ctx context.Context) error {
 	return s.do(ctx, Call{Op: machine.OpReboot}, func() error {
 		s.node.rebootLocked()
+		return nil
+	})
+}
+
+func (s *session) PullImage(ctx context.Context, image machine.Image) error {
+	return s.do(ctx, Call{Op: machine.OpPull, Image: image}, func() error {
+		if slices.Contains(s.node.missing, image.Name) {
+			return s.fail(machine.OpPull, nodeerror.Rejected, "image "+image.Name+" does not exist")
+		}
 		return nil
 	})
 }

@@ -1,0 +1,62 @@
+package machine
+
+import (
+	"context"
+	"regexp"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/client"
+	"google.golang.org/grpc/codes"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+// pullTimeout limits a pull. It is enough for 300 MB at 4 Mbit/s. Up to Talos 1.13, a node that cannot reach the registry, or that
+// the registry refuses, tries again for 20 minutes and reports nothing meanwhile.
+const pullTimeout = 10 * time.Minute
+
+// PullImage uses the call of the machine service, because Talos 1.9 to 1.14 have it. The image service exists only since 1.13.
+func (s *session) PullImage(ctx context.Context, image Image) error {
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	request := &machineapi.ImagePullRequest{Namespace: common.ContainerdNamespace_NS_CRI, Reference: image.Name}
+	if image.System {
+		request.Namespace = common.ContainerdNamespace_NS_SYSTEM
+	}
+	//lint:ignore SA1019 older nodes have only this call
+	_, err := client.FilterMessages(s.machine.ImagePull(ctx, request))
+	if err == nil {
+		return nil
+	}
+
+	// Do not keep the cause, because the URLs in a node's message may contain credentials.
+	failure := &nodeerror.Error{
+		Class:   s.class(ctx, err, errorRules{}),
+		Address: s.address,
+		Op:      string(OpPull),
+		Cause:   nodeerror.CauseOf(ctx, nil),
+	}
+	name := remark.Clean(image.Name)
+	code := client.StatusCode(err)
+	switch {
+	case code == codes.NotFound:
+		failure.Class = nodeerror.Rejected
+		failure.Detail = "image " + name + " does not exist"
+	case code == codes.DeadlineExceeded && s.channel.ReadError() == nil:
+		failure.Class = nodeerror.NodeError
+		failure.Detail = "image " + name + " did not arrive in time: check that the machine can reach the registry and may read the image"
+	default:
+		reason := remark.Scrub(pullNoise.ReplaceAllString(client.Status(err).Message(), ""))
+		if reason == "" {
+			reason = code.String()
+		}
+		failure.Detail = "image " + name + ": " + reason
+	}
+	return failure
+}
+
+// pullNoise matches the parts of a node's message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
+var pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)

@@ -61,13 +61,15 @@ func (n *Node) currentLeaf() *tls.Certificate {
 }
 
 // Trustd simulates the services that control planes provide to other nodes. They sign the apid certificates of workers
-// that have the machine token of the cluster, and they form its etcd. The zero value is ready to use.
+// that have the machine token of the cluster, and they form its etcd. Nodes also find each other through it.
+// The zero value is ready to use.
 type Trustd struct {
-	mu      sync.Mutex
-	signers map[*Node]signer
-	etcds   map[string]*etcd
-	members map[*Node]*etcd
-	lastID  uint64
+	mu        sync.Mutex
+	signers   map[*Node]signer
+	etcds     map[string]*etcd
+	members   map[*Node]*etcd
+	lastID    uint64
+	announced map[*Node]announcement
 	// changed is closed when an etcd or its members change.
 	changed chan struct{}
 }

@@ -8,21 +8,11 @@ import (
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // List lists only etcd's data directory, which is empty on a control plane without an etcd.
 func (a *apidAPI) List(req *machineapi.ListRequest, stream grpc.ServerStreamingServer[machineapi.FileInfo]) error {
-	a.node.record.addCall("List")
-	a.node.delay()
-
-	if !rolesOf(stream.Context()).IncludesAny(role.MakeSet(role.Admin, role.Operator, role.Reader)) {
-		return status.Error(codes.PermissionDenied, "not authorized")
-	}
-
 	root := strings.TrimSuffix(req.GetRoot(), "/")
 
 	entries := a.node.etcdData()

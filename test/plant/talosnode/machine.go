@@ -64,16 +64,33 @@ func (n *Node) apidServerLocked(cfg configuration) (*server, error) {
 		return nil, err
 	}
 
-	return n.newServer(config, &apidAPI{node: n}, apidPolicy), nil
+	router := &router{node: n, ca: ca}
+
+	return n.newServer(config, &apidAPI{node: n}, apidPolicy,
+		grpc.ChainUnaryInterceptor(router.unary), grpc.ChainStreamInterceptor(router.stream)), nil
 }
 
-// policy returns an error if a client may not call a method of the machine API.
+// The prefixes of the methods of the two services.
+const (
+	machineService = "/machine.MachineService/"
+	stateService   = "/cosi.resource.State/"
+)
+
+// policy returns an error if a client may not call a method.
 type policy func(ctx context.Context, method string) error
 
-func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer, allowed policy) *server {
-	const service = "/machine.MachineService/"
+// newServer returns a server. Interceptors in the options run before the check of the policy.
+func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer, allowed policy, options ...grpc.ServerOption) *server {
+	admit := func(ctx context.Context, method string) error {
+		if name, ok := strings.CutPrefix(method, machineService); ok {
+			n.record.addCall(name)
+			n.delay()
+		}
 
-	s := grpc.NewServer(
+		return allowed(ctx, method)
+	}
+
+	s := grpc.NewServer(append(options,
 		grpc.Creds(credentials.NewTLS(config)),
 		grpc.InTapHandle(func(ctx context.Context, info *tap.Info) (context.Context, error) {
 			// This runs before the server reads the request.
@@ -83,22 +100,21 @@ func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer
 
 			return ctx, nil
 		}),
-		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-			method, ok := strings.CutPrefix(info.FullMethod, service)
-			if !ok {
-				return handler(ctx, req)
-			}
-
-			n.record.addCall(method)
-			n.delay()
-
-			if err := allowed(ctx, method); err != nil {
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			if err := admit(ctx, info.FullMethod); err != nil {
 				return nil, err
 			}
 
 			return n.change(ctx, req, handler)
 		}),
-	)
+		grpc.ChainStreamInterceptor(func(api any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+			if err := admit(stream.Context(), info.FullMethod); err != nil {
+				return err
+			}
+
+			return handler(api, stream)
+		}),
+	)...)
 
 	machineapi.RegisterMachineServiceServer(s, api)
 	cosiv1alpha1.RegisterStateServer(s, &n.states)
@@ -109,34 +125,32 @@ func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer
 }
 
 func (n *Node) maintenancePolicy(_ context.Context, method string) error {
-	if !n.release().since(13) {
-		if method == "ApplyConfiguration" {
-			return nil
-		}
-
+	switch {
+	case method == machineapi.MachineService_ApplyConfiguration_FullMethodName:
+		return nil
+	case n.release().since(13) || strings.HasPrefix(method, stateService):
+		return authorize(role.MakeSet(role.Reader), method)
+	default:
 		return status.Error(codes.Unimplemented, "API is not implemented in maintenance mode")
 	}
-
-	switch method {
-	case "Reboot", "Reset", "Shutdown", "Upgrade", "MetaWrite", "MetaDelete", "Bootstrap", "Kubeconfig":
-		return status.Error(codes.PermissionDenied, "not authorized")
-	}
-
-	return nil
 }
 
-// apidPolicy requires the role that a method needs.
-func apidPolicy(ctx context.Context, method string) error {
-	needed := role.MakeSet(role.Admin)
+func apidPolicy(ctx context.Context, method string) error { return authorize(rolesOf(ctx), method) }
+
+// authorize requires one of the roles that may call a method.
+func authorize(roles role.Set, method string) error {
+	allowed := role.MakeSet(role.Admin)
 
 	switch method {
-	case "Version", "EtcdMemberList", "EtcdStatus":
-		needed = role.MakeSet(role.Admin, role.Operator, role.Reader)
-	case "Reboot", "ImagePull":
-		needed = role.MakeSet(role.Admin, role.Operator)
+	case machineService + "Version", machineService + "List", stateService + "Get", stateService + "List", stateService + "Watch":
+		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader)
+	case machineService + "EtcdMemberList", machineService + "EtcdStatus":
+		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader, role.EtcdBackup)
+	case machineService + "Reboot", machineService + "ImagePull":
+		allowed = role.MakeSet(role.Admin, role.Operator)
 	}
 
-	if !rolesOf(ctx).IncludesAny(needed) {
+	if !roles.IncludesAny(allowed) {
 		return status.Error(codes.PermissionDenied, "not authorized")
 	}
 

@@ -235,6 +235,7 @@ func Start(options Options) (*Node, error) {
 		endLife:  func() {},
 	}
 
+	n.states.refresh = n.rebuildState
 	n.states.absent.Store(int64(options.NoSMBIOSReads))
 
 	if err := n.start(); err != nil {
@@ -281,6 +282,7 @@ func (n *Node) Close() {
 	n.wait.Wait()
 
 	n.options.Trustd.leave(n)
+	n.options.Trustd.withdraw(n)
 }
 
 // Name returns the node's name.

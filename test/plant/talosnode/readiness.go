@@ -105,7 +105,7 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 	return out
 }
 
-// Hostname returns the configured host name, or one that is derived from the hardware and never changes.
+// Hostname returns the configured host name without its domain, or one that is derived from the hardware and never changes.
 func (n *Node) Hostname() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -114,16 +114,36 @@ func (n *Node) Hostname() string {
 }
 
 func (n *Node) hostnameLocked() string {
+	hostname, _, _ := strings.Cut(n.fullHostnameLocked(), ".")
+
+	return hostname
+}
+
+func (n *Node) fullHostnameLocked() string {
 	if n.active.Provider != nil {
 		if cfg := n.active.NetworkHostnameConfig(); cfg != nil && cfg.Hostname() != "" {
 			return cfg.Hostname()
 		}
 	}
 
+	id := n.nodeID()
+
+	return "talos-" + id[:3] + "-" + id[3:6]
+}
+
+// nodeNameLocked returns the name of the Kubernetes Node of a configured node.
+func (n *Node) nodeNameLocked() string {
+	if n.active.Machine().Kubelet().RegisterWithFQDN() {
+		return strings.ToLower(n.fullHostnameLocked())
+	}
+
+	return strings.ToLower(n.hostnameLocked())
+}
+
+// nodeID returns an id that is derived from the hardware.
+func (n *Node) nodeID() string {
 	sum := fnv.New64a()
 	sum.Write([]byte(n.options.Hardware.UUID + n.options.Hardware.Serial + n.options.Name))
 
-	text := strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum.Sum(nil)))
-
-	return "talos-" + text[:3] + "-" + text[3:6]
+	return strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(sum.Sum(nil)))
 }

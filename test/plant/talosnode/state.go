@@ -2,9 +2,10 @@ package talosnode
 
 import (
 	"context"
-	"fmt"
 	"net"
+	"path"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	talosmeta "github.com/siderolabs/talos/pkg/machinery/meta"
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
@@ -35,6 +37,8 @@ import (
 // rebuildStateLocked creates the node's resources from its hardware and stage. It replaces the old resources in one
 // step, so that readers see a consistent state.
 func (n *Node) rebuildStateLocked() error {
+	n.announceLocked()
+
 	st, err := n.newStateLocked()
 	if err != nil {
 		return err
@@ -50,6 +54,13 @@ func (n *Node) rebuildStateLocked() error {
 	return nil
 }
 
+func (n *Node) rebuildState() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	return n.rebuildStateLocked()
+}
+
 func (n *Node) newStateLocked() (state.State, error) {
 	ctx := context.Background()
 	st := state.WrapCore(namespaced.NewState(inmem.Build))
@@ -61,6 +72,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, ns := range []resource.Namespace{
 		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName, k8s.NamespaceName,
+		cluster.NamespaceName,
 	} {
 		if err := namespaces.Register(ctx, ns, "Talos "+ns); err != nil {
 			return nil, err
@@ -74,7 +86,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
+		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
 		if err := types.Register(ctx, r); err != nil {
@@ -145,8 +157,8 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, link)
 	}
 
-	for i, d := range hw.Disks {
-		disk := block.NewDisk(block.NamespaceName, diskID(i))
+	for _, d := range hw.Disks {
+		disk := block.NewDisk(block.NamespaceName, path.Base(d.Path))
 		disk.TypedSpec().DevPath = d.Path
 		disk.TypedSpec().SetSize(d.SizeBytes)
 		disk.TypedSpec().Model = d.Model
@@ -165,7 +177,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	version.TypedSpec().Version = n.running.version
 
 	hostname := network.NewHostnameStatus(network.NamespaceName, network.HostnameID)
-	hostname.TypedSpec().Hostname = n.hostnameLocked()
+	hostname.TypedSpec().Hostname, hostname.TypedSpec().Domainname, _ = strings.Cut(n.fullHostnameLocked(), ".")
 
 	clock := timeresource.NewStatus()
 	clock.TypedSpec().Synced = n.fault != FaultNoTime
@@ -188,24 +200,29 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	}
 
 	if n.active.Provider != nil {
-		out = append(out, talosconfig.NewMachineConfig(n.active.Provider))
+		machineType := talosconfig.NewMachineType()
+		machineType.SetMachineType(n.active.Machine().Type())
+
+		nodeName := k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID)
+		nodeName.TypedSpec().Nodename = n.nodeNameLocked()
+
+		out = append(out, talosconfig.NewMachineConfig(n.active.Provider), machineType, nodeName)
+		out = append(out, n.membersLocked()...)
 	}
 
 	if n.persistent.Provider != nil {
 		out = append(out, talosconfig.NewMachineConfigWithID(n.persistent.Provider, talosconfig.PersistentID))
 	}
 
-	if i := slices.IndexFunc(hw.Disks, func(d Disk) bool { return d.Path == n.systemDisk }); i >= 0 {
+	if slices.ContainsFunc(hw.Disks, func(d Disk) bool { return d.Path == n.systemDisk }) {
 		disk := block.NewSystemDisk(block.NamespaceName, block.SystemDiskID)
 		disk.TypedSpec().DevPath = n.systemDisk
-		disk.TypedSpec().DiskID = diskID(i)
+		disk.TypedSpec().DiskID = path.Base(n.systemDisk)
 		out = append(out, disk)
 	}
 
 	return out, nil
 }
-
-func diskID(i int) string { return fmt.Sprintf("disk%d", i) }
 
 // accessRule returns the access rules for resources: all clients may read types that are not sensitive, only
 // administrators may read sensitive types, and no client may write.
@@ -259,7 +276,7 @@ func (n *Node) recordIdentityRead(ctx context.Context, st state.State) {
 	n.record.addIdentity(entry)
 }
 
-// stateSwitch is a COSI state service whose state can be replaced.
+// stateSwitch is a COSI state service whose state can be replaced. A watch does not see later states.
 type stateSwitch struct {
 	cosiv1alpha1.UnimplementedStateServer
 
@@ -268,6 +285,19 @@ type stateSwitch struct {
 	served atomic.Pointer[cosiserver.State]
 	// absent is the number of further readings that find no system information.
 	absent atomic.Int64
+	// refresh replaces the state with the current one.
+	refresh func() error
+}
+
+// current returns the state for a reading of a type. Members change without an event on this node, so they need a new state.
+func (s *stateSwitch) current(resourceType string) (*cosiserver.State, error) {
+	if resourceType == cluster.MemberType {
+		if err := s.refresh(); err != nil {
+			return nil, err
+		}
+	}
+
+	return s.served.Load(), nil
 }
 
 func (s *stateSwitch) set(inner state.State, filtered state.CoreState) {
@@ -280,11 +310,21 @@ func (s *stateSwitch) Get(ctx context.Context, req *cosiv1alpha1.GetRequest) (*c
 		return nil, status.Error(codes.NotFound, "resource doesn't exist")
 	}
 
-	return s.served.Load().Get(ctx, req)
+	served, err := s.current(req.GetType())
+	if err != nil {
+		return nil, err
+	}
+
+	return served.Get(ctx, req)
 }
 
 func (s *stateSwitch) List(req *cosiv1alpha1.ListRequest, srv cosiv1alpha1.State_ListServer) error {
-	return s.served.Load().List(req, srv)
+	served, err := s.current(req.GetType())
+	if err != nil {
+		return err
+	}
+
+	return served.List(req, srv)
 }
 
 func (s *stateSwitch) Create(ctx context.Context, req *cosiv1alpha1.CreateRequest) (*cosiv1alpha1.CreateResponse, error) {

@@ -37,6 +37,7 @@ func Swap(a, b *Node) error {
 			return fmt.Errorf("node %s: %w", n.options.Name, err)
 		}
 
+		n.announceLocked()
 		n.logf("has the address %s now", &n.address)
 	}
 

@@ -7,12 +7,13 @@ func IsApproved(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved
 }
 
-// ChangedAcceptance returns the paths of the changed fields in which an approver accepts a risk: the fingerprint and shared hardware.
+// ChangedAcceptance returns the paths of the changed fields in which an approver accepts a risk: fingerprint, shared hardware and drift.
 func ChangedAcceptance(stored, spec *TalosMachineSpec) []string {
 	return changedPaths([]comparedField{
 		{"spec.acceptedFingerprint", stored.AcceptedFingerprint == spec.AcceptedFingerprint},
 		{"spec.acceptUnverifiedFingerprint", stored.AcceptUnverifiedFingerprint == spec.AcceptUnverifiedFingerprint},
 		{"spec.acceptSharedHardware", stored.AcceptSharedHardware == spec.AcceptSharedHardware},
+		{"spec.acceptedDrift", stored.AcceptedDrift == spec.AcceptedDrift},
 	})
 }
 

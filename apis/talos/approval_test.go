@@ -37,7 +37,7 @@ func TestApprovalCoversEveryFieldThatIsNotExempt(t *testing.T) {
 		Install:                     &MachineInstall{Disk: "x"},
 		DiskRoles:                   []DiskRole{{Role: "x"}},
 		Network:                     &MachineNetwork{Hostname: "x"},
-		ConfigPatches:               []string{"x"},
+		ConfigPatches:               []ConfigPatch{{Inline: "x"}},
 		AcceptedFingerprint:         "x",
 		AcceptUnverifiedFingerprint: true,
 		AcceptSharedHardware:        true,
@@ -65,7 +65,7 @@ func TestApprovalCoversEveryFieldThatIsNotExempt(t *testing.T) {
 		}
 	}
 	assert.Empty(t, ChangedApproval(&full, full.DeepCopy()))
-	assert.Empty(t, ChangedApproval(&TalosMachineSpec{}, &TalosMachineSpec{DiskRoles: []DiskRole{}, ConfigPatches: []string{}}))
+	assert.Empty(t, ChangedApproval(&TalosMachineSpec{}, &TalosMachineSpec{DiskRoles: []DiskRole{}, ConfigPatches: []ConfigPatch{}}))
 }
 
 func TestOnlyTrueIsApproved(t *testing.T) {

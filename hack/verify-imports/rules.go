@@ -71,6 +71,7 @@ func rules() []rule {
 			imports: []string{"pkg/talos/identity", "pkg/talos/internal", "pkg/talos/maintenance", "pkg/talos/nodeerror"},
 		},
 		{path: "pkg/talos/nodeerror"},
+		{path: "pkg/talos/setting", imports: []string{"pkg/talos/internal/plainyaml"}},
 
 		// Side by side, and never one from another: what the registry needs
 		// live it asks through interfaces of its own.

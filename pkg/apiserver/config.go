@@ -88,6 +88,8 @@ type Server struct {
 	HostClient    kubernetes.Interface
 	HostInformers kubeinformers.SharedInformerFactory
 
+	// bundles reads the Secrets of TalosClusters.
+	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
 }
@@ -141,11 +143,7 @@ func New(settings Settings) (*Server, error) {
 	}
 	generic.ShutdownTimeout = connectionsTimeout
 	server.Generic = generic
-	bundles, err := bundle.NewStore(server.HostClient.CoreV1(), settings.Namespace)
-	if err != nil {
-		return nil, err
-	}
-	configurations := configuration.NewReader(server.Client.TalosV1alpha1(), bundles, settings.DialMachine)
+	configurations := configuration.NewReader(server.Client.TalosV1alpha1(), server.bundles, settings.DialMachine)
 	catalogue := channels.NewReader(server.HostClient.CoreV1(), server.Client.PhysicalV1alpha1(), settings.Probes)
 	runtimes := tags.NewRuntimes(server.HostClient.CoreV1(), settings.Runtimes)
 	err = InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, catalogue, configurations, runtimes)
@@ -166,6 +164,9 @@ func (s *Server) connectHost(settings Settings, config *genericapiserver.Recomme
 	}
 	config.ClientConfig = settings.Host
 	config.SharedInformerFactory = kubeinformers.NewSharedInformerFactory(client, 0)
+	if s.bundles, err = bundle.NewStore(client.CoreV1(), settings.Namespace); err != nil {
+		return err
+	}
 	s.HostClient = client
 	s.HostInformers = config.SharedInformerFactory
 	if slices.Contains(settings.Recommended.Admission.DisablePlugins, mutatingadmissionpolicy.PluginName) {
@@ -228,7 +229,9 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {
 			return nil, err
 		}
-		initializers := []admission.PluginInitializer{initializer.New(server.Informers, server.Client, uncached, identity)}
+		initializers := []admission.PluginInitializer{
+			initializer.New(server.Informers, server.Client, uncached, identity), initializer.ClusterSecrets{Store: server.bundles},
+		}
 		if settings.LoopbackMachines {
 			initializers = append(initializers, initializer.LoopbackMachines{})
 		}

@@ -26,7 +26,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
-	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
 // EventSource is the source component of fieldplane's Events.
@@ -76,10 +75,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 	}))
 	recorder := broadcaster.NewRecorder(NewScheme(), corev1.EventSource{Component: EventSource})
 
-	deps, err := s.controllerDependencies(settings, recorder)
-	if err != nil {
-		return err
-	}
+	deps := s.controllerDependencies(settings, recorder)
 	deps.RequestInformers()
 
 	plant := newPlantMetrics(s.Informers, settings.Clock.Now)
@@ -137,7 +133,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 	})
 }
 
-func (s *Server) controllerDependencies(settings ControllerSettings, recorder record.EventRecorder) (controllers.Dependencies, error) {
+func (s *Server) controllerDependencies(settings ControllerSettings, recorder record.EventRecorder) controllers.Dependencies {
 	ownObjects := func(label string) kubeinformers.SharedInformerFactory {
 		selection := kubeinformers.WithTweakListOptions(settings.Installation.selectOwn(label))
 		return kubeinformers.NewSharedInformerFactoryWithOptions(s.HostClient, 0, selection)
@@ -150,7 +146,6 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 		}
 		return pki.EnsureNamespaceCertificate(ctx, s.HostClient.CoreV1(), settings.Authority, settings.Clock, namespace)
 	}
-	bundles, err := bundle.NewStore(s.HostClient.CoreV1(), settings.Namespace)
 	return controllers.Dependencies{
 		Client:           s.Client,
 		Informers:        s.Informers,
@@ -168,12 +163,12 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,
 		},
-		Bundles:     bundles,
+		Bundles:     s.bundles,
 		Recorder:    recorder,
 		HoldMetrics: unit.NewMetrics(settings.Metrics),
 		Clock:       settings.Clock,
 		NewID:       func() string { return string(uuid.NewUUID()) },
-	}, err
+	}
 }
 
 // controllerRun runs the controllers until they are stopped.

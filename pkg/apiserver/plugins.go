@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/discoveryranges"
 	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
 	"github.com/fieldplane/fieldplane/pkg/admission/machineapproval"
+	"github.com/fieldplane/fieldplane/pkg/admission/machineconfig"
 	"github.com/fieldplane/fieldplane/pkg/admission/machineendpoint"
 	"github.com/fieldplane/fieldplane/pkg/admission/memoryguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/scanpermission"
@@ -44,6 +45,7 @@ func OwnAdmissionPlugins() []string {
 		scanpermission.PluginName,
 		machineapproval.PluginName,
 		machineendpoint.PluginName,
+		machineconfig.PluginName,
 		deleteguard.PluginName,
 		statuswriters.PluginName,
 		unitguard.PluginName,
@@ -59,6 +61,7 @@ func RegisterAdmissionPlugins(plugins *admission.Plugins) {
 	scanpermission.Register(plugins)
 	machineapproval.Register(plugins)
 	machineendpoint.Register(plugins)
+	machineconfig.Register(plugins)
 	deleteguard.Register(plugins)
 	statuswriters.Register(plugins)
 	unitguard.Register(plugins)

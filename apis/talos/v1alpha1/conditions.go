@@ -22,7 +22,7 @@ const (
 	ConditionRendered = "Rendered"
 	// ConditionConfigured is True when the machine took its configuration. Otherwise the reason names the problem.
 	ConditionConfigured = "Configured"
-	// ConditionUpToDate is True when the machine has the configuration that the server renders for it now.
+	// ConditionUpToDate is True when the machine runs the configuration that the server renders for it now, and the versions in it.
 	ConditionUpToDate = "UpToDate"
 	// ConditionDrifted is True when the machine runs another configuration than the server sent.
 	ConditionDrifted = "Drifted"

@@ -102,6 +102,12 @@ const (
 	ReasonWaitingForHealth = "WaitingForHealth"
 	ReasonUpdating         = "Updating"
 	ReasonRebooting        = "Rebooting"
+	ReasonNotObserved      = "NotObserved"
+	ReasonDriftNotAccepted = "DriftNotAccepted"
+	ReasonNetworkChanged   = "NetworkChanged"
+	ReasonImagePullFailed  = "ImagePullFailed"
+	ReasonQuorumAtRisk     = "QuorumAtRisk"
+	ReasonTalosDiffers     = "TalosDiffers"
 )
 
 // Reasons of Drifted and RebootRequired of a TalosMachine.

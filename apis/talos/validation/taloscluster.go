@@ -59,6 +59,7 @@ func validateClusterName(cluster *talos.TalosCluster) field.ErrorList {
 
 func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.ErrorList {
 	errs := validateControlPlaneEndpoint(path.Child("controlPlaneEndpoint"), spec.ControlPlaneEndpoint)
+	errs = append(errs, validateClusterPatches(spec.ConfigPatches, path.Child("configPatches"))...)
 
 	for _, text := range []struct {
 		field, value string

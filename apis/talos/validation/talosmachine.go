@@ -90,6 +90,7 @@ func validateMachineSpec(spec *talos.TalosMachineSpec, path *field.Path) field.E
 		errs = append(errs, validateDiskRole(&spec.DiskRoles[i], path.Child("diskRoles").Index(i))...)
 	}
 	errs = append(errs, validateNetwork(spec.Network, path.Child("network"))...)
+	errs = append(errs, validateMachinePatches(spec.ConfigPatches, path.Child("configPatches"))...)
 
 	if print := spec.AcceptedFingerprint; print != "" {
 		if raw, err := base64.StdEncoding.DecodeString(print); err != nil || len(raw) != 32 {

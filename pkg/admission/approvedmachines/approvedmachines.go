@@ -1,4 +1,5 @@
-// Package approvedmachines lists the approved machines of a TalosCluster for admission plugins.
+// Package approvedmachines lists the approved machines of a TalosCluster for admission plugins, and converts objects to
+// the same version.
 package approvedmachines
 
 import (
@@ -17,17 +18,12 @@ import (
 // ListNames returns the names of a cluster's approved machines, sorted.
 func ListNames(ctx context.Context, client versioned.Interface, namespace, cluster string) ([]string, error) {
 	machines, err := List(ctx, client, namespace, cluster)
-	return Names(machines), err
-}
-
-// Names returns the names of machines, sorted.
-func Names(machines []*v1alpha1.TalosMachine) []string {
 	var names []string
 	for _, machine := range machines {
 		names = append(names, machine.Name)
 	}
 	slices.Sort(names)
-	return names
+	return names, err
 }
 
 // List returns a cluster's approved machines. It reads them live, because an informer could lack the latest approval.

@@ -1,5 +1,5 @@
-// Package discoveryranges refuses ranges for the discovery of machines and devices that are too large or not IPv4, addresses
-// on the server's own host or link, and configuration patches and versions that cannot be rendered.
+// Package discoveryranges refuses ranges for the discovery of machines and devices that are too large or not IPv4, and addresses
+// on the server's own host or link.
 package discoveryranges
 
 import (
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,7 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // PluginName is the name under which the plugin is registered.
@@ -86,9 +84,6 @@ func (r *Ranges) Validate(_ context.Context, a admission.Attributes, _ admission
 		if !equality.Semantic.DeepEqual(stored.Spec.Discovery, cluster.Spec.Discovery) {
 			errs = r.validateRanges(field.NewPath("spec", "discovery"), cluster.Spec.Discovery.Addresses, cluster.Spec.Discovery.Cidrs)
 		}
-		errs = append(errs, validateVersions(&stored.Spec, &cluster.Spec)...)
-		errs = append(errs, validatePatches(stored.Spec.ConfigPatches, cluster.Spec.ConfigPatches)...)
-		errs = append(errs, validateUniqueValues(stored.Spec.ConfigPatches, cluster.Spec.ConfigPatches)...)
 	case talos.Resource("talosmachines"):
 		machine, ok := a.GetObject().(*talos.TalosMachine)
 		if !ok {
@@ -100,7 +95,6 @@ func (r *Ranges) Validate(_ context.Context, a admission.Attributes, _ admission
 		}
 		kind = talos.Kind("TalosMachine")
 		name = machine.Name
-		errs = validatePatches(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
 		if stored.Spec.Endpoint != machine.Spec.Endpoint {
 			errs = append(errs, r.validateRemote(field.NewPath("spec", "endpoint"), machine.Spec.Endpoint)...)
 		}
@@ -173,47 +167,4 @@ func (r *Ranges) validateRemote(path *field.Path, text string) field.ErrorList {
 		return field.ErrorList{field.Invalid(path, text, rule)}
 	}
 	return nil
-}
-
-// validateVersions checks that the Talos and Kubernetes versions of a new cluster are compatible. The plugin MachineApproval checks
-// upgrades, because they depend on the versions that the machines run.
-func validateVersions(stored, wanted *talos.TalosClusterSpec) field.ErrorList {
-	if stored.TalosVersion == wanted.TalosVersion { // The field is immutable, so this is an update.
-		return nil
-	}
-	if err := render.ValidateVersions(wanted.TalosVersion, wanted.InstallImage, wanted.KubernetesVersion); err != nil {
-		return field.ErrorList{field.Invalid(field.NewPath("spec", "kubernetesVersion"), wanted.KubernetesVersion, err.Error())}
-	}
-	return nil
-}
-
-// validatePatches checks each new configuration patch. The error does not contain the patch, because it may contain
-// secrets, for example the password of a registry.
-func validatePatches(stored, wanted []string) field.ErrorList {
-	var errs field.ErrorList
-	for i, patch := range wanted {
-		if slices.Contains(stored, patch) {
-			continue
-		}
-		if err := render.ValidatePatch([]byte(patch)); err != nil {
-			errs = append(errs, field.Invalid(field.NewPath("spec", "configPatches").Index(i), field.OmitValueType{}, err.Error()))
-		}
-	}
-	return errs
-}
-
-// validateUniqueValues checks that no new patch gives all machines of the cluster the same host name or address.
-func validateUniqueValues(stored, wanted []string) field.ErrorList {
-	var errs field.ErrorList
-	for i, patch := range wanted {
-		path := field.NewPath("spec", "configPatches").Index(i)
-		if slices.Contains(stored, patch) {
-			continue
-		}
-		for _, claim := range render.PatchClaims(path.String(), patch) {
-			errs = append(errs, field.Invalid(path, claim.Value, fmt.Sprintf(
-				"must not set the %s for all machines of the cluster; set spec.network of each TalosMachine", claim.What)))
-		}
-	}
-	return errs
 }

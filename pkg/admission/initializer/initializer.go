@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
 // WantsFieldplaneInformers is implemented by plugins that need informers of fieldplane kinds. Informers may be outdated:
@@ -54,6 +55,22 @@ type LoopbackMachines struct{}
 func (LoopbackMachines) Initialize(plugin admission.Interface) {
 	if wants, ok := plugin.(WantsLoopbackMachines); ok {
 		wants.AllowLoopbackMachines()
+	}
+}
+
+// WantsClusterSecrets is implemented by plugins that read the Secrets of TalosClusters.
+type WantsClusterSecrets interface {
+	SetClusterSecrets(*bundle.Store)
+	admission.InitializationValidator
+}
+
+// ClusterSecrets is an initializer that gives plugins the Secrets of TalosClusters.
+type ClusterSecrets struct{ Store *bundle.Store }
+
+// Initialize implements admission.PluginInitializer.
+func (s ClusterSecrets) Initialize(plugin admission.Interface) {
+	if wants, ok := plugin.(WantsClusterSecrets); ok {
+		wants.SetClusterSecrets(s.Store)
 	}
 }
 

@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -118,7 +116,11 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		}
 	}
 
-	action := classify(stored, machine, a.GetSubresource())
+	otherPatches, err := p.selectsOtherPatches(ctx, stored, machine)
+	if err != nil {
+		return err
+	}
+	action := classify(stored, machine, a.GetSubresource(), otherPatches)
 	if action.kind == nothing {
 		return nil
 	}
@@ -144,9 +146,6 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware &&
 		(action.kind == approving || action.kind == altering && stored.Spec.AcceptSharedHardware) {
 		return refuse(shared + "; check which machine it is, then approve it with spec.acceptSharedHardware: true")
-	}
-	if err := p.requireUnique(ctx, a, stored, machine, action); err != nil {
-		return err
 	}
 	if action.kind != approving || a.IsDryRun() {
 		return nil
@@ -215,8 +214,8 @@ func (a specChange) String() string {
 	}
 }
 
-// classify returns the kind of a write. stored is nil for a new machine.
-func classify(stored, machine *talos.TalosMachine, subresource string) specChange {
+// classify returns the kind of a write. stored is nil for a new machine. otherPatches is the result of selectsOtherPatches.
+func classify(stored, machine *talos.TalosMachine, subresource string, otherPatches bool) specChange {
 	if stored == nil {
 		stored = &talos.TalosMachine{}
 	}
@@ -235,14 +234,10 @@ func classify(stored, machine *talos.TalosMachine, subresource string) specChang
 		if stored.Spec.Endpoint != machine.Spec.Endpoint && !configured(stored) {
 			fields = append(fields, "spec.endpoint")
 		}
-		// NoExecute immediately ends the runtimes and probes on the node.
-		// The taint out-of-service declares that all pods of a lost node have ended, regardless of its effect.
-		for _, taint := range machine.Spec.NodeTaints {
-			if (taint.Effect == talos.TaintNoExecute || taint.Key == corev1.TaintNodeOutOfService) &&
-				!slices.Contains(stored.Spec.NodeTaints, taint) {
-				fields = append(fields, fmt.Sprintf("spec.nodeTaints (%s:%s)", taint.Key, taint.Effect))
-			}
+		if otherPatches {
+			fields = append(fields, "labels that select patches")
 		}
+		fields = append(fields, guardedNodeChanges(&stored.Spec, &machine.Spec)...)
 		if len(fields) > 0 {
 			return specChange{kind: altering, fields: fields}
 		}

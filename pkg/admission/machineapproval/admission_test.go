@@ -61,7 +61,7 @@ func approved() *talos.TalosMachine {
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
 	machine.Spec.DiskRoles = []talos.DiskRole{{Role: "data", MinSize: "10GiB"}}
 	machine.Spec.Network = &talos.MachineNetwork{Hostname: "w1", Links: []talos.MachineLinkConfig{{PermanentMAC: "b4:45:06:aa:00:02"}}}
-	machine.Spec.ConfigPatches = []string{"machine: {}"}
+	machine.Spec.ConfigPatches = []talos.ConfigPatch{{Inline: "machine: {}"}}
 	machine.Spec.NodeLabels = map[string]string{"zone": "a"}
 	return machine
 }
@@ -165,12 +165,16 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), altering("spec.network")},
 		{"network taken from an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Network = nil }),
 			altering("spec.network")},
-		{"patches of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []string{"cluster: {}"} }),
+		{"patches of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
 			altering("spec.configPatches")},
 		{
 			"order of the patches of an approved machine",
-			with(approved(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []string{"a: 1", "b: 1"} }),
-			spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []string{"b: 1", "a: 1"} }), altering("spec.configPatches"),
+			with(approved(), func(s *talos.TalosMachineSpec) {
+				s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}}
+			}),
+			spec(func(s *talos.TalosMachineSpec) {
+				s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
+			}), altering("spec.configPatches"),
 		},
 		{"fingerprint of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "x" }),
 			altering("spec.acceptedFingerprint")},
@@ -210,7 +214,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"endpoint of a rejected machine", rejected("spare"),
 			with(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
 		{"patches of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []string{"cluster: {}"} }), ""},
+			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), ""},
 
 		{"fingerprint of a pending machine", pending(), accepting("a"), accepted},
 		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), accepted},

@@ -8,14 +8,11 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster affects the configuration
@@ -51,13 +48,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		}
 	}()
 
-	machines, err := approvedmachines.List(ctx, p.client, a.GetNamespace(), cluster.Name)
-	approved := approvedmachines.Names(machines)
-	if err == nil && stored != nil && stored.Spec.KubernetesVersion != cluster.Spec.KubernetesVersion {
-		if err := validateUpgrade(stored, cluster, machines); err != nil {
-			return err
-		}
-	}
+	approved, err := approvedmachines.ListNames(ctx, p.client, a.GetNamespace(), cluster.Name)
 	switch {
 	case err != nil:
 		return apierrors.NewServiceUnavailable(
@@ -83,17 +74,6 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		return nil
 	}
 	return refusal
-}
-
-// validateUpgrade checks that the machines of a cluster support its new Kubernetes version.
-func validateUpgrade(stored, cluster *talos.TalosCluster, machines []*v1alpha1.TalosMachine) error {
-	spec := &v1alpha1.TalosClusterSpec{TalosVersion: cluster.Spec.TalosVersion, InstallImage: cluster.Spec.InstallImage}
-	if err := render.ValidateUpgrade(stored.Spec.KubernetesVersion, cluster.Spec.KubernetesVersion, spec, machines); err != nil {
-		return apierrors.NewInvalid(talos.Kind("TalosCluster"), cluster.Name, field.ErrorList{
-			field.Invalid(field.NewPath("spec", "kubernetesVersion"), cluster.Spec.KubernetesVersion, err.Error()),
-		})
-	}
-	return nil
 }
 
 // changedFields returns the changed fields that affect the configuration of machines. secretsRef and talosVersion also

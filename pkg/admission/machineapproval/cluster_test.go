@@ -37,7 +37,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 			TalosVersion:         "v1.13",
 			KubernetesVersion:    "v1.36.1",
 			InstallImage:         "installer:v1",
-			ConfigPatches:        []string{"a: 1", "b: 1"},
+			ConfigPatches:        []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}},
 		}}
 		change(&cluster.Spec)
 		return cluster
@@ -60,7 +60,9 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 		{"Kubernetes version", same, cluster(func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36.2" }),
 			"change spec.kubernetesVersion of"},
 		{"installer image", same, cluster(func(s *talos.TalosClusterSpec) { s.InstallImage = "" }), "change spec.installImage of"},
-		{"order of the patches", same, cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = []string{"b: 1", "a: 1"} }),
+		{"order of the patches", same, cluster(func(s *talos.TalosClusterSpec) {
+			s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
+		}),
 			"change spec.configPatches of"},
 		{"patches removed", same, cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = nil }), "change spec.configPatches of"},
 		{"two fields", same, cluster(func(s *talos.TalosClusterSpec) {
@@ -174,7 +176,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 func TestSimultaneousClusterChangeAndApprovalConflict(t *testing.T) {
 	before := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: "site-a"}}
 	after := before.DeepCopy()
-	after.Spec.ConfigPatches = []string{"machine: {}"}
+	after.Spec.ConfigPatches = []talos.ConfigPatch{{Inline: "machine: {}"}}
 
 	for _, tc := range []struct {
 		name string

@@ -437,7 +437,7 @@ func TestApproveAccepts(t *testing.T) {
 		{name: "stored install disk, other stored values are shown",
 			edit: func(m *v1alpha1.TalosMachine) {
 				m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sdb", Wipe: true}
-				m.Spec.ConfigPatches = []string{"machine:\n  sysctls: {secret: hunter2}\n"}
+				m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  sysctls: {secret: hunter2}\n"}}
 			},
 			args: []string{"approve", "machine", plugintest.UUID, "--role", "worker", "-y"},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
@@ -805,7 +805,7 @@ func TestChangedClusterStopsApproval(t *testing.T) {
 			return true, nil, err
 		}
 		changed := stored.DeepCopyObject().(*v1alpha1.TalosCluster)
-		changed.Spec.ConfigPatches = []string{"machine: {sysctls: {a: b}}"}
+		changed.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}}
 		return true, changed, nil
 	})
 	s.Run(t, plugintest.ApprovalArgs("--yes")...).WantRefused(t,

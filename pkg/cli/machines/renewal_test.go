@@ -210,7 +210,7 @@ func TestFailedRenewalIsReported(t *testing.T) {
 		{
 			name:    "spec changed by another user",
 			fails:   map[int]error{2: conflict},
-			changes: func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []string{"machine: {}"} },
+			changes: func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {}"}} },
 			want:    []string{"un-approve at 4711", "approve at 9"},
 			what:    "was withdrawn, but the new one failed: the machine changed after it was shown",
 		},

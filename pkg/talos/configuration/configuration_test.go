@@ -161,7 +161,9 @@ func TestRenderedConfigurationHasNoSecrets(t *testing.T) {
 			[]string{"BundleInvalid"}},
 		{
 			"patch that contradicts the approval",
-			func(p *plant) { p.cluster.Spec.ConfigPatches = []string{"machine:\n  install:\n    wipe: true\n"} }, apierrors.IsConflict,
+			func(p *plant) {
+				p.cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  install:\n    wipe: true\n"}}
+			}, apierrors.IsConflict,
 			[]string{"render: ", "spec.configPatches[0]"},
 		},
 		{"machine missing", func(p *plant) { p.machine.Name = other }, apierrors.IsNotFound, nil},
@@ -203,10 +205,10 @@ func TestDifferenceToRunningConfiguration(t *testing.T) {
 		says   []string
 	}{
 		{"none", func(*plant) {}, nil, nil},
-		{"patch that is not applied yet", func(p *plant) { p.cluster.Spec.ConfigPatches = []string{patch} }, nil,
+		{"patch that is not applied yet", func(p *plant) { p.cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: patch}} }, nil,
 			[]string{"+", "net.ipv4.ip_forward"}},
 		{"machine at its static address", func(p *plant) {
-			p.cluster.Spec.ConfigPatches = []string{patch}
+			p.cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: patch}}
 			p.network.Put(endpoint, nil)
 			p.network.Put(static, p.node)
 		}, nil, []string{"net.ipv4.ip_forward"}},

@@ -38,8 +38,8 @@ func TestNormaliseIgnoresFormatting(t *testing.T) {
 					PermanentMAC: "b4:45:06:00:00:01", Addresses: []string{"192.0.2.7/24"}, Gateway: "192.0.2.1",
 				}},
 			}
-			cluster.ConfigPatches = []string{
-				"machine:\n  sysctls:\n    vm.swappiness: \"1\"\n", "cluster:\n  network:\n    cni:\n      name: none\n",
+			cluster.ConfigPatches = []v1alpha1.ConfigPatch{
+				{Inline: "machine:\n  sysctls:\n    vm.swappiness: \"1\"\n"}, {Inline: "cluster:\n  network:\n    cni:\n      name: none\n"},
 			}
 		}},
 	} {

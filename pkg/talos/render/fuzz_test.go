@@ -88,8 +88,8 @@ func FuzzRender(f *testing.F) {
 				m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Capacity: size}, MinSize: size}}
 			}
 			if len(patch) > 0 {
-				c.ConfigPatches = []string{string(patch)}
-				m.ConfigPatches = []string{string(patch)}
+				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: string(patch)}}
+				m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: string(patch)}}
 			}
 		})
 

@@ -20,7 +20,7 @@ func TestDeletingMissingDocumentIsAnError(t *testing.T) {
 				continue // The kind has no name.
 			}
 			_, err := Render(newInput(bundle, func(c *v1alpha1.TalosClusterSpec, _ *v1alpha1.TalosMachineSpec) {
-				c.ConfigPatches = []string{patch}
+				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: patch}}
 			}))
 			assert.Contains(t, fmt.Sprint(err), "cluster spec.configPatches[0]: no such document: "+example.Kind()+"/x", deletion)
 		}

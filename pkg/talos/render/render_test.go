@@ -211,37 +211,51 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		}, "needs Talos 1.10"},
 
 		{"JSON patch", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []string{`[{"op":"add","path":"/machine/sysctls","value":{}}]`}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: `[{"op":"add","path":"/machine/sysctls","value":{}}]`}}
 		}, "cluster spec.configPatches[0]: must not be a JSON patch"},
-		{"empty patch", func(_ *clusterSpec, m *machineSpec) { m.ConfigPatches = []string{"machine: {sysctls: {a: b}}", "---"} },
+		{"empty patch", func(_ *clusterSpec, m *machineSpec) {
+			m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}, {Inline: "---"}}
+		},
 			"machine spec.configPatches[1]: must not be empty"},
-		{"patch with an unknown field", func(c *clusterSpec, _ *machineSpec) { c.ConfigPatches = []string{"machine: {nonsense: 1}"} },
+		{"patch with an unknown field", func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {nonsense: 1}"}}
+		},
 			"configPatches[0]: must be a part of a Talos configuration"},
-		{"patch that names a file", func(c *clusterSpec, _ *machineSpec) { c.ConfigPatches = []string{"@/etc/hostname"} },
+		{"patch that names a file", func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "@/etc/hostname"}}
+		},
 			"configPatches[0]"},
-		{"patch of the machine type", func(c *clusterSpec, _ *machineSpec) { c.ConfigPatches = []string{"machine: {type: controlplane}"} },
+		{"patch of the machine type", func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {type: controlplane}"}}
+		},
 			"must not set machine.type, which the machine's spec.role decides"},
 		{"patch of the endpoint", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []string{"cluster: {controlPlane: {endpoint: 'https://203.0.113.1:6443'}}"}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {controlPlane: {endpoint: 'https://203.0.113.1:6443'}}"}}
 		}, "cluster.controlPlane.endpoint"},
 		{"patch of the disk", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []string{"machine: {install: {disk: /dev/sdb}}"}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {install: {disk: /dev/sdb}}"}}
 		}, "machine.install.disk"},
 		{"patch that deletes the token",
-			func(c *clusterSpec, _ *machineSpec) { c.ConfigPatches = []string{"machine: {token: {$patch: delete}}"} }, "configPatches[0]"},
+			func(c *clusterSpec, _ *machineSpec) {
+				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {token: {$patch: delete}}"}}
+			}, "configPatches[0]"},
 		{
 			"patch that deletes the machine section",
-			func(c *clusterSpec, _ *machineSpec) { c.ConfigPatches = []string{"machine: {$patch: delete}"} },
+			func(c *clusterSpec, _ *machineSpec) {
+				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {$patch: delete}"}}
+			},
 			"must not change machine.type",
 		},
 		{"patch that deletes the cluster section",
-			func(_ *clusterSpec, m *machineSpec) { m.ConfigPatches = []string{"cluster: {$patch: delete}"} }, "must not change cluster.id"},
+			func(_ *clusterSpec, m *machineSpec) {
+				m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {$patch: delete}"}}
+			}, "must not change cluster.id"},
 
 		{"key in a patch", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []string{fmt.Sprintf("machine: {nonsense: %q}", key)}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: fmt.Sprintf("machine: {nonsense: %q}", key)}}
 		}, "configPatches[0]"},
 		{"token in a patch", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []string{"machine: {type: " + bundle.TrustdInfo.Token + ", sysctls: " + bundle.Cluster.Secret + "}"}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {type: " + bundle.TrustdInfo.Token + ", sysctls: " + bundle.Cluster.Secret + "}"}}
 		}, "configPatches[0]"},
 		{"token in a label", func(_ *clusterSpec, m *machineSpec) {
 			m.NodeLabels = map[string]string{"a": bundle.Secrets.BootstrapToken + "/"}
@@ -345,10 +359,10 @@ func TestRenderIncludesApprovedSettings(t *testing.T) {
 	mtu := int32(1400)
 	provider := mustRender(t, newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
 		c.InstallImage = "registry.example/installer:v1"
-		c.ConfigPatches = []string{"machine: {sysctls: {net.core.somaxconn: '1', vm.swappiness: '1'}}"}
-		m.ConfigPatches = []string{
-			"machine: {sysctls: {vm.swappiness: '2'}}",
-			"apiVersion: v1alpha1\nkind: KmsgLogConfig\nname: remote\nurl: tcp://192.0.2.9:514\n",
+		c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {net.core.somaxconn: '1', vm.swappiness: '1'}}"}}
+		m.ConfigPatches = []v1alpha1.ConfigPatch{
+			{Inline: "machine: {sysctls: {vm.swappiness: '2'}}"},
+			{Inline: "apiVersion: v1alpha1\nkind: KmsgLogConfig\nname: remote\nurl: tcp://192.0.2.9:514\n"},
 		}
 		m.NodeLabels = map[string]string{"topology.kubernetes.io/zone": "hall-3", "on": "true"}
 		m.NodeTaints = []v1alpha1.NodeTaint{
@@ -695,7 +709,7 @@ func TestOneLineRemovesBulletsAndCounts(t *testing.T) {
 		assert.Equal(t, tc.want, oneLine(errors.New(tc.said)))
 	}
 	_, err := Render(newInput(newBundle(t), func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-		m.ConfigPatches = []string{"machine: {install: {extraKernelArgs: [quiet]}}"}
+		m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {install: {extraKernelArgs: [quiet]}}"}}
 	}))
 	require.Error(t, err)
 	assert.False(t, strings.ContainsAny(err.Error(), "\n\t*"), "%q", err)

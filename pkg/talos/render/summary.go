@@ -108,7 +108,9 @@ func selectedMACs(config []byte) []string {
 // CheckNetwork checks that a configuration keeps the networks of a running cluster. It may add a subnet of the other IP family.
 // Kubernetes cannot move pods, Services or DNS names to other networks.
 func CheckNetwork(running, wanted *v1alpha1.ClusterNetwork) error {
-	extends := func(before, after []string) bool { return len(after) >= len(before) && slices.Equal(before, after[:len(before)]) }
+	extends := func(before, after []string) bool {
+		return len(after) >= len(before) && slices.Equal(before, after[:len(before)])
+	}
 	refuse := func(field string, values ...string) error {
 		return fmt.Errorf("cluster.network.%s must stay %s: a running cluster cannot change it", field, strings.Join(values, ", "))
 	}

@@ -18,7 +18,7 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 		}}
 	}
 	patched := func(patch string) v1alpha1.TalosMachineSpec {
-		return v1alpha1.TalosMachineSpec{ConfigPatches: []string{patch}}
+		return v1alpha1.TalosMachineSpec{ConfigPatches: []v1alpha1.ConfigPatch{{Inline: patch}}}
 	}
 
 	at := func(endpoint string, spec v1alpha1.TalosMachineSpec) v1alpha1.TalosMachineSpec {

@@ -29,10 +29,16 @@ func parseContract(talosVersion string) (*config.VersionContract, error) {
 		return nil, fmt.Errorf("cluster spec.talosVersion %q: must be a version such as v1.13", talosVersion)
 	}
 	if contract.Greater(&newestContract) {
-		return nil, fmt.Errorf("cluster spec.talosVersion %q: the newest supported format is %s. Use that, and choose a newer Talos with "+
-			"spec.installImage", talosVersion, &newestContract)
+		return nil, fmt.Errorf("talosVersion %s is not supported. Use %s, and choose a newer Talos with spec.installImage",
+			talosVersion, &newestContract)
 	}
 	return contract, nil
+}
+
+// ValidateContract checks that configurations can be rendered in the format of a Talos version.
+func ValidateContract(talosVersion string) error {
+	_, err := parseContract(talosVersion)
+	return err
 }
 
 // DefaultInstaller returns the installer image of a cluster without spec.installImage.
@@ -80,7 +86,7 @@ func ImageSchematic(image string) string {
 // ValidateVersions checks that configurations can be rendered for a Talos version, and that the installed Talos supports the
 // Kubernetes version.
 func ValidateVersions(talosVersion, installImage, kubernetesVersion string) error {
-	if _, err := parseContract(talosVersion); err != nil {
+	if err := ValidateContract(talosVersion); err != nil {
 		return err
 	}
 	if installed := ImageVersion(installImage); installed != "" {

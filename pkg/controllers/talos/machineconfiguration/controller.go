@@ -4,6 +4,7 @@ package machineconfiguration
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -87,7 +88,7 @@ func (c *Controller) enqueue(machine *v1alpha1.TalosMachine) {
 // machineChanged ignores the controller's own writes. Otherwise a failed attempt would cause the next one at once.
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	if after == nil || before != nil && before.UID == after.UID &&
-		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
+		equality.Semantic.DeepEqual(before.Spec, after.Spec) && maps.Equal(before.Labels, after.Labels) &&
 		equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) &&
 		equality.Semantic.DeepEqual(before.Status.Hardware, after.Status.Hardware) &&
 		before.Status.ObservedEndpoint == after.Status.ObservedEndpoint {

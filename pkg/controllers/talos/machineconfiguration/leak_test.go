@@ -61,9 +61,11 @@ func TestSecretsAppearNowhere(t *testing.T) {
 		{name: "no role", edit: func(m *v1alpha1.TalosMachine) { m.Spec.Role = "" }},
 		{name: "invalid role", edit: func(m *v1alpha1.TalosMachine) { m.Spec.Role = "init" }},
 		{name: "no disk", edit: func(m *v1alpha1.TalosMachine) { m.Spec.Install = nil }},
-		{name: "invalid patch", edit: func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []string{"machine: [1]"} }},
+		{name: "invalid patch", edit: func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: [1]"}}
+		}},
 		{name: "patch of a protected field", edit: func(m *v1alpha1.TalosMachine) {
-			m.Spec.ConfigPatches = []string{"machine:\n  token: abcdef.0123456789abcdef"}
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  token: abcdef.0123456789abcdef"}}
 		}},
 		{name: "half a bundle", data: data[:len(data)/2]},
 		{name: "bundle without its end", data: data[:len(data)-40]},

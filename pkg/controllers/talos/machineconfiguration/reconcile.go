@@ -104,10 +104,6 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		return stop(v1alpha1.ReasonSharedHardwareNotAccepted,
 			"%s. Probably it is the same machine. If not, approve it again with acceptSharedHardware", machines.ExplainSharing(sharing))
 	}
-	if claim, other := c.duplicate(machine); other != nil {
-		return stop(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
-			claim.Field, other.Name, claim.What, claim.Value, claim.What)
-	}
 
 	bundle, bundleProblem, err := c.Bundles.Load(ctx, cluster)
 	if err != nil {
@@ -116,11 +112,23 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	if bundleProblem != nil {
 		return stop(bundleProblem.Reason, "%s", bundleProblem.Message)
 	}
-	all := c.Machines.In(machine.Namespace)
+	in := render.Input{Cluster: cluster, Machine: machine, Bundle: bundle, Machines: c.Machines.In(machine.Namespace)}
+	earlier := slices.DeleteFunc(slices.Clone(in.Machines), func(other *v1alpha1.TalosMachine) bool {
+		return !machines.Approved(other) || !approvedBefore(other, machine)
+	})
+	if in.Secrets, err = c.Bundles.Patches(ctx, cluster, append(earlier, machine)...); err != nil {
+		return attemptResult{}, err
+	}
 
-	config, err := render.Render(render.Input{Cluster: cluster, Machine: machine, Bundle: bundle, Machines: all})
+	config, err := render.Render(in)
 	if err != nil {
 		return stop(v1alpha1.ReasonRenderFailed, "%s", notice.Redacted(err.Error(), bundle))
+	}
+	// Admission checks the same, but two approvals may come at the same time, and Secrets may change.
+	in.Machines = earlier
+	if claim, other := render.Duplicate(render.Summarize(config).Claims, in); other != nil {
+		return stop(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
+			claim.FieldIn(&machine.Spec), other.Name, claim.What, claim.Value, claim.What)
 	}
 	addr, err := netip.ParseAddr(machine.Spec.Endpoint)
 	if err != nil || !addr.Is4() {
@@ -161,15 +169,6 @@ func (c *Controller) unacceptedSharing(machine *v1alpha1.TalosMachine) []machine
 		return nil
 	}
 	return machines.EarlierSharers(machine, c.Machines.In(machine.Namespace))
-}
-
-// duplicate returns a host name or an address that a machine with an earlier approval has too. Admission checks the same, but two approvals
-// may come at the same time.
-func (c *Controller) duplicate(machine *v1alpha1.TalosMachine) (*render.Claim, *v1alpha1.TalosMachine) {
-	namespace := c.Machines.In(machine.Namespace)
-	return render.Duplicate(render.Claims(&machine.Spec), machine, slices.DeleteFunc(namespace, func(other *v1alpha1.TalosMachine) bool {
-		return !approvedBefore(other, machine)
-	}))
 }
 
 // approvedBefore reports whether a machine was approved before another one. In the same second the first by name counts as earlier.

@@ -7,6 +7,7 @@ package machinestate
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -29,6 +30,8 @@ const Name = "machinestate"
 const (
 	// workers is the number of machines that are reconciled at the same time.
 	workers = 8
+	// maxPulls is the number of these that may pull images. A pull can take minutes, and must not delay the checks of other machines.
+	maxPulls = workers / 2
 	// shortInterval and later are the times until the next reconcile, during a change and otherwise.
 	shortInterval = 15 * time.Second
 	longInterval  = time.Minute
@@ -36,10 +39,11 @@ const (
 	firstRetry = time.Second
 	lastRetry  = time.Minute
 	// reconcileTimeout bounds one reconcile, the others its parts.
-	reconcileTimeout = 3 * time.Minute
+	reconcileTimeout = pullTimeout + 3*time.Minute
 	connectTimeout   = 10 * time.Second
 	readTimeout      = 15 * time.Second
 	applyTimeout     = time.Minute
+	pullTimeout      = 10 * time.Minute
 	// recordTimeout bounds the write of the result after the controller was stopped.
 	recordTimeout = 5 * time.Second
 
@@ -63,6 +67,8 @@ type Controller struct {
 
 	// turns is a lock. A machine holds it while it takes the turn of its cluster.
 	turns chan struct{}
+	// pulls has an item for each machine that pulls images.
+	pulls chan struct{}
 
 	sources []watch.Source
 	queue   work.Queue
@@ -76,6 +82,7 @@ func New(o Options) *Controller {
 	c := &Controller{
 		Options: o,
 		turns:   make(chan struct{}, 1),
+		pulls:   make(chan struct{}, maxPulls),
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.sources = []watch.Source{
@@ -126,7 +133,7 @@ func concerns(before, after *v1alpha1.TalosMachine) bool {
 	reboot := after.Status.Reboot
 	return before.UID != after.UID ||
 		isManaged(before) != isManaged(after) ||
-		!equality.Semantic.DeepEqual(before.Spec, after.Spec) ||
+		!equality.Semantic.DeepEqual(before.Spec, after.Spec) || !maps.Equal(before.Labels, after.Labels) ||
 		!equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) ||
 		!equality.Semantic.DeepEqual(before.Status.Configuration, after.Status.Configuration) ||
 		reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil && !equality.Semantic.DeepEqual(before.Status.Reboot, reboot)

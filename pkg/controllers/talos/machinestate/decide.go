@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // step is the next action.
@@ -21,6 +22,8 @@ const (
 	stepNone step = iota
 	// stepDryRun sends the configuration as a dry run.
 	stepDryRun
+	// stepPull pulls the new images of the configuration.
+	stepPull
 	// stepAskPeers asks the other machines of the cluster whether they and etcd are healthy.
 	stepAskPeers
 	// stepApply records and applies the configuration without a reboot.
@@ -48,8 +51,8 @@ type input struct {
 	bundleHash string
 	desired    desiredConfig
 	observed   observedState
-	// difference is the redacted difference between the wanted and the running configuration.
-	difference string
+	// differences lists the paths at which the wanted and the running configuration differ.
+	differences string
 	// peers are the other configured machines of the cluster.
 	peers []peer
 
@@ -57,6 +60,8 @@ type input struct {
 
 	// dryRun is the result of stepDryRun.
 	dryRun *dryRunResult
+	// pull is the result of stepPull.
+	pull *changeResult
 	// peerHealth is the result of stepAskPeers.
 	peerHealth *peerHealth
 	// turnProblem is set if the machine did not get its turn.
@@ -71,6 +76,7 @@ type desiredConfig struct {
 	// hash is empty if the configuration cannot be rendered. problem explains why.
 	hash    string
 	problem *problem
+	summary render.Summary
 	// kubeletWaitsFor is the control plane whose API server must be upgraded before any kubelet, if any.
 	kubeletWaitsFor string
 }
@@ -87,11 +93,11 @@ type observedState struct {
 	status        machine.Status
 	statusProblem *problem
 
-	// config is its normalized configuration, configHash the hash of it, and kubernetes its Kubernetes version. configProblem is set if the
+	// config is its normalized configuration, configHash the hash of it, and summary its summary. configProblem is set if the
 	// configuration cannot be read.
 	config     []byte
 	configHash string
-	kubernetes string
+	summary    render.Summary
 	// unknownDocuments has the documents of a newer Talos version in its configuration. Updates keep them.
 	unknownDocuments []byte
 	configProblem    *problem
@@ -135,6 +141,8 @@ func decide(in input) (*v1alpha1.TalosMachineStatus, step) {
 		d.drift()
 		d.update()
 		d.rebootRequired()
+	} else {
+		d.notObserved(in.blocker.message)
 	}
 	return d.status, d.step
 }

@@ -1,47 +1,70 @@
 package machinestate
 
 import (
+	"fmt"
+
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// drift reports whether the machine runs the configuration that the server sent. The server never corrects drift, because the change may
-// have been necessary.
+// maxPaths is the number of paths that a message names.
+const maxPaths = 8
+
+// drift reports whether the machine runs the configuration that the server sent. The change may have been a necessary repair, so only an
+// approver can decide to overwrite it.
 func (d *decision) drift() {
 	switch {
+	case rebooting(d.status) && d.observed.configHash == "":
+		// An accepted difference stays accepted during the reboot that ends it.
 	case d.observed.configProblem != nil:
-		d.set(v1alpha1.ReasonUnreadable, "the server cannot read the machine's configuration: "+d.observed.configProblem.message)
-	case d.observed.configHash == "" || perhapsSent(d.status.Update):
-		// The state is unknown, or a change is in progress.
+		d.unknownDrift("the server cannot read the machine's configuration: " + d.observed.configProblem.message)
+	case d.observed.configHash == "":
+		d.unknownDrift("the server cannot read the machine's configuration")
 	case d.observed.configHash == d.status.ConfigHash:
+		d.status.Drift = ""
 		d.set(v1alpha1.ReasonAsSent, "the machine runs the configuration that the server sent")
 	default:
-		d.set(v1alpha1.ReasonChangedOnTheMachine, d.drifted())
+		d.set(v1alpha1.ReasonChangedOnTheMachine, "the machine runs a configuration that the server did not send"+d.differences)
+		d.status.Drift = d.driftID()
 	}
 }
 
-func (d *decision) drifted() string {
-	const changed = "the configuration was changed on the machine"
-	if d.desired.hash != d.status.ConfigHash {
-		return changed + ". The next update overwrites the change"
-	}
-	return changed + d.difference
+func (d *decision) unknownDrift(message string) {
+	d.status.Drift = ""
+	d.set(v1alpha1.ReasonUnreadable, message)
 }
 
-// differenceOf returns how a configuration was changed, without the secrets of Talos and of the bundle.
-func differenceOf(want desiredConfig, seen observedState, bundle *secrets.Bundle) string {
+// driftID identifies a difference. It includes its beginning, so that an old acceptance does not undo a repair that a user repeats.
+func (d *decision) driftID() string {
+	const length = 16
+	since := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
+	return render.HashOf(fmt.Appendf(nil, "%s %s %d", d.observed.configHash, d.desired.hash, since.Unix()))[:length]
+}
+
+func (d *decision) driftAccepted() bool {
+	return d.status.Drift != "" && d.status.Drift == d.machine.Spec.AcceptedDrift
+}
+
+func (d *decision) driftNotAccepted() {
+	d.set(v1alpha1.ReasonDriftNotAccepted, "the machine has drifted, so it gets nothing. Add the difference to configPatches, "+
+		"or overwrite it: kubectl fieldplane accept-drift machine "+d.machine.Name)
+}
+
+// differencesOf returns the end of a message with the paths at which two configurations differ. It has no values, because all viewers read
+// the message.
+func differencesOf(want desiredConfig, seen observedState, bundle *secrets.Bundle) string {
 	if seen.configHash == "" || want.hash == "" || seen.configHash == want.hash {
 		return ""
 	}
-	text, err := render.Difference(want.config, seen.config)
-	switch {
-	case err != nil:
-		return ". The difference is unknown"
-	case text == "":
-		return ": only secrets differ"
+	paths, err := setting.ChangedPaths(want.config, seen.config)
+	if err != nil || len(paths) == 0 {
+		return ""
 	}
-	return notice.Redacted(": add the change to configPatches, or undo it on the machine\n"+text, bundle)
+	return notice.Redacted(". It differs from the rendered one in "+shortlist.Join(paths, maxPaths), bundle)
 }

@@ -109,7 +109,7 @@ func (c *Controller) read(
 	}
 	if out.config != nil {
 		out.configHash = render.HashOf(out.config)
-		out.kubernetes = render.KubernetesVersion(out.config)
+		out.summary = render.Summarize(out.config)
 	}
 	return out, nil
 }
@@ -123,6 +123,12 @@ func (c *Controller) readConfiguration(
 		return nil, nil, absent
 	}
 	defer session.Close()
+	return runningConfiguration(ctx, session, addr, bundle)
+}
+
+func runningConfiguration(
+	ctx context.Context, session machine.Client, addr netip.Addr, bundle *secrets.Bundle,
+) (running, unknown []byte, readProblem *problem) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	data, err := session.Configuration(ctx)

@@ -84,7 +84,8 @@ func meanings() map[string]meaning {
 		v1alpha1.ReasonEndpointNotSet:          {v1alpha1.ConditionReady, unknown, warning, retryNever},
 		v1alpha1.ReasonClusterNotFound:         {v1alpha1.ConditionReady, unknown, warning, retryNever},
 
-		v1alpha1.ReasonUpToDate: {v1alpha1.ConditionUpToDate, yes, normal, retryLater},
+		v1alpha1.ReasonUpToDate:    {v1alpha1.ConditionUpToDate, yes, normal, retryLater},
+		v1alpha1.ReasonNotObserved: {v1alpha1.ConditionUpToDate, unknown, "", retryLater},
 		// A user must act.
 		v1alpha1.ReasonRenderFailed:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonBundleRotated:    {v1alpha1.ConditionUpToDate, no, warning, retryLater},
@@ -93,6 +94,11 @@ func meanings() map[string]meaning {
 		v1alpha1.ReasonRefused:          {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonRebootRequired:   {v1alpha1.ConditionUpToDate, no, normal, retryLater},
 		v1alpha1.ReasonRebootFailed:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
+		v1alpha1.ReasonDriftNotAccepted: {v1alpha1.ConditionUpToDate, no, "", retryLater},
+		v1alpha1.ReasonNetworkChanged:   {v1alpha1.ConditionUpToDate, no, warning, retryLater},
+		v1alpha1.ReasonImagePullFailed:  {v1alpha1.ConditionUpToDate, no, warning, retryLater},
+		v1alpha1.ReasonQuorumAtRisk:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
+		v1alpha1.ReasonTalosDiffers:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		// The update waits.
 		v1alpha1.ReasonNotAnswering:     {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		v1alpha1.ReasonMachineBusy:      {v1alpha1.ConditionUpToDate, no, "", retrySoon},

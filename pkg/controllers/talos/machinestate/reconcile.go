@@ -59,18 +59,27 @@ func (c *Controller) gather(ctx context.Context, m *v1alpha1.TalosMachine) (inpu
 		in.blocker = &problem{v1alpha1.ReasonBundleInvalid, err.Error()}
 		return in, nil, nil
 	}
-	machines := c.Machines.In(m.Namespace)
-
-	in.desired = c.renderDesired(m, cluster, machines, secrets)
+	source := render.Input{Cluster: cluster, Machine: m, Bundle: secrets, Machines: c.Machines.In(m.Namespace)}
+	if source.Secrets, err = c.Bundles.Patches(ctx, cluster, m); err != nil {
+		return in, nil, err
+	}
+	in.desired = c.renderDesired(source)
 	in.observed = c.observe(ctx, m, secrets)
-	in.difference = differenceOf(in.desired, in.observed, secrets)
-	in.peers = c.peers(m, func(other *v1alpha1.TalosMachine) string {
-		// Only a control plane with a change waits for workers.
-		if in.desired.hash == m.Status.ConfigHash || m.Spec.Role != v1alpha1.RoleControlPlane ||
-			other.Spec.Role == v1alpha1.RoleControlPlane {
+	in.differences = differencesOf(in.desired, in.observed, secrets)
+
+	// Only a control plane with a change waits for workers.
+	waitsForWorkers := m.Spec.Role == v1alpha1.RoleControlPlane && in.desired.hash != in.observed.configHash
+	if waitsForWorkers {
+		if source.Secrets, err = c.Bundles.Patches(ctx, cluster, source.Machines...); err != nil {
+			return in, nil, err
+		}
+	}
+	in.peers = peersAmong(source.Machines, m, func(other *v1alpha1.TalosMachine) string {
+		if !waitsForWorkers || other.Spec.Role == v1alpha1.RoleControlPlane {
 			return ""
 		}
-		return c.renderDesired(other, cluster, machines, secrets).hash
+		source.Machine = other
+		return c.renderDesired(source).hash
 	})
 	in.now = c.Clock.Now()
 	return in, secrets, nil
@@ -94,24 +103,16 @@ func blockerOf(m *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster) *proble
 	return nil
 }
 
-// renderDesired renders the configuration of a machine. machines are those of its namespace.
-func (c *Controller) renderDesired(
-	m *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine, secrets *secrets.Bundle,
-) desiredConfig {
-	config, err := c.Render(render.Input{Cluster: cluster, Machine: m, Bundle: secrets, Machines: machines})
+func (c *Controller) renderDesired(source render.Input) desiredConfig {
+	config, err := c.Render(source)
 	if err != nil {
-		return desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, notice.Redacted(err.Error(), secrets)}}
+		return desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, notice.Redacted(err.Error(), source.Bundle)}}
 	}
-	out := desiredConfig{config: config, hash: render.HashOf(config)}
-	if lagging := render.Behind(cluster, machines); lagging != nil {
+	out := desiredConfig{config: config, hash: render.HashOf(config), summary: render.Summarize(config)}
+	if lagging := render.Behind(source.Cluster, source.Machines); lagging != nil {
 		out.kubeletWaitsFor = lagging.Name
 	}
 	return out
-}
-
-// peers returns the other configured machines of the cluster, sorted by name.
-func (c *Controller) peers(m *v1alpha1.TalosMachine, want func(*v1alpha1.TalosMachine) string) []peer {
-	return peersAmong(c.Machines.In(m.Namespace), m, want)
 }
 
 // proceed decides and acts until no step is left.
@@ -125,6 +126,8 @@ func (c *Controller) proceed(ctx context.Context, in input, secrets *secrets.Bun
 			return nextRetry(status).work(), c.record(ctx, in)
 		case stepDryRun:
 			in.dryRun = c.dryRun(ctx, in, secrets)
+		case stepPull:
+			in.pull = c.pullImages(ctx, in, secrets)
 		case stepAskPeers:
 			in.peerHealth = c.askPeers(ctx, in, secrets)
 		case stepApply, stepStage:
@@ -139,6 +142,7 @@ func (c *Controller) proceed(ctx context.Context, in input, secrets *secrets.Bun
 	}
 }
 
+// peersAmong returns the other configured machines of the cluster, sorted by name.
 func peersAmong(machines []*v1alpha1.TalosMachine, m *v1alpha1.TalosMachine, want func(*v1alpha1.TalosMachine) string) []peer {
 	var out []peer
 	for _, other := range machines {

@@ -38,7 +38,7 @@ type etcdView struct {
 }
 
 // mayUpdate reports whether it is this machine's turn: no other machine has it, workers come first, all other machines are ready, and etcd
-// is healthy. A requested reboot does not wait for workers.
+// is healthy. A requested reboot does not wait for workers, but needs a quorum.
 func (d *decision) mayUpdate(askedFor bool) bool {
 	if d.turnProblem != nil {
 		d.set(d.turnProblem.reason, d.turnProblem.message)
@@ -49,7 +49,11 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		return false
 	}
 
-	if d.machine.Spec.Role == v1alpha1.RoleControlPlane && !askedFor {
+	controlPlane := d.machine.Spec.Role == v1alpha1.RoleControlPlane
+	// If one mistake has broken several machines, they must not wait for each other. Workers cannot recover before the control planes.
+	repair := !d.observed.healthy() && !askedFor
+	needed := func(p peer) bool { return !repair || !controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane }
+	if controlPlane && !askedFor && !(repair && bootstrapped(d.cluster)) {
 		if first := waitingWorker(d.peers); first != "" {
 			d.set(v1alpha1.ReasonWaitingForTurn, "control planes are updated last: TalosMachine "+first+" comes first")
 			return false
@@ -57,7 +61,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	}
 	// Without etcd no machine is ready, and there is no service to protect.
 	if bootstrapped(d.cluster) {
-		if first := unreadyPeer(d.peers); first != "" {
+		if first := unreadyPeer(d.peers, needed); first != "" {
 			d.set(v1alpha1.ReasonWaitingForHealth,
 				"the update waits until all machines of the cluster are ready: TalosMachine "+first+" is not")
 			return false
@@ -69,7 +73,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		return false
 	}
 	running, problem := checkEtcd(d.peerHealth.etcd, bootstrapped(d.cluster))
-	if problem == "" && running && d.peerHealth.unready != "" {
+	if problem == "" && running && !repair && d.peerHealth.unready != "" {
 		problem = d.peerHealth.unready
 	}
 
@@ -77,7 +81,21 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForHealth, "the update waits until all machines of the cluster are ready: "+problem)
 		return false
 	}
-	return true
+	return !askedFor || !controlPlane || !running || d.quorumKept()
+}
+
+// quorumKept reports whether etcd keeps its quorum while this control plane reboots, or the user has accepted the loss. All members are
+// healthy.
+func (d *decision) quorumKept() bool {
+	const minMembers = 3
+	members := len(d.peerHealth.etcd)
+	if members >= minMembers || d.status.Reboot.AcceptQuorumLoss {
+		return true
+	}
+	d.set(v1alpha1.ReasonQuorumAtRisk, fmt.Sprintf(
+		"the reboot waits: etcd would lose its quorum with %d of %d members, and the Kubernetes API would be down. "+
+			"Request it again with --accept-quorum-loss", members-1, members))
+	return false
 }
 
 func turnTaken(holder string) string {
@@ -101,7 +119,7 @@ func waitingWorker(peers []peer) string {
 			continue
 		}
 		switch reasonOf(&m.Status, v1alpha1.ConditionUpToDate) {
-		case v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonBundleRotated:
+		case v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonBundleRotated, v1alpha1.ReasonDriftNotAccepted, v1alpha1.ReasonNetworkChanged:
 			continue
 		case v1alpha1.ReasonRefused, v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRebootFailed:
 			// The reason must belong to this change.
@@ -114,9 +132,9 @@ func waitingWorker(peers []peer) string {
 	return ""
 }
 
-func unreadyPeer(peers []peer) string {
+func unreadyPeer(peers []peer, needed func(peer) bool) string {
 	for _, p := range peers {
-		if hasRun(p.machine) && !meta.IsStatusConditionTrue(p.machine.Status.Conditions, v1alpha1.ConditionReady) {
+		if needed(p) && hasRun(p.machine) && !meta.IsStatusConditionTrue(p.machine.Status.Conditions, v1alpha1.ConditionReady) {
 			return p.machine.Name
 		}
 	}

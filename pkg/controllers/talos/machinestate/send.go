@@ -1,6 +1,7 @@
 package machinestate
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/netip"
@@ -19,38 +20,37 @@ import (
 )
 
 // atEndpoint opens a session with the machine at spec.endpoint, the only address that gets a configuration.
-func (c *Controller) atEndpoint(
-	ctx context.Context, m *v1alpha1.TalosMachine, secrets *secrets.Bundle, role machine.Role,
-) (machine.Client, *problem) {
+func (c *Controller) atEndpoint(ctx context.Context, in input, secrets *secrets.Bundle, role machine.Role) (machine.Client, *problem) {
+	m := in.machine
 	addr, err := endpoint(m)
 	if err != nil {
 		return nil, &problem{v1alpha1.ReasonEndpointNotSet, "spec.endpoint is not an IPv4 address"}
 	}
 	session, absent := c.connect(ctx, m, addr, machine.Access{Bundle: secrets, Role: role})
-	if absent != nil || role != machine.RoleAdmin || m.Spec.Role != v1alpha1.RoleControlPlane {
+	if absent != nil || role != machine.RoleAdmin {
 		return session, absent
 	}
-	if problem := c.hasKeys(ctx, session, addr, secrets); problem != nil {
+	if problem := checkRecipient(ctx, session, addr, in, secrets); problem != nil {
 		session.Close()
 		return nil, problem
 	}
 	return session, nil
 }
 
-// hasKeys verifies that a machine already has the control plane keys before it gets a control plane's configuration. Any worker has a
-// certificate of the cluster, and a compromised one can report any UUID.
-func (c *Controller) hasKeys(ctx context.Context, session machine.Client, addr netip.Addr, secrets *secrets.Bundle) *problem {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	running, err := session.Configuration(ctx)
+// checkRecipient reads the running configuration again, on the connection that will carry the new one.
+func checkRecipient(ctx context.Context, session machine.Client, addr netip.Addr, in input, secrets *secrets.Bundle) *problem {
+	running, unknown, readProblem := runningConfiguration(ctx, session, addr, secrets)
 	switch {
-	case err != nil:
-		return explain(addr, err, secrets)
-	case !render.HasKeys(running, secrets):
+	case readProblem != nil:
+		return readProblem
+	// Any worker has a certificate of the cluster, and a compromised one can report any UUID.
+	case in.machine.Spec.Role == v1alpha1.RoleControlPlane && !render.HasKeys(running, secrets):
 		return &problem{v1alpha1.ReasonNoControlPlane, fmt.Sprintf(
 			"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
 				"Another machine answers, or it was installed as a worker: reinstall it",
 			addr)}
+	case !bytes.Equal(running, in.observed.config) || !bytes.Equal(unknown, in.observed.unknownDocuments):
+		return &problem{v1alpha1.ReasonMachineBusy, "the configuration was just changed on the machine"}
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func notSent(what string, absent *problem) *problem {
 
 // dryRun sends the configuration as a dry run.
 func (c *Controller) dryRun(ctx context.Context, in input, secrets *secrets.Bundle) *dryRunResult {
-	session, absent := c.atEndpoint(ctx, in.machine, secrets, machine.RoleAdmin)
+	session, absent := c.atEndpoint(ctx, in, secrets, machine.RoleAdmin)
 	if absent != nil {
 		return &dryRunResult{problem: notSent("the dry run of the configuration failed", absent)}
 	}
@@ -89,9 +89,32 @@ func (c *Controller) dryRun(ctx context.Context, in input, secrets *secrets.Bund
 	return &dryRunResult{mode: machine.Mode(result.Mode)}
 }
 
+// pullImages makes the machine download the new images of its configuration.
+func (c *Controller) pullImages(ctx context.Context, in input, secrets *secrets.Bundle) *changeResult {
+	select {
+	case c.pulls <- struct{}{}:
+		defer func() { <-c.pulls }()
+	default:
+		return &changeResult{failed: true, failure: changeNotMade, message: "other machines pull their images first"}
+	}
+	session, absent := c.atEndpoint(ctx, in, secrets, machine.RoleOperator)
+	if absent != nil {
+		return &changeResult{failed: true, failure: changeNotMade, message: absent.message}
+	}
+	defer session.Close()
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	for _, image := range in.newImages() {
+		if err := session.PullImage(ctx, image); err != nil {
+			return changeResultOf(err, secrets)
+		}
+	}
+	return &changeResult{}
+}
+
 // send opens a session, verifies the machine, takes the turn of the cluster by recording the update, and sends the configuration.
 func (c *Controller) send(ctx context.Context, in *input, status *v1alpha1.TalosMachineStatus, next step, secrets *secrets.Bundle) error {
-	session, absent := c.atEndpoint(ctx, in.machine, secrets, machine.RoleAdmin)
+	session, absent := c.atEndpoint(ctx, *in, secrets, machine.RoleAdmin)
 	if absent != nil {
 		in.turnProblem = notSent("the configuration was not sent", absent)
 		return nil
@@ -113,12 +136,17 @@ func (c *Controller) send(ctx context.Context, in *input, status *v1alpha1.Talos
 		mode = machine.ModeStaged
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	applyCtx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	_, err = session.Apply(ctx, render.WithUnknown(in.desired.config, in.observed.unknownDocuments), mode, false)
+	_, err = session.Apply(applyCtx, render.WithUnknown(in.desired.config, in.observed.unknownDocuments), mode, false)
 	in.sendResult = changeResultOf(err, secrets)
 	klog.FromContext(ctx).Info("Configuration sent", "address", in.observed.address, "hash", in.desired.hash, "mode", mode, "taken",
 		err == nil)
+	if err == nil && next == stepApply {
+		// The status shows what the machine runs, not what it answered.
+		in.observed = c.observe(ctx, in.machine, secrets)
+		in.differences = differencesOf(in.desired, in.observed, secrets)
+	}
 	return nil
 }
 
@@ -152,7 +180,7 @@ func (c *Controller) takeTurn(
 	if err != nil {
 		return nil, nil, err
 	}
-	withheld, err := c.overtaken(ctx, claimed)
+	withheld, err := c.overtaken(ctx, claimed, in.cluster.Generation)
 	if withheld == nil || err != nil {
 		return claimed, nil, err
 	}
@@ -163,8 +191,9 @@ func (c *Controller) takeTurn(
 	return recorded, withheld, err
 }
 
-// overtaken returns the change that came between the check of the cluster and the claim, if any.
-func (c *Controller) overtaken(ctx context.Context, m *v1alpha1.TalosMachine) (*problem, error) {
+// overtaken returns the change that came between the check of the cluster and the claim, if any. generation is that of the checked
+// cluster.
+func (c *Controller) overtaken(ctx context.Context, m *v1alpha1.TalosMachine, generation int64) (*problem, error) {
 	holder, err := c.holder(ctx, m)
 	switch {
 	case err != nil:
@@ -181,6 +210,10 @@ func (c *Controller) overtaken(ctx context.Context, m *v1alpha1.TalosMachine) (*
 		return &problem{
 			v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("the update waits: spec.paused is true in TalosCluster %s", m.Spec.ClusterRef.Name),
 		}, nil
+	}
+	// A pull can take minutes, and the change may have been undone meanwhile.
+	if cluster.Generation != generation {
+		return &problem{v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("the update waits: TalosCluster %s was just changed", cluster.Name)}, nil
 	}
 	return nil, nil // nothing came
 }
@@ -200,7 +233,7 @@ func (c *Controller) holder(ctx context.Context, m *v1alpha1.TalosMachine) (stri
 
 // reboot opens a session, verifies the machine, records the reboot and requests it. The machine already has the configuration.
 func (c *Controller) reboot(ctx context.Context, in *input, status *v1alpha1.TalosMachineStatus, secrets *secrets.Bundle) error {
-	session, absent := c.atEndpoint(ctx, in.machine, secrets, machine.RoleOperator)
+	session, absent := c.atEndpoint(ctx, *in, secrets, machine.RoleOperator)
 	if absent != nil {
 		in.rebootResult = &changeResult{failed: true, failure: changeNotMade, message: absent.message}
 		return nil

@@ -59,7 +59,7 @@ func needsNoEvent(before *v1alpha1.TalosMachine, previous, now string) bool {
 	case meanings()[now].event == "":
 		return true
 	case now == v1alpha1.ReasonUpToDate:
-		return previous == "" // The first reason of every machine.
+		return previous == "" || previous == v1alpha1.ReasonNotObserved // Nothing was updated.
 	case now == v1alpha1.ReasonUnreachable || now == v1alpha1.ReasonNotTalos || now == v1alpha1.ReasonNotReady:
 		return !hasRun(before) // Expected during an installation.
 	}

@@ -1,11 +1,14 @@
 package machinestate
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const (
@@ -34,9 +37,8 @@ func perhapsSent(u *v1alpha1.MachineUpdate) bool { return underway(u) && u.Appli
 // settle determines the result of an attempt from the running configuration.
 func (d *decision) settle() {
 	s := d.status
-	if d.observed.kubernetes != "" {
-		s.KubernetesVersion = d.observed.kubernetes
-	}
+	s.KubernetesVersion = cmp.Or(d.runningKubernetes(), s.KubernetesVersion)
+	s.ClusterNetwork = cmp.Or(d.observed.summary.Network, s.ClusterNetwork)
 	switch u := s.Update; {
 	case d.observed.configHash == "":
 	case underway(u) && d.observed.configHash == u.Hash:
@@ -66,7 +68,7 @@ func (d *decision) updateApplied(u *v1alpha1.MachineUpdate) {
 	if d.now.Sub(u.AppliedAt.Time) < minHealthyTime {
 		return
 	}
-	healthy := d.observed.healthy() || d.observed.steady() && !bootstrapped(d.cluster)
+	healthy := d.observed.healthy() && !d.awaitsAPIServer() || d.observed.steady() && !bootstrapped(d.cluster)
 	// The next update may repair an unhealthy machine. The other machines wait for it.
 	if healthy || d.desired.hash != "" && d.desired.hash != u.Hash {
 		d.status.Update = nil
@@ -80,7 +82,7 @@ func (d *decision) updateNotApplied(u *v1alpha1.MachineUpdate) {
 		d.rebootSettles(u)
 	case u.AppliedAt != nil && d.status.ConfigHash == u.Hash:
 		// The machine ran it and was changed later. That is drift.
-		if d.desired.hash != "" && d.desired.hash != u.Hash && d.now.Sub(u.AppliedAt.Time) >= minHealthyTime {
+		if (d.desired.hash != "" && d.desired.hash != u.Hash || d.driftAccepted()) && d.now.Sub(u.AppliedAt.Time) >= minHealthyTime {
 			d.status.Update = nil
 		}
 	case d.observed.steady() && d.now.Sub(u.IntendedAt.Time) >= settleTime:
@@ -102,21 +104,20 @@ func (d *decision) update() {
 		d.underway(s.Update)
 	case d.desired.problem != nil:
 		d.set(d.desired.problem.reason, d.desired.problem.message)
-	case d.desired.hash == s.ConfigHash:
+	case d.desired.hash == d.observed.configHash:
 		s.Update = nil
-		if d.desired.kubeletWaitsFor != "" {
-			d.set(v1alpha1.ReasonWaitingForTurn,
-				fmt.Sprintf("kubelets get Kubernetes %s after all API servers: TalosMachine %s comes first",
-					d.cluster.Spec.KubernetesVersion, d.desired.kubeletWaitsFor))
-			return
-		}
-		d.set(v1alpha1.ReasonUpToDate, "the machine has the current configuration")
+		d.current("the machine runs the current configuration")
+	case d.desired.hash == s.ConfigHash && d.observed.configHash == "":
+		d.set(v1alpha1.ReasonNotObserved, "the server cannot read the machine's configuration")
 	case s.Configuration.BundleHash != d.bundleHash:
 		d.set(v1alpha1.ReasonBundleRotated, fmt.Sprintf(
 			"the machine was configured with another bundle than that in Secret %s. Restore the former bundle",
 			d.cluster.Spec.SecretsRef.Name))
 	case d.observed.contactProblem != nil:
 		d.set(v1alpha1.ReasonNotAnswering, "the update waits until the machine answers")
+	case s.Drift != "" && !d.driftAccepted():
+		s.Update = nil
+		d.driftNotAccepted()
 	case !d.observed.atEndpoint:
 		d.set(v1alpha1.ReasonAnswersElsewhere, fmt.Sprintf(
 			"the update waits: spec.endpoint is %q, but the machine answers at %s. Set spec.endpoint (talosmachines/endpoint)",
@@ -130,9 +131,14 @@ func (d *decision) update() {
 	}
 }
 
-// advance starts the dry run, then the update.
+// advance starts the dry run, the pull of new images, and then the update.
 func (d *decision) advance() {
-	if !d.dryRunPassed() {
+	if err := render.CheckNetwork(d.observed.summary.Network, d.desired.summary.Network); err != nil && bootstrapped(d.cluster) {
+		d.status.Update = nil
+		d.set(v1alpha1.ReasonNetworkChanged, "the configuration is not sent: "+err.Error()+". Set it in a patch")
+		return
+	}
+	if !d.dryRunPassed() || !d.imagesPulled() {
 		return
 	}
 	if d.status.Update.RebootRequired {
@@ -179,6 +185,31 @@ func (d *decision) dryRunPassed() bool {
 	return true
 }
 
+// newImages returns the images that the machine needs only with the new configuration.
+func (in input) newImages() []machine.Image {
+	return slices.DeleteFunc(slices.Clone(in.desired.summary.Images), func(image machine.Image) bool {
+		return slices.Contains(in.observed.summary.Images, image)
+	})
+}
+
+// imagesPulled reports whether the machine has the new images. Without them, Talos would stop a component and could not start it again.
+func (d *decision) imagesPulled() bool {
+	switch {
+	case len(d.newImages()) == 0:
+		return true
+	case d.pull == nil:
+		d.step = stepPull
+	case !d.pull.failed:
+		return true
+	case d.pull.failure == changeNotMade:
+		d.set(v1alpha1.ReasonMachineBusy, "the update waits for its images: "+d.pull.message)
+	default:
+		d.set(v1alpha1.ReasonImagePullFailed,
+			"the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "+d.pull.message)
+	}
+	return false
+}
+
 // underway handles an update that has begun.
 func (d *decision) underway(u *v1alpha1.MachineUpdate) {
 	switch {
@@ -192,8 +223,12 @@ func (d *decision) underway(u *v1alpha1.MachineUpdate) {
 		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine took the configuration")
 	case d.desired.problem != nil:
 		d.set(d.desired.problem.reason, d.desired.problem.message)
+	case d.desired.hash == u.Hash && d.observed.configHash == u.Hash:
+		d.current("the machine runs the current configuration, but is not ready yet")
+	case d.status.Drift != "" && !d.driftAccepted():
+		d.driftNotAccepted()
 	case d.desired.hash == u.Hash:
-		d.set(v1alpha1.ReasonUpToDate, "the machine has the current configuration, but is not ready yet")
+		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine runs the configuration")
 	default:
 		d.set(v1alpha1.ReasonUpdating, "the next update waits until the machine is ready")
 	}
@@ -205,10 +240,10 @@ func (d *decision) afterSending(u *v1alpha1.MachineUpdate) {
 	case !d.sendResult.failed && u.RebootRequired:
 		d.set(v1alpha1.ReasonRebooting, "the machine reboots with the new configuration")
 		d.step = stepReboot
+	case !d.sendResult.failed && d.observed.configHash == u.Hash:
+		d.current("the machine runs the current configuration, but is not ready yet")
 	case !d.sendResult.failed:
-		u.AppliedAt = d.stamp()
-		d.status.ConfigHash = u.Hash
-		d.set(v1alpha1.ReasonUpToDate, "the machine took the configuration, but is not ready yet")
+		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine runs the configuration")
 	case d.sendResult.failure == changeRefused:
 		d.releaseTurn(u.RebootRequired)
 		d.set(v1alpha1.ReasonRefused, "the machine refuses the configuration: "+d.sendResult.message)

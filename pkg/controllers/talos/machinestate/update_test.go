@@ -181,7 +181,9 @@ func TestRefusedUpdateLeavesMachineRunning(t *testing.T) {
 func TestRenderErrorIsReportedAndMachineContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, newCluster(), worker(1))
-		w.edit(1, func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []string{"machine: [1]"} })
+		w.edit(1, func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: [1]"}}
+		})
 		w.pass(10 * time.Minute)
 		w.expect(1, v1alpha1.ReasonReady, v1alpha1.ReasonRenderFailed, v1alpha1.ReasonAsSent)
 		w.expectEffects()

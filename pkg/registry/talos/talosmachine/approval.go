@@ -80,6 +80,9 @@ func resetConfiguration(status *talos.TalosMachineStatus) {
 	status.ConfigHash = ""
 	status.Update = nil
 	status.Reboot = nil
+	status.Drift = ""
+	status.ClusterNetwork = nil
+	status.KubernetesVersion = ""
 	for _, condition := range installationConditions() {
 		meta.RemoveStatusCondition(&status.Conditions, condition)
 	}
@@ -87,6 +90,7 @@ func resetConfiguration(status *talos.TalosMachineStatus) {
 
 // removeWatchedConditions removes the conditions that are valid only while a controller monitors the machine.
 func removeWatchedConditions(status *talos.TalosMachineStatus) {
+	status.Drift = ""
 	for _, condition := range []string{
 		v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted, v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
 	} {

@@ -50,7 +50,7 @@ func (r *Reboot) Create(
 		user = info.GetName()
 	}
 	changed, err := r.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
-		return requestReboot(obj.(*talos.TalosMachine), request.Spec.Hash, user, r.clock.Now())
+		return requestReboot(obj.(*talos.TalosMachine), request.Spec, user, r.clock.Now())
 	})
 	if err != nil {
 		return nil, err
@@ -66,8 +66,8 @@ func (r *Reboot) Create(
 	}, nil
 }
 
-// requestReboot records a request to reboot into the waiting configuration. If hash is set, it must be the configuration's hash.
-func requestReboot(machine *talos.TalosMachine, hash, user string, now time.Time) error {
+// requestReboot records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
+func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string, now time.Time) error {
 	refuse := func(format string, args ...any) error {
 		return apierrors.NewConflict(talos.Resource("talosmachines"), machine.Name, fmt.Errorf(format, args...))
 	}
@@ -79,15 +79,18 @@ func requestReboot(machine *talos.TalosMachine, hash, user string, now time.Time
 		return refuse("the machine is not approved")
 	case update == nil || !update.RebootRequired || update.Hash == "":
 		return refuse("no configuration waits for a reboot (status.update.rebootRequired)")
-	case hash != "" && hash != update.Hash:
+	case spec.Hash != "" && spec.Hash != update.Hash:
 		return refuse("the configuration that waits for a reboot now is %s, not %s: check it and request the reboot again",
-			update.Hash, hash)
+			update.Hash, spec.Hash)
 	}
 	// Keep an active request, because the controller records its progress in it.
-	if requestActive(machine) {
-		return nil
+	if !requestActive(machine) {
+		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: user, Hash: update.Hash}
 	}
-	machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: user, Hash: update.Hash}
+	if request := machine.Status.Reboot; spec.AcceptQuorumLoss && !request.AcceptQuorumLoss {
+		request.AcceptQuorumLoss = true
+		request.RequestedBy = user
+	}
 	return nil
 }
 

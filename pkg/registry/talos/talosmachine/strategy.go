@@ -114,7 +114,7 @@ func (partOfSpec) ValidateUpdate(_ context.Context, obj, old runtime.Object) fie
 func approvalFields() [][]any {
 	names := []string{
 		"approved", "rejected", "role", "nodeLabels", "nodeTaints", "install", "diskRoles", "network",
-		"acceptedFingerprint", "acceptUnverifiedFingerprint", "acceptSharedHardware",
+		"acceptedFingerprint", "acceptUnverifiedFingerprint", "acceptSharedHardware", "acceptedDrift",
 	}
 	paths := make([][]any, len(names))
 	for i, name := range names {
@@ -136,6 +136,7 @@ func copyApproval(to, from *talos.TalosMachineSpec) {
 	to.AcceptedFingerprint = from.AcceptedFingerprint
 	to.AcceptUnverifiedFingerprint = from.AcceptUnverifiedFingerprint
 	to.AcceptSharedHardware = from.AcceptSharedHardware
+	to.AcceptedDrift = from.AcceptedDrift
 }
 
 // keepAbsentApproval keeps the stored approval if a write to the main resource omits
@@ -159,6 +160,7 @@ func keepAbsentApproval(spec *talos.TalosMachineSpec, stored talos.TalosMachineS
 	spec.AcceptedFingerprint = cmp.Or(spec.AcceptedFingerprint, stored.AcceptedFingerprint)
 	spec.AcceptUnverifiedFingerprint = spec.AcceptUnverifiedFingerprint || stored.AcceptUnverifiedFingerprint
 	spec.AcceptSharedHardware = spec.AcceptSharedHardware || stored.AcceptSharedHardware
+	spec.AcceptedDrift = cmp.Or(spec.AcceptedDrift, stored.AcceptedDrift)
 }
 
 // selectableFields returns the values for field selectors.

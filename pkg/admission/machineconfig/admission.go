@@ -1,0 +1,85 @@
+// Package machineconfig refuses writes to TalosClusters and TalosMachines that would give a machine a configuration that is not valid, or
+// that does not fit its hardware or its cluster. It renders the configurations and checks the results (L-09).
+package machineconfig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
+	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+)
+
+// PluginName is the name under which the plugin is registered.
+const PluginName = "MachineConfig"
+
+// Register registers the plugin.
+func Register(plugins *admission.Plugins) {
+	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
+}
+
+// Plugin is the plugin. It must run after MachineApproval, so that only approvers can make it render all machines of a cluster.
+type Plugin struct {
+	*admission.Handler
+	client  versioned.Interface
+	secrets *bundle.Store
+}
+
+var (
+	_ admission.ValidationInterface     = &Plugin{}
+	_ initializer.WantsFieldplaneClient = &Plugin{}
+	_ initializer.WantsClusterSecrets   = &Plugin{}
+)
+
+// New returns the plugin. It needs a fieldplane client and the Secrets of clusters.
+func New() *Plugin {
+	return &Plugin{Handler: admission.NewHandler(admission.Create, admission.Update)}
+}
+
+// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
+func (p *Plugin) SetFieldplaneClient(client versioned.Interface) { p.client = client }
+
+// SetClusterSecrets implements initializer.WantsClusterSecrets.
+func (p *Plugin) SetClusterSecrets(secrets *bundle.Store) { p.secrets = secrets }
+
+// ValidateInitialization implements admission.InitializationValidator.
+func (p *Plugin) ValidateInitialization() error {
+	if p.client == nil || p.secrets == nil {
+		return errors.New(PluginName + " needs a client for the talos group and the Secrets of clusters")
+	}
+	return nil
+}
+
+// Validate implements admission.ValidationInterface. It checks only what a write changes, so that an object can still be written if a
+// Secret or the hardware has changed.
+func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	var errs field.ErrorList
+	var err error
+	var name string
+	switch object := a.GetObject().(type) {
+	case *talos.TalosCluster:
+		stored, _ := a.GetOldObject().(*talos.TalosCluster)
+		name = object.Name
+		errs, err = p.validateCluster(ctx, approvedmachines.ServedCluster(stored), approvedmachines.ServedCluster(object))
+	case *talos.TalosMachine:
+		stored, _ := a.GetOldObject().(*talos.TalosMachine)
+		name = object.Name
+		errs, err = p.validateMachine(ctx, approvedmachines.Served(stored), approvedmachines.Served(object))
+	}
+	switch {
+	case err != nil:
+		return apierrors.NewServiceUnavailable(fmt.Sprintf("could not check the configuration of %s, try again: %v", name, err))
+	case len(errs) > 0:
+		return apierrors.NewInvalid(a.GetKind().GroupKind(), name, errs)
+	}
+	return nil
+}

@@ -1,0 +1,112 @@
+package machineconfig
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// validateCluster checks the configurations of the approved machines, and those of a new machine of each role. stored is nil for a new
+// cluster.
+func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.TalosCluster) (field.ErrorList, error) {
+	var before v1alpha1.TalosClusterSpec
+	if stored != nil {
+		before = stored.Spec
+	}
+	if equality.Semantic.DeepEqual(renderedPart(before), renderedPart(cluster.Spec)) {
+		return nil, nil
+	}
+	if errs := validatePatches(before.ConfigPatches, cluster.Spec.ConfigPatches); len(errs) > 0 {
+		return errs, nil
+	}
+	machines, err := approvedmachines.List(ctx, p.client, cluster.Namespace, cluster.Name)
+	if err != nil {
+		return nil, err
+	}
+	if invalid := validateVersions(before.KubernetesVersion, &cluster.Spec, machines); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
+
+	examples := []*v1alpha1.TalosMachine{
+		example(cluster, v1alpha1.RoleControlPlane, machines), example(cluster, v1alpha1.RoleWorker, machines),
+	}
+	all := slices.Concat(examples, machines)
+	after := render.Input{Cluster: cluster, Machines: machines}
+	if after.Secrets, err = p.readSecrets(ctx, cluster, all); err != nil {
+		return nil, err
+	}
+	former := render.Input{Cluster: stored}
+	if stored != nil {
+		if former.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, machine := range all {
+		former.Machine = machine
+		after.Machine = machine
+		change := newChange(former, after)
+		subject := "TalosMachine " + machine.Name
+		check := change.checkApproved
+		if slices.Contains(examples, machine) {
+			subject = "machines with the role " + string(machine.Spec.Role)
+			check = change.checkExample
+		}
+		if invalid := check(ctx); invalid != nil {
+			return field.ErrorList{invalidPatches(fmt.Sprintf("for %s: %s", subject, invalid.Detail))}, nil
+		}
+	}
+	return nil, nil
+}
+
+// renderedPart returns a spec without the fields that have no effect on configurations.
+func renderedPart(spec v1alpha1.TalosClusterSpec) v1alpha1.TalosClusterSpec {
+	spec.Discovery = v1alpha1.TalosDiscovery{}
+	spec.Paused = false
+	return spec
+}
+
+// validateVersions checks the versions of a cluster against its machines. Without machines, they must fit each other.
+func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*v1alpha1.TalosMachine) *field.Error {
+	if err := render.ValidateContract(spec.TalosVersion); err != nil {
+		return field.Invalid(field.NewPath("spec", "talosVersion"), spec.TalosVersion, err.Error())
+	}
+	var err error
+	if len(machines) == 0 {
+		err = render.ValidateVersions(spec.TalosVersion, spec.InstallImage, spec.KubernetesVersion)
+	}
+	for _, machine := range machines {
+		if err == nil && from != spec.KubernetesVersion {
+			err = render.ValidateUpgrade(from, spec.KubernetesVersion, spec, machine)
+		}
+	}
+	if err != nil {
+		return field.Invalid(field.NewPath("spec", "kubernetesVersion"), spec.KubernetesVersion, err.Error())
+	}
+	return nil
+}
+
+// exampleInstall stands for a disk that an approver has not chosen yet. No patch has this path by chance.
+func exampleInstall() *v1alpha1.MachineInstall {
+	return &v1alpha1.MachineInstall{Disk: "/dev/approved"}
+}
+
+// example returns a machine without settings of its own. It runs the Talos version of the other machines, which may be newer than the
+// cluster's.
+func example(cluster *v1alpha1.TalosCluster, role v1alpha1.MachineRole, machines []*v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
+	out := &v1alpha1.TalosMachine{
+		Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: cluster.Name}, Role: role, Install: exampleInstall()},
+	}
+	if len(machines) > 0 {
+		out.Status.TalosVersion = machines[0].Status.TalosVersion
+		out.Status.Configuration = machines[0].Status.Configuration
+	}
+	return out
+}

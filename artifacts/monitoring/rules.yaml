@@ -151,6 +151,29 @@ spec:
         description: >-
           Run `kubectl get talosmachines -n {{ $labels.namespace }}` to see the reasons.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneMachineNotReady
+      expr: max by (namespace, cluster, machine) (fieldplane_machine_not_ready) > 0
+      # A server may need several minutes for a reboot.
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'Machine {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} does not answer or is not ready'
+        description: >-
+          Run `kubectl describe talosmachine {{ $labels.machine }} -n {{ $labels.namespace }}`: the condition Ready has the reason.
+          The other machines of the cluster get no changes meanwhile.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneMachineOutOfSync
+      expr: count by (namespace, cluster) (fieldplane_machine_out_of_sync) > 0
+      for: 2h
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $value }} machines of {{ $labels.namespace }}/{{ $labels.cluster }} do not run the declared configuration'
+        description: >-
+          They were changed by other means, or a change has not reached them. Run `kubectl get talosmachines -n
+          {{ $labels.namespace }}` to see the reasons.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
   - name: fieldplane-server
     rules:
     - alert: FieldplaneControllersNotRunning

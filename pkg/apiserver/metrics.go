@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -40,6 +41,7 @@ type plantMetrics struct {
 
 	controllersRunning                               *prometheus.Desc
 	machinesByPhase, machinesAwaitingApproval        *prometheus.Desc
+	machineNotReady, machineOutOfSync                *prometheus.Desc
 	sweptAddresses, sweptMachines, sweptUnregistered *prometheus.Desc
 	modulesByState, modulesOutOfService              *prometheus.Desc
 	unitsByState, unitAlarms, unconfirmed            *prometheus.Desc
@@ -62,6 +64,12 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"TalosMachines by phase.", []string{"namespace", "phase"}, nil),
 		machinesAwaitingApproval: prometheus.NewDesc("fieldplane_machines_awaiting_approval",
 			"TalosMachines that wait for a first or another approval.", []string{"namespace"}, nil),
+		machineNotReady: prometheus.NewDesc("fieldplane_machine_not_ready",
+			"1 for each approved TalosMachine that has run and is not Ready, unless its cluster is paused.",
+			[]string{"namespace", "cluster", "machine"}, nil),
+		machineOutOfSync: prometheus.NewDesc("fieldplane_machine_out_of_sync",
+			"1 for each approved TalosMachine that has run and is Drifted or not UpToDate, unless its cluster is paused.",
+			[]string{"namespace", "cluster", "machine"}, nil),
 		sweptAddresses: prometheus.NewDesc("fieldplane_discovery_addresses",
 			"Addresses that the last sweep of a TalosCluster asked.", []string{"namespace", "cluster"}, nil),
 		sweptMachines: prometheus.NewDesc("fieldplane_discovery_machines",
@@ -87,7 +95,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 func (m *plantMetrics) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		m.controllersRunning, m.machinesByPhase, m.machinesAwaitingApproval, m.sweptAddresses, m.sweptMachines, m.sweptUnregistered,
-		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed,
+		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed, m.machineNotReady, m.machineOutOfSync,
 	} {
 		descs <- desc
 	}
@@ -129,6 +137,7 @@ func (m *plantMetrics) collectMachines(gauge func(desc *prometheus.Desc, value i
 			waits = 1
 		}
 		awaiting[machine.Namespace] += waits
+		m.collectHealth(machine, gauge)
 	}
 	for g, n := range phases {
 		gauge(m.machinesByPhase, n, g.namespace, g.state)
@@ -143,6 +152,25 @@ func (m *plantMetrics) collectMachines(gauge func(desc *prometheus.Desc, value i
 			gauge(m.sweptMachines, int(sweep.Answered), cluster.Namespace, cluster.Name)
 			gauge(m.sweptUnregistered, len(sweep.Weak)+len(sweep.Collisions), cluster.Namespace, cluster.Name)
 		}
+	}
+}
+
+// collectHealth reports the problems of a machine that has run. The series have no reason, because a new reason would restart the
+// waiting time of an alert.
+func (m *plantMetrics) collectHealth(machine *talosv1alpha1.TalosMachine, gauge func(desc *prometheus.Desc, value int, labels ...string)) {
+	if !ptr.Deref(machine.Spec.Approved, false) || machine.Status.Phase != talosv1alpha1.MachineRunning {
+		return
+	}
+	clusterName := machine.Spec.ClusterRef.Name
+	if cluster, err := m.clusters.TalosClusters(machine.Namespace).Get(clusterName); err == nil && cluster.Spec.Paused {
+		return
+	}
+	isTrue := func(condition string) bool { return meta.IsStatusConditionTrue(machine.Status.Conditions, condition) }
+	if !isTrue(talosv1alpha1.ConditionReady) {
+		gauge(m.machineNotReady, 1, machine.Namespace, clusterName, machine.Name)
+	}
+	if isTrue(talosv1alpha1.ConditionDrifted) || !isTrue(talosv1alpha1.ConditionUpToDate) {
+		gauge(m.machineOutOfSync, 1, machine.Namespace, clusterName, machine.Name)
 	}
 }
 

@@ -97,6 +97,7 @@ func TestPlantMetrics(t *testing.T) {
 			ObjectMeta: named("site-a", fmt.Sprint(i)), Status: talosv1alpha1.TalosMachineStatus{Phase: machine.phase},
 		}
 		m.Spec.Approved = ptr.To(machine.approved)
+		m.Spec.ClusterRef.Name = "edge"
 		if machine.problem != "" {
 			m.Status.Conditions = []metav1.Condition{{Type: machine.problem, Status: metav1.ConditionTrue}}
 		}
@@ -121,6 +122,8 @@ func TestPlantMetrics(t *testing.T) {
 fieldplane_discovery_addresses{cluster="edge",namespace="site-a"} 254
 fieldplane_discovery_machines{cluster="edge",namespace="site-a"} 3
 fieldplane_discovery_unregistered_machines{cluster="edge",namespace="site-a"} 2
+fieldplane_machine_not_ready{cluster="edge",machine="1",namespace="site-a"} 1
+fieldplane_machine_out_of_sync{cluster="edge",machine="1",namespace="site-a"} 1
 fieldplane_machines{namespace="site-a",phase="Failed"} 1
 fieldplane_machines{namespace="site-a",phase="Pending"} 1
 fieldplane_machines{namespace="site-a",phase="Running"} 1
@@ -139,6 +142,58 @@ fieldplane_units{namespace="site-a",state="Idle"} 1
 fieldplane_units{namespace="site-a",state="Running"} 2
 `
 	assert.Equal(t, want, samples(registry))
+}
+
+// Req: I-06
+func TestOnlySupervisedMachinesReportProblems(t *testing.T) {
+	const (
+		yes     = metav1.ConditionTrue
+		no      = metav1.ConditionFalse
+		unknown = metav1.ConditionUnknown
+		running = talosv1alpha1.MachineRunning
+	)
+	for _, tc := range []struct {
+		name                     string
+		approved, paused         bool
+		phase                    talosv1alpha1.MachinePhase
+		ready, upToDate, drifted metav1.ConditionStatus
+		notReady, outOfSync      bool
+	}{
+		{"healthy", true, false, running, yes, yes, no, false, false},
+		{"dead", true, false, running, no, yes, unknown, true, false},
+		{"state unknown", true, false, running, unknown, unknown, no, true, true},
+		{"drifted", true, false, running, yes, yes, yes, false, true},
+		{"change waits", true, false, running, yes, no, no, false, true},
+		{"paused", true, true, running, no, no, yes, false, false},
+		{"approval withdrawn", false, false, running, no, no, yes, false, false},
+		{"installing", true, false, talosv1alpha1.MachineInstalling, no, no, no, false, false},
+		{"failed has its own alert", true, false, talosv1alpha1.MachineFailed, no, no, no, false, false},
+	} {
+		factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
+		metrics := newPlantMetrics(factory, time.Now)
+		metrics.running.Store(true)
+		metrics.synced = nil
+		registry := prometheus.NewPedanticRegistry()
+		registry.MustRegister(metrics)
+
+		cluster := &talosv1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "edge"}}
+		cluster.Spec.Paused = tc.paused
+		machine := &talosv1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "m"}}
+		machine.Spec.ClusterRef.Name = cluster.Name
+		machine.Spec.Approved = &tc.approved
+		machine.Status.Phase = tc.phase
+		machine.Status.Conditions = []metav1.Condition{
+			{Type: talosv1alpha1.ConditionReady, Status: tc.ready},
+			{Type: talosv1alpha1.ConditionUpToDate, Status: tc.upToDate},
+			{Type: talosv1alpha1.ConditionDrifted, Status: tc.drifted},
+		}
+		require.NoError(t, factory.Talos().V1alpha1().TalosClusters().Informer().GetIndexer().Add(cluster))
+		require.NoError(t, factory.Talos().V1alpha1().TalosMachines().Informer().GetIndexer().Add(machine))
+
+		page := samples(registry)
+		assert.Equal(t, tc.notReady, strings.Contains(page, "fieldplane_machine_not_ready{"), tc.name)
+		assert.Equal(t, tc.outOfSync, strings.Contains(page, "fieldplane_machine_out_of_sync{"), tc.name)
+	}
 }
 
 // Req: I-06

@@ -104,6 +104,21 @@ var alertCases = map[string][]alertCase{
 		{`fieldplane_machines{namespace="site-a",phase="Failed"} 1x180`, "1 machines in site-a have failed"},
 		{`fieldplane_machines{namespace="site-a",phase="Ready"} 9x180`, ""},
 	},
+	"FieldplaneMachineNotReady": {
+		// Another replica takes over the controllers.
+		{`fieldplane_machine_not_ready{instance="a",namespace="site-a",cluster="line-1",machine="m1"} _x165 1x8
+		  fieldplane_machine_not_ready{instance="b",namespace="site-a",cluster="line-1",machine="m1"} _x174 1x6`,
+			"Machine m1 of site-a/line-1 does not answer or is not ready"},
+		// Machines reboot one after the other.
+		{`fieldplane_machine_not_ready{namespace="site-a",cluster="line-1",machine="m1"} _x166 1x6 stale
+		  fieldplane_machine_not_ready{namespace="site-a",cluster="line-1",machine="m2"} _x173 1x7`, ""},
+	},
+	"FieldplaneMachineOutOfSync": {
+		{`fieldplane_machine_out_of_sync{namespace="site-a",cluster="line-1",machine="m1"} 1x180
+		  fieldplane_machine_out_of_sync{namespace="site-a",cluster="line-1",machine="m2"} _x170 1x10`,
+			"2 machines of site-a/line-1 do not run the declared configuration"},
+		{`fieldplane_machine_out_of_sync{namespace="site-a",cluster="line-1",machine="m1"} _x90 1x90`, ""},
+	},
 	"FieldplaneControllersNotRunning": {
 		{`fieldplane_controllers_running{instance="a"} 0x180
 		  fieldplane_controllers_running{instance="b"} 1x170 0x9`, "No server runs the controllers of fieldplane"},

@@ -221,7 +221,7 @@ func ExampleAt(third int) Spec {
 			{
 				Name:     "worker-2",
 				Address:  talos(3),
-				Talos:    "v1.12.9",
+				Talos:    "v1.13.2",
 				Hardware: box(uuid(3), "ADV2345003", "c4:00:ad:10:50:03", "S64KNX0T100003"),
 			},
 			{Name: "weak-1", Address: talos(4), Hardware: vm},

@@ -8,6 +8,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
@@ -32,10 +33,8 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
 
-	version, err := safe.StateGetByID[*runtime.Version](ctx, s.cosi, "version")
-	if err == nil {
-		status.TalosVersion = remark.Clean(version.TypedSpec().Version)
-	} else if !apid.NotProvided(err) {
+	status.TalosVersion, err = s.talosVersion(ctx)
+	if err != nil && !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
 	hostname, err := safe.StateGetByID[*network.HostnameStatus](ctx, s.cosi, network.HostnameID)
@@ -54,6 +53,22 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
 	return status, nil
+}
+
+// talosVersion returns the version that runs. Talos 1.9 has no resource for it.
+func (s *session) talosVersion(ctx context.Context) (string, error) {
+	version, err := safe.StateGetByID[*runtime.Version](ctx, s.cosi, "version")
+	if err == nil {
+		return remark.Clean(version.TypedSpec().Version), nil
+	}
+	if !apid.NotProvided(err) {
+		return "", err
+	}
+	response, err := s.machine.Version(ctx, &emptypb.Empty{})
+	if len(response.GetMessages()) == 0 {
+		return "", err
+	}
+	return remark.Clean(response.GetMessages()[0].GetVersion().GetTag()), nil
 }
 
 // schematic returns the id of the schematic. The image factory records it as the version of an extension.

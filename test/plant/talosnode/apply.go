@@ -27,13 +27,6 @@ const (
 	modeTry      = machineapi.ApplyConfigurationRequest_TRY
 )
 
-// metal is the runtime mode of a machine that is installed on a disk.
-type metal struct{}
-
-func (metal) String() string        { return "metal" }
-func (metal) RequiresInstall() bool { return true }
-func (metal) InContainer() bool     { return false }
-
 // Configuration returns the running configuration, or nil if there is none. It contains secrets, so that tests can
 // check that they do not appear elsewhere.
 func (n *Node) Configuration() []byte {
@@ -136,44 +129,48 @@ func (n *Node) tryApply(
 		return nil, status.Errorf(codes.Unimplemented, "apply configuration mode %s is not supported", mode)
 	}
 
+	parseErrorCode := codes.InvalidArgument
+	if !authenticated && !talos.since(13) {
+		parseErrorCode = codes.Unknown
+	}
+
 	switch n.Fault() {
 	case FaultRefuse:
-		return nil, status.Errorf(n.refusalCode(),
+		return nil, status.Errorf(parseErrorCode,
 			"failed to parse config: 1 error occurred:\n\t* unknown keys found during decoding:\n%s", req.GetData())
 	case FaultBusy:
 		return nil, status.Error(codes.FailedPrecondition, "another apply configuration request is in progress")
 	}
 
+	// Even a dry run or a refused configuration ends the trial of another one, which then stays until the next boot.
+	if mode != modeTry {
+		n.mu.Lock()
+		n.cancelRevertLocked()
+		n.mu.Unlock()
+	}
+
 	// Messages of a real node also quote the configuration. The client must remove the quotes.
 	provider, err := configloader.NewFromBytes(req.GetData())
 	if err != nil {
-		return nil, status.Errorf(n.refusalCode(), "failed to parse config: %s", err)
+		return nil, status.Errorf(parseErrorCode, "failed to parse config: %s", err)
 	}
 
 	raw := provider.RawV1Alpha1()
-	complete := raw != nil && raw.MachineConfig != nil && raw.ClusterConfig != nil
+	if raw == nil && authenticated {
+		return nil, status.Error(codes.InvalidArgument,
+			"the applied machine configuration doesn't contain v1alpha1 config, did you mean to patch the machine config instead?")
+	}
 
-	if complete {
+	if raw != nil && raw.MachineConfig != nil {
 		entry.Role = provider.Machine().Type().String()
 	}
 
-	var warnings []string
+	// The maintenance service of older versions does not look for an installation.
+	installed := n.SystemDisk() != "" && (authenticated || talos.since(13))
 
-	switch {
-	case complete:
-		warnings, err = provider.Validate(metal{})
-		if err == nil {
-			_, err = provider.RuntimeValidate(ctx, *n.states.inner.Load(), metal{})
-		}
-
-		if err != nil {
-			return nil, status.Errorf(codes.InvalidArgument, "configuration validation failed: %s", err)
-		}
-	case authenticated:
-		return nil, status.Error(codes.InvalidArgument,
-			"the applied machine configuration doesn't contain v1alpha1 config, did you mean to patch the machine config instead?")
-	case !talos.since(13) && !req.GetDryRun():
-		return nil, status.Error(codes.InvalidArgument, "configuration validation failed: v1alpha1 config is required")
+	warnings, err := validate(ctx, provider, *n.states.inner.Load(), talos, metal{installed: installed})
+	if err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "configuration validation failed: %s", err)
 	}
 
 	cfg := configuration{Provider: provider, data: append([]byte(nil), req.GetData()...)}
@@ -182,19 +179,11 @@ func (n *Node) tryApply(
 		return n.applyRunning(req, cfg, warnings)
 	}
 
-	return n.applyMaintenance(req, cfg, complete, warnings)
-}
-
-func (n *Node) refusalCode() codes.Code {
-	if !n.release().since(13) {
-		return codes.Unknown
-	}
-
-	return codes.InvalidArgument
+	return n.applyMaintenance(req, cfg, warnings)
 }
 
 func (n *Node) applyMaintenance(
-	req *machineapi.ApplyConfigurationRequest, cfg configuration, complete bool, warnings []string,
+	req *machineapi.ApplyConfigurationRequest, cfg configuration, warnings []string,
 ) (*machineapi.ApplyConfiguration, error) {
 	mode := req.GetMode()
 	response := &machineapi.ApplyConfiguration{Warnings: warnings, Mode: mode}
@@ -209,13 +198,14 @@ func (n *Node) applyMaintenance(
 	if req.GetDryRun() {
 		response.ModeDetails = "Dry run summary:\nNode has no configuration yet."
 		if n.release().since(13) {
+			response.Warnings = nil
 			response.ModeDetails = "Dry run summary:\nConfig diff:\n\n" + string(req.GetData())
 		}
 
 		return response, nil
 	}
 
-	if !complete {
+	if cfg.RawV1Alpha1() == nil || mode == modeStaged {
 		return response, nil // the node stays in maintenance mode
 	}
 
@@ -399,17 +389,18 @@ func needsReboot(before, after configuration) (string, error) {
 			f.HostDNSSupport = nil
 			f.ImageCacheSupport = nil
 			f.FeatureNodeAddressSortAlgorithm = ""
-
-			if reflect.ValueOf(*f).IsZero() {
-				m.MachineFeatures = nil
-			}
 		}
 
 		return c
 	}
 
+	// Talos compares values, not texts: an empty list or map differs from none.
+	if reflect.DeepEqual(rest(before), rest(after)) {
+		return "", nil
+	}
+
 	diff, err := difference(container.NewV1Alpha1(rest(before)), container.NewV1Alpha1(rest(after)))
-	if err != nil || diff == "" {
+	if err != nil {
 		return "", err
 	}
 

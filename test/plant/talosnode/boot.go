@@ -7,6 +7,7 @@ import (
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/block/blockhelpers"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -34,6 +35,7 @@ func (n *Node) endStageLocked(stage Stage) int {
 	n.epoch++
 	n.stage = stage
 	n.booted = false
+	n.kubeletStarted = false
 	n.clusterUp = false
 
 	n.options.Trustd.leave(n)
@@ -236,9 +238,15 @@ func (n *Node) startMaintenanceLocked() error {
 	return n.resumeLocked()
 }
 
-func (n *Node) eraseDiskLocked() {
+// eraseStateLocked removes the configuration. The installation stays, so the next configuration installs nothing.
+func (n *Node) eraseStateLocked() {
 	n.active = configuration{}
 	n.persistent = configuration{}
+	n.announceLocked()
+}
+
+func (n *Node) eraseDiskLocked() {
+	n.eraseStateLocked()
 	n.systemDisk = ""
 	n.running = n.medium
 }
@@ -283,17 +291,14 @@ func (n *Node) bootLocked() error {
 	return n.installLocked()
 }
 
-func (n *Node) reboot() error {
+// reboot implements the Reboot call. A node that already goes down accepts it and does nothing.
+func (n *Node) reboot() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if n.stage != StageRunning {
-		return status.Errorf(codes.FailedPrecondition, "the node is %s", n.stage)
+	if n.stage == StageRunning {
+		n.rebootLocked()
 	}
-
-	n.rebootLocked()
-
-	return nil
 }
 
 func (n *Node) rebootLocked() {
@@ -308,22 +313,33 @@ func (n *Node) reset(req *machineapi.ResetRequest) error {
 	defer n.mu.Unlock()
 
 	if n.stage != StageRunning {
-		return status.Errorf(codes.FailedPrecondition, "the node is %s", n.stage)
+		return nil // like a reboot
 	}
 
-	state := len(req.GetSystemPartitionsToWipe()) == 0
+	wholeDisk := len(req.GetSystemPartitionsToWipe()) == 0 && req.GetMode() != machineapi.ResetRequest_USER_DISKS
+	wipes := map[string]bool{}
 
 	for _, partition := range req.GetSystemPartitionsToWipe() {
-		switch partition.GetLabel() {
-		case "STATE":
-			state = state || partition.GetWipe()
-		case "EPHEMERAL":
-		default:
-			return status.Errorf(codes.Unknown, "failed to get volume status with label %q: doesn't exist", partition.GetLabel())
+		label := partition.GetLabel()
+
+		switch {
+		case req.GetMode() == machineapi.ResetRequest_USER_DISKS:
+			return status.Error(codes.Unknown, "reset failed: the mode USER_DISKS allows no system partitions")
+		case label != constants.StatePartitionLabel && label != constants.EphemeralPartitionLabel:
+			return status.Errorf(codes.Unknown, "failed to get volume status with label %q: doesn't exist", label)
 		}
+
+		wipes[label] = wipes[label] || partition.GetWipe()
 	}
 
-	stage := StageResetting
+	// The response precedes the work, so the client does not learn of this failure. Talos reboots after a failed sequence.
+	if req.GetGraceful() && !n.options.Trustd.leaveEtcd(n) {
+		n.logf("reset failed: cannot leave etcd")
+		n.goDownLocked(StageRebooting, n.options.Reboot, n.bootLocked)
+
+		return nil
+	}
+
 	up := n.bootLocked
 	if !req.GetReboot() {
 		up = func() error {
@@ -333,16 +349,17 @@ func (n *Node) reset(req *machineapi.ResetRequest) error {
 		}
 	}
 
-	if req.GetGraceful() {
-		n.options.Trustd.remove(n)
-	} else {
+	n.goDownLocked(StageResetting, n.options.Reboot, up)
+
+	if wholeDisk || wipes[constants.EphemeralPartitionLabel] {
 		n.options.Trustd.deleteData(n)
 	}
 
-	n.goDownLocked(stage, n.options.Reboot, up)
-
-	if state {
+	switch {
+	case wholeDisk:
 		n.eraseDiskLocked()
+	case wipes[constants.StatePartitionLabel]:
+		n.eraseStateLocked()
 	}
 
 	n.logf("resets")

@@ -25,22 +25,30 @@ func TestResetRequestDeterminesNextStage(t *testing.T) {
 		name string
 		req  *machineapi.ResetRequest
 		want talosnode.Stage
+		// installed and member are true if the installation and the data of etcd remain.
+		installed, member bool
 	}{
 		{
 			"with its state",
 			&machineapi.ResetRequest{
-				Graceful:               true,
 				Reboot:                 true,
 				SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{partition("STATE"), partition("EPHEMERAL")},
-			}, talosnode.StageMaintenance,
+			}, talosnode.StageMaintenance, true, false,
 		},
-		{"whole", &machineapi.ResetRequest{Reboot: true}, talosnode.StageMaintenance},
+		{"whole", &machineapi.ResetRequest{Reboot: true}, talosnode.StageMaintenance, false, false},
 		{
 			"its data only",
 			&machineapi.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{partition("EPHEMERAL")}},
-			talosnode.StageRunning,
+			talosnode.StageRunning, true, false,
 		},
-		{"without a reboot", &machineapi.ResetRequest{}, talosnode.StageOff},
+		{"without a reboot", &machineapi.ResetRequest{}, talosnode.StageOff, false, false},
+		{"the only member cannot leave etcd", &machineapi.ResetRequest{Graceful: true}, talosnode.StageRunning, true, true},
+		{
+			"partitions without Wipe",
+			&machineapi.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{{Label: "STATE"}}},
+			talosnode.StageRunning, true, true,
+		},
+		{"user disks", &machineapi.ResetRequest{Reboot: true, Mode: machineapi.ResetRequest_USER_DISKS}, talosnode.StageRunning, true, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -66,7 +74,8 @@ func TestResetRequestDeterminesNextStage(t *testing.T) {
 
 			patiently.For(t, string(tc.want), func() bool { return node.Stage() == tc.want })
 
-			assert.Nil(t, node.EtcdMembers(), "still a member of etcd")
+			assert.Equal(t, tc.member, node.EtcdMembers() != nil, "member of etcd")
+			assert.Equal(t, tc.installed, node.SystemDisk() != "", "installed")
 
 			switch tc.want {
 			case talosnode.StageOff:
@@ -84,9 +93,8 @@ func TestResetRequestDeterminesNextStage(t *testing.T) {
 				assert.Equal(t, "maintenance", hw.Stage)
 				assert.NotEqual(t, before, hw.Fingerprint)
 				assert.Nil(t, node.Configuration())
-				assert.Empty(t, node.SystemDisk())
 			case talosnode.StageRunning:
-				assert.Equal(t, "booting", node.MachineStage())
+				assert.Equal(t, tc.member, node.MachineStage() == "running")
 			}
 		})
 	}

@@ -86,7 +86,16 @@ func (t *Trustd) addLocked(e *etcd, n *Node, hostname, ip string) {
 // deleteData deletes a node's etcd data. An etcd without remaining data ceases to exist.
 func (t *Trustd) deleteData(n *Node) { t.endMembership(n, false) }
 
-func (t *Trustd) remove(n *Node) { t.endMembership(n, true) }
+// leaveEtcd removes a node's member and its data. It returns false if etcd refuses, because it has no leader or no other member.
+func (t *Trustd) leaveEtcd(n *Node) bool {
+	if isMember, members, healthy := t.list(n, ""); isMember && (!healthy || len(members) == 1) {
+		return false
+	}
+
+	t.endMembership(n, true)
+
+	return true
+}
 
 func (t *Trustd) endMembership(n *Node, leave bool) {
 	t.mu.Lock()
@@ -266,6 +275,8 @@ func (n *Node) bootstrap() error {
 	switch {
 	case n.stage != StageRunning || !n.booted || n.fault == FaultBusy:
 		return status.Error(codes.FailedPrecondition, "bootstrap is not available yet")
+	case !n.active.Machine().Type().IsControlPlane() && n.running.since(13):
+		return n.controlPlaneLocked("bootstrap")
 	case !n.active.Machine().Type().IsControlPlane():
 		return status.Error(codes.FailedPrecondition, "bootstrap can only be performed on a control plane node")
 	case n.fault == FaultNoTime:

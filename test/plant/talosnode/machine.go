@@ -205,7 +205,10 @@ type apidAPI struct {
 }
 
 func (a *apidAPI) Version(context.Context, *emptypb.Empty) (*machineapi.VersionResponse, error) {
-	return a.node.version(), nil
+	response := a.node.version()
+	response.Messages[0].Features = &machineapi.FeaturesInfo{Rbac: true}
+
+	return response, nil
 }
 
 func (a *apidAPI) ApplyConfiguration(
@@ -241,9 +244,7 @@ func (a *apidAPI) EtcdStatus(context.Context, *emptypb.Empty) (*machineapi.EtcdS
 }
 
 func (a *apidAPI) Reboot(context.Context, *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
-	if err := a.node.reboot(); err != nil {
-		return nil, err
-	}
+	a.node.reboot()
 
 	return &machineapi.RebootResponse{Messages: []*machineapi.Reboot{{ActorId: a.node.Name()}}}, nil
 }

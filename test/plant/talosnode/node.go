@@ -3,7 +3,8 @@
 // protocols (gRPC over TLS 1.3, COSI) and follows the measured behaviour of Talos 1.12 and 1.13.
 //
 // The node simulates only apid: it installs nothing and runs neither etcd nor kubelet. Trustd records the members of
-// each etcd. The machine API has only the calls that fieldplane uses.
+// each etcd. The machine API has only the calls that fieldplane uses. It has no events, so talosctl needs --wait=false
+// for a reboot or reset.
 package talosnode
 
 import (
@@ -158,8 +159,10 @@ type Node struct {
 	lost bool
 	// booted is true if etcd can be bootstrapped. clusterUp is true if the cluster has an etcd.
 	booted, clusterUp bool
-	readiness         *Readiness
-	revert            *time.Timer
+	// kubeletStarted is true if the kubelet has run since the boot.
+	kubeletStarted bool
+	readiness      *Readiness
+	revert         *time.Timer
 
 	bootstraps, reboots int
 

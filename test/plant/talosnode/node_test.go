@@ -307,7 +307,7 @@ func TestWorkerWaitsForControlPlane(t *testing.T) {
 	assert.NoError(t, err, "Version")
 
 	err = admin.Bootstrap(timeoutContext(t), &machineapi.BootstrapRequest{})
-	assert.Equal(t, codes.FailedPrecondition, client.StatusCode(err), "Bootstrap of a worker")
+	assert.Equal(t, codes.Unimplemented, client.StatusCode(err), "Bootstrap of a worker")
 }
 
 // Req: T-09
@@ -515,7 +515,7 @@ func TestMaintenanceModeRestrictsAccess(t *testing.T) {
 		_, err = c.ApplyConfiguration(timeoutContext(t), &machineapi.ApplyConfigurationRequest{
 			Data: partial, Mode: machineapi.ApplyConfigurationRequest_AUTO,
 		})
-		assert.Equal(t, variant == talosnode.Since113, err == nil, "a partial configuration")
+		assert.NoError(t, err, "a partial configuration")
 		assert.Equal(t, talosnode.StageMaintenance, node.Stage(), "a partial configuration")
 
 		_, err = c.ApplyConfiguration(timeoutContext(t), &machineapi.ApplyConfigurationRequest{

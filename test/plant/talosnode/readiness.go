@@ -61,7 +61,7 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 	out.Stage = runtime.MachineStageRunning
 
 	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && !n.options.Trustd.isMember(n)
-	if !n.booted || waitsForEtcd {
+	if !n.booted || waitsForEtcd || !n.kubeletStarted {
 		out.Stage = runtime.MachineStageBooting
 	}
 

@@ -37,6 +37,7 @@ import (
 // rebuildStateLocked creates the node's resources from its hardware and stage. It replaces the old resources in one
 // step, so that readers see a consistent state.
 func (n *Node) rebuildStateLocked() error {
+	n.kubeletStarted = n.kubeletStarted || n.stage == StageRunning && n.kubeletRunsLocked()
 	n.announceLocked()
 
 	st, err := n.newStateLocked()
@@ -182,7 +183,11 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	clock := timeresource.NewStatus()
 	clock.TypedSpec().Synced = n.fault != FaultNoTime
 
-	out = append(out, machineStatus, version, hostname, clock)
+	out = append(out, machineStatus, hostname, clock)
+
+	if n.running.since(10) {
+		out = append(out, version)
+	}
 
 	if n.fault == FaultTakeover {
 		return out, nil // the other machine has no configuration
@@ -210,7 +215,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, n.membersLocked()...)
 	}
 
-	if n.persistent.Provider != nil {
+	if n.persistent.Provider != nil && n.running.since(10) {
 		out = append(out, talosconfig.NewMachineConfigWithID(n.persistent.Provider, talosconfig.PersistentID))
 	}
 

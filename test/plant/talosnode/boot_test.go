@@ -48,7 +48,10 @@ func TestResetRequestDeterminesNextStage(t *testing.T) {
 			&machineapi.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machineapi.ResetPartitionSpec{{Label: "STATE"}}},
 			talosnode.StageRunning, true, true,
 		},
-		{"user disks", &machineapi.ResetRequest{Reboot: true, Mode: machineapi.ResetRequest_USER_DISKS}, talosnode.StageRunning, true, true},
+		{
+			"user disks", &machineapi.ResetRequest{Reboot: true, Mode: machineapi.ResetRequest_USER_DISKS},
+			talosnode.StageRunning, true, true,
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

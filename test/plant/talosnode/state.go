@@ -87,7 +87,8 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
+		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
+		&k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
 		if err := types.Register(ctx, r); err != nil {

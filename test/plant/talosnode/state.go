@@ -37,6 +37,7 @@ import (
 // rebuildStateLocked creates the node's resources from its hardware and stage. It replaces the old resources in one
 // step, so that readers see a consistent state.
 func (n *Node) rebuildStateLocked() error {
+	n.kubeletStarted = n.kubeletStarted || n.stage == StageRunning && n.kubeletRunsLocked()
 	n.announceLocked()
 
 	st, err := n.newStateLocked()
@@ -86,7 +87,8 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
+		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
+		&k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
 		if err := types.Register(ctx, r); err != nil {
@@ -182,7 +184,11 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	clock := timeresource.NewStatus()
 	clock.TypedSpec().Synced = n.fault != FaultNoTime
 
-	out = append(out, machineStatus, version, hostname, clock)
+	out = append(out, machineStatus, hostname, clock)
+
+	if n.running.since(10) {
+		out = append(out, version)
+	}
 
 	if n.fault == FaultTakeover {
 		return out, nil // the other machine has no configuration
@@ -210,7 +216,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, n.membersLocked()...)
 	}
 
-	if n.persistent.Provider != nil {
+	if n.persistent.Provider != nil && n.running.since(10) {
 		out = append(out, talosconfig.NewMachineConfigWithID(n.persistent.Provider, talosconfig.PersistentID))
 	}
 

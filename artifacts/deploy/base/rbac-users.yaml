@@ -71,6 +71,10 @@ rules:
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosmachines/approval]
   verbs: [get, update, patch, approve]
+# To see a difference before accepting it.
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosmachines/config]
+  verbs: [get]
 ---
 # For users who look after machines. They request a sweep, see configurations, and reboot a machine into a configuration that waits. They
 # cannot approve.

@@ -28,9 +28,9 @@ func attributes(obj, old runtime.Object, resource, subresource string) admission
 		schema.GroupVersionResource{Group: talos.GroupName, Version: "v1alpha1", Resource: resource}, subresource, op, nil, false, nil)
 }
 
-func cluster(addresses, cidrs, patches []string) *talos.TalosCluster {
+func cluster(addresses, cidrs []string) *talos.TalosCluster {
 	return &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1"}, Spec: talos.TalosClusterSpec{
-		Discovery: talos.TalosDiscovery{Addresses: addresses, Cidrs: cidrs}, ConfigPatches: patches,
+		Discovery: talos.TalosDiscovery{Addresses: addresses, Cidrs: cidrs},
 	}}
 }
 
@@ -105,89 +105,17 @@ func TestDiscovery(t *testing.T) {
 			[]string{"spec.discovery.addresses[0]", "spec.discovery.cidrs[0]"}},
 	} {
 		t.Run("create: "+tc.name, func(t *testing.T) {
-			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs, nil), nil, "talosclusters", ""), nil),
+			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), nil, "talosclusters", ""), nil),
 				tc.refused)
 		})
 		t.Run("update: "+tc.name, func(t *testing.T) {
-			old := cluster([]string{"203.0.113.1"}, nil, nil)
-			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs, nil), old, "talosclusters", ""), nil),
+			old := cluster([]string{"203.0.113.1"}, nil)
+			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), old, "talosclusters", ""), nil),
 				tc.refused)
 		})
 		t.Run("stored and unchanged: "+tc.name, func(t *testing.T) {
-			stored := cluster(tc.addresses, tc.cidrs, nil)
+			stored := cluster(tc.addresses, tc.cidrs)
 			check(t, New().Validate(context.Background(), attributes(stored.DeepCopy(), stored, "talosclusters", ""), nil), nil)
-		})
-	}
-}
-
-// Req: A-04, T-15
-func TestConfigPatches(t *testing.T) {
-	const (
-		good   = "machine:\n  sysctls:\n    net.ipv4.ip_forward: \"1\"\n"
-		json   = `[{"op": "remove", "path": "/machine"}]`
-		secret = "machine:\n  token: abcdef.0123456789abcdef\n"
-	)
-	for _, tc := range []struct {
-		name            string
-		stored, patches []string
-		refused         []string
-	}{
-		{"no patches", nil, nil, nil},
-		{"partial configuration", nil, []string{good}, nil},
-		{"a JSON patch", nil, []string{good, json}, []string{"spec.configPatches[1]", "JSON patch"}},
-		{"an empty patch", nil, []string{""}, []string{"spec.configPatches[0]", "must not be empty"}},
-		{"patch of a value of the secrets bundle", nil, []string{secret}, []string{"spec.configPatches[0]", "machine.token"}},
-		{"patch of the role", nil, []string{"machine:\n  type: controlplane\n"},
-			[]string{"spec.configPatches[0]", "machine.type", "spec.role"}},
-		{"JSON patch that was stored before", []string{json}, []string{json, good}, nil},
-	} {
-		t.Run("cluster: "+tc.name, func(t *testing.T) {
-			check(t, New().Validate(context.Background(),
-				attributes(cluster(nil, nil, tc.patches), cluster(nil, nil, tc.stored), "talosclusters", ""), nil), tc.refused)
-		})
-		t.Run("machine: "+tc.name, func(t *testing.T) {
-			machine := func(patches []string) *talos.TalosMachine {
-				return &talos.TalosMachine{Spec: talos.TalosMachineSpec{ConfigPatches: patches}}
-			}
-			err := New().Validate(context.Background(), attributes(machine(tc.patches), machine(tc.stored), "talosmachines", ""), nil)
-			check(t, err, tc.refused)
-			if err != nil {
-				assert.NotContains(t, err.Error(), "0123456789abcdef")
-			}
-		})
-	}
-}
-
-// Req: A-04, T-15
-func TestIncompatibleVersionsAreRefused(t *testing.T) {
-	of := func(talosVersion, kubernetesVersion string) *talos.TalosCluster {
-		return &talos.TalosCluster{
-			ObjectMeta: metav1.ObjectMeta{Name: "c1"},
-			Spec:       talos.TalosClusterSpec{TalosVersion: talosVersion, KubernetesVersion: kubernetesVersion},
-		}
-	}
-	for _, tc := range []struct {
-		name           string
-		stored, wanted *talos.TalosCluster
-		refused        string
-	}{
-		{"supported pair", nil, of("v1.13", "v1.36.2"), ""},
-		{"Kubernetes version too old", nil, of("v1.13", "v1.20.0"), `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
-		{"Kubernetes version too new", nil, of("v1.9", "v1.36.2"), "spec.kubernetesVersion"},
-		{"Talos version too new", nil, of("v1.99", "v1.36.2"), "the newest supported version"},
-		{"upgrade", of("v1.13", "v1.36.1"), of("v1.13", "v1.36.2"), ""},
-		{"stored versions stay writable", of("v1.99", "v1.36.2"), of("v1.99", "v1.36.2"), ""},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			var stored runtime.Object
-			if tc.stored != nil {
-				stored = tc.stored
-			}
-			err := New().Validate(context.Background(), attributes(tc.wanted, stored, "talosclusters", ""), nil)
-			if tc.refused == "" {
-				assert.NoError(t, err)
-			}
-			assert.False(t, tc.refused != "" && (!apierrors.IsInvalid(err) || !strings.Contains(err.Error(), tc.refused)), err)
 		})
 	}
 }
@@ -234,15 +162,15 @@ func TestAddressesOfServerItselfAreRefused(t *testing.T) {
 		// simulated are the expected errors if loopback addresses are allowed.
 		simulated []string
 	}{
-		{"loopback address", "talosclusters", cluster([]string{"192.0.2.1", "127.0.0.1"}, nil, nil),
+		{"loopback address", "talosclusters", cluster([]string{"192.0.2.1", "127.0.0.1"}, nil),
 			[]string{"spec.discovery.addresses[1]", "127.0.0.1", "own host"}, nil},
-		{"loopback range", "talosclusters", cluster(nil, []string{"127.0.50.0/28"}, nil),
+		{"loopback range", "talosclusters", cluster(nil, []string{"127.0.50.0/28"}),
 			[]string{"spec.discovery.cidrs[0]", "127.0.50.0/28"}, nil},
-		{"metadata service", "talosclusters", cluster([]string{"169.254.169.254"}, nil, nil),
+		{"metadata service", "talosclusters", cluster([]string{"169.254.169.254"}, nil),
 			[]string{"spec.discovery.addresses[0]", "link-local"}, []string{"link-local"}},
-		{"link-local range", "talosclusters", cluster(nil, []string{"169.254.169.0/24"}, nil),
+		{"link-local range", "talosclusters", cluster(nil, []string{"169.254.169.0/24"}),
 			[]string{"spec.discovery.cidrs[0]", "link-local"}, []string{"link-local"}},
-		{"multicast range", "talosclusters", cluster(nil, []string{"224.0.0.0/24"}, nil), []string{"spec.discovery.cidrs[0]"},
+		{"multicast range", "talosclusters", cluster(nil, []string{"224.0.0.0/24"}), []string{"spec.discovery.cidrs[0]"},
 			[]string{"spec.discovery.cidrs[0]"}},
 		{"loopback endpoint", "talosmachines", at("127.0.0.1", "192.0.2.7/24"), []string{"spec.endpoint", "own host"}, nil},
 		{"link-local endpoint", "talosmachines", at("169.254.169.254", "192.0.2.7/24"), []string{"spec.endpoint", "link-local"},
@@ -258,14 +186,4 @@ func TestAddressesOfServerItselfAreRefused(t *testing.T) {
 			check(t, plugin.Validate(context.Background(), attributes(tc.object, nil, tc.resource, ""), nil), tc.simulated)
 		})
 	}
-}
-
-// Req: T-11
-func TestClusterPatchCannotSetHostNameOrAddress(t *testing.T) {
-	const hostname = "machine:\n  network:\n    hostname: twin\n"
-	refused := []string{"spec.configPatches[0]", "twin", "host name", "all machines"}
-	check(t, New().Validate(context.Background(), attributes(cluster(nil, nil, []string{hostname}), nil, "talosclusters", ""), nil),
-		refused)
-	stored := cluster(nil, nil, []string{hostname})
-	check(t, New().Validate(context.Background(), attributes(stored.DeepCopy(), stored, "talosclusters", ""), nil), nil)
 }

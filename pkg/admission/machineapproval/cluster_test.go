@@ -239,31 +239,3 @@ func validateCluster(plugin *Approval, stored, cluster *talos.TalosCluster, subr
 		schema.GroupVersionResource{Group: talos.GroupName, Version: "v1alpha1", Resource: "talosclusters"}, subresource, op, nil, dryRun,
 		&user.DefaultInfo{Name: who}), nil)
 }
-
-// Req: T-18a
-func TestKubernetesDowngradeIsRefused(t *testing.T) {
-	of := func(version string) *talos.TalosCluster {
-		return &talos.TalosCluster{
-			ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: "site-a"},
-			Spec:       talos.TalosClusterSpec{TalosVersion: "v1.13", KubernetesVersion: version},
-		}
-	}
-	now := metav1.Now()
-	machine := &v1alpha1.TalosMachine{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "m1"},
-		Spec:       v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: "c1"}, Approved: ptr.To(true)},
-		Status: v1alpha1.TalosMachineStatus{
-			KubernetesVersion: "v1.35.1", Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &now},
-		},
-	}
-	for version, refused := range map[string]string{"v1.34.0": "cannot be downgraded", "v1.36.0": ""} {
-		plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
-		plugin.SetFieldplaneClient(fake.NewSimpleClientset(machine.DeepCopy()))
-		err := validateCluster(plugin, of("v1.35.1"), of(version), "", false, "alice")
-		if refused == "" {
-			assert.NoError(t, err, version)
-		}
-		assert.False(t, refused != "" && (code(err) != http.StatusUnprocessableEntity || !strings.Contains(err.Error(), refused)),
-			"%s: %v", version, err)
-	}
-}

@@ -61,6 +61,7 @@ func Commands(env connection.Environment) []*cobra.Command {
 		newDiscoverCommand(env), newPendingCommand(env), newGenSecretsCommand(env),
 		acceptAnyName(env, newApproveCommand(env)), acceptAnyName(env, newUnapproveCommand(env)),
 		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
-		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newRebootCommand(env)),
+		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newAcceptDriftCommand(env)),
+		acceptAnyName(env, newRebootCommand(env)),
 	}
 }

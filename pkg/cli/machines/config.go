@@ -12,10 +12,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const configLong = `Show the Talos configuration that the server would send to a machine now. Secrets are replaced by ***.
+const configLong = `Show the Talos configuration that the server would send to a machine now. Values from Secrets are replaced by ***.
 
 With --diff, show the difference to the configuration that the machine runs. The server reads it from the machine, so the
-machine must answer.`
+machine must answer. A value that only the machine has is hidden too, unless its field cannot contain a secret.`
 
 const configExample = `  # Show the configuration
   kubectl fieldplane config machine ` + ExampleUUID + `

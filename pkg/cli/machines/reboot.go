@@ -3,6 +3,7 @@ package machines
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,7 +20,7 @@ const rebootLong = `Reboot a machine to apply a configuration that waits for a r
 reboots a machine without this command.
 
 The machine reboots only into the configuration that the command showed. It waits for its turn: one machine at a time, and only
-while the others are ready.`
+while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.`
 
 const rebootExample = `  # Show the new configuration and reboot the machine
   kubectl fieldplane reboot machine ` + ExampleUUID + `
@@ -35,9 +36,10 @@ type rebootCommand struct {
 	connection.Environment
 	connection.Target
 
-	machine   string
-	yes, wait bool
-	timeout   time.Duration
+	machine          string
+	yes, wait        bool
+	acceptQuorumLoss bool
+	timeout          time.Duration
 }
 
 func newRebootCommand(env connection.Environment) *cobra.Command {
@@ -59,6 +61,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 		},
 	})
 	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false, "Accept that etcd and the Kubernetes API are down meanwhile")
 	cmd.Flags().BoolVar(&command.wait, "wait", false, "Wait until the machine runs the new configuration, and show each step")
 	cmd.Flags().DurationVar(&command.timeout, "timeout", rebootTimeout, "Longest time for --wait")
 	return cmd
@@ -99,17 +102,20 @@ func (r rebootCommand) run(ctx context.Context) error {
 	update := shown.Status.Update
 	storedRequest := shown.Status.Reboot
 	r.printWaiting(ctx, shown)
-	if rebootPending(shown) {
+	if rebootPending(shown) && (storedRequest.AcceptQuorumLoss || !r.acceptQuorumLoss) {
 		fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
 			terminal.OrUnknown(storedRequest.RequestedBy), terminal.Age(r.Clock.Now(), *storedRequest.RequestedAt))
 	} else {
+		if err := r.checkQuorum(ctx, shown); err != nil {
+			return err
+		}
 		if !r.yes {
 			if err := r.Confirm(terminal.Question{Text: "Reboot it now?", Done: "rebooted", Flag: "--yes"}); err != nil {
 				return err
 			}
 		}
 		// The hash makes sure that the machine reboots only into the configuration that was shown.
-		rebootRequest := &v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: update.Hash}}
+		rebootRequest := &v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: update.Hash, AcceptQuorumLoss: r.acceptQuorumLoss}}
 		_, err := r.Client.TalosV1alpha1().TalosMachines(r.Namespace).RequestReboot(ctx, r.machine, rebootRequest, metav1.CreateOptions{})
 		if err != nil {
 			return request{
@@ -148,6 +154,24 @@ func (r rebootCommand) validate(machine *v1alpha1.TalosMachine) error {
 	default:
 		return nil
 	}
+}
+
+// quorumAdvice is the advice for a reboot that would stop etcd.
+const quorumAdvice = "The Kubernetes API is down until the machine is back. If you accept that, add --accept-quorum-loss."
+
+// checkQuorum refuses early what the server would not begin. The server asks etcd itself, so missing rights do not matter here.
+func (r rebootCommand) checkQuorum(ctx context.Context, machine *v1alpha1.TalosMachine) error {
+	if machine.Spec.Role != v1alpha1.RoleControlPlane || r.acceptQuorumLoss {
+		return nil
+	}
+	all, _ := listMachines(ctx, r.Target)
+	members := len(slices.DeleteFunc(all, func(other v1alpha1.TalosMachine) bool {
+		return other.Spec.ClusterRef != machine.Spec.ClusterRef || other.Spec.Role != v1alpha1.RoleControlPlane || !configured(&other)
+	}))
+	if members != 1 && members != 2 {
+		return nil
+	}
+	return terminal.NewError(fmt.Sprintf("etcd would lose its quorum with %d of %d members", members-1, members), quorumAdvice)
 }
 
 // printWaiting prints the waiting configuration and the effects of the reboot.
@@ -229,6 +253,7 @@ func (r rebootCommand) getMachine(ctx context.Context) (*v1alpha1.TalosMachine, 
 func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) (done bool, text string, err error) {
 	rebootRequest := machine.Status.Reboot
 	update := machine.Status.Update
+	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
 	retryAdvice := "Run the command again to see what waits now."
 	switch {
 	case rebootRequest != nil && rebootRequest.Hash == hash && rebootRequest.CompletedAt != nil:
@@ -244,6 +269,8 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) (
 		return false, "step 3 of 3: rebooting", nil
 	case !rebootPending(machine):
 		return false, "", terminal.NewError("the reboot did not happen"+upToDateMessage(machine), retryAdvice)
+	case !rebootRequest.AcceptQuorumLoss && upToDate != nil && upToDate.Reason == v1alpha1.ReasonQuorumAtRisk:
+		return false, "", terminal.NewError("the reboot waits, because etcd would lose its quorum", quorumAdvice)
 	case update.IntendedAt != nil:
 		return false, "step 2 of 3: sending the configuration", nil
 	default:

@@ -3,6 +3,7 @@ package machines
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 // review is the information for an approver.
@@ -164,11 +167,29 @@ func (r review) printCluster(out io.Writer) {
 		image = terminal.Clean(spec.InstallImage)
 	}
 	line("Install image", image)
-	line("Patches", fmt.Sprint(len(spec.ConfigPatches)))
 	if at := changedAt(r.cluster); at != nil {
 		line("Last change", terminal.Age(r.now, *at)+" ago")
 	}
 	_ = table.Flush()
+	printPatches(out, render.PatchesOf(r.cluster, r.wanted))
+}
+
+// printPatches prints what each patch sets, because users who may not approve can write patches and the labels that select them.
+func printPatches(out io.Writer, patches []render.Patch) {
+	if len(patches) > 0 {
+		fmt.Fprint(out, "\nThe machine gets these patches:\n")
+	}
+	for _, patch := range patches {
+		if ref := patch.SecretRef; ref != nil {
+			fmt.Fprintf(out, "  %s from Secret %s, key %s\n", patch.Field, terminal.Clean(ref.Name), terminal.Clean(ref.Key))
+			continue
+		}
+		fmt.Fprintf(out, "  %s sets\n", patch.Field)
+		settings, _ := setting.List([]byte(patch.Inline)) // Admission refuses patches that are not readable.
+		for _, path := range setting.Paths(slices.DeleteFunc(settings, setting.Setting.NamesDocument)) {
+			fmt.Fprintf(out, "    %s\n", terminal.Clean(path))
+		}
+	}
 }
 
 // changedAt returns the last change of a cluster, without status updates, or nil.

@@ -2,12 +2,14 @@ package render
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -57,53 +59,191 @@ func TestNormaliseIgnoresFormatting(t *testing.T) {
 	}
 }
 
-// Req: T-15
-func TestDifferenceContainsNoSecrets(t *testing.T) {
+// Req: L-09
+func TestRepeatedListItemsAppearOnce(t *testing.T) {
 	bundle := newBundle(t)
-	other := parsedBundle(t, generateBundle)
-	controlPlane := func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) { m.Role = v1alpha1.RoleControlPlane }
-	base := renderedBytes(t, bundle, controlPlane)
-	key := "MIIEvQIBADANBgkqhkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQC7"
-	edited := strings.Replace(string(base), "machine:\n",
-		"machine:\n    sysctls:\n        vm.swappiness: \"1\"\n    files:\n        - path: /var/key\n          permissions: 0o600\n"+
-			"          op: create\n          content: |\n              "+key+"\n", 1)
-	for _, c := range []struct {
-		name     string
-		old, new []byte
-		want     []string
-	}{
-		{"nothing", base, base, nil},
-		{"setting, and a key in a file", base, []byte(edited), []string{"+        vm.swappiness: \"1\"", "/var/key", "***"}},
-		{"only secrets", base, bytes.ReplaceAll(base, []byte(bundle.TrustdInfo.Token), []byte(other.TrustdInfo.Token)), nil},
-		{"everything", base, renderedBytes(t, other, nil), []string{"-    type: controlplane", "+    type: worker"}},
+	for _, tc := range []struct{ patch, item string }{
+		{"machine: {certSANs: [plant.example]}", "- plant.example"},
+		{"cluster: {apiServer: {certSANs: [plant.example]}}", "- plant.example"},
+		{"machine: {kernel: {modules: [{name: can}]}}", "name: can"},
+		{"machine: {registries: {mirrors: {a.example: {endpoints: ['https://m.example']}}}}", "https://m.example"},
+		{"cluster: {inlineManifests: [{name: one, contents: x}]}", "name: one"},
+		{"apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\nroutes: [{gateway: 192.0.2.254}]", "192.0.2.254"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			got, err := Difference(c.old, c.new)
+		once := renderedBytes(t, bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+			m.Role = v1alpha1.RoleControlPlane
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: tc.patch}}
+			m.ConfigPatches = c.ConfigPatches
+		})
+		assert.Equal(t, 1, strings.Count(string(once), tc.item), tc.patch)
+	}
+}
+
+// Req: L-09
+func TestPatchesApplyByRoleAndSelector(t *testing.T) {
+	bundle := newBundle(t)
+	selector := &metav1.LabelSelector{MatchLabels: map[string]string{"line": "a"}}
+	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
+		for _, line := range []string{"a", "b"} {
+			in := newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+				m.Role = role
+				c.ConfigPatches = []v1alpha1.ConfigPatch{
+					{Role: v1alpha1.RoleControlPlane, Inline: "cluster: {etcd: {extraArgs: {by-role: x}}}"},
+					{MachineSelector: selector, Inline: "machine: {sysctls: {by.selector: x}}"},
+					{MachineSelector: selector, Role: v1alpha1.RoleWorker, Inline: "machine: {sysctls: {by.both: x}}"},
+				}
+			})
+			in.Machine.Labels = map[string]string{"line": line}
+			config, err := Render(in)
 			require.NoError(t, err)
-			assert.Equal(t, len(c.want) == 0, got == "")
-			for _, want := range c.want {
-				assert.Contains(t, got, want)
+			assert.Equal(t, role == v1alpha1.RoleControlPlane, bytes.Contains(config, []byte("by-role")))
+			assert.Equal(t, line == "a", bytes.Contains(config, []byte("by.selector")))
+			assert.Equal(t, line == "a" && role == v1alpha1.RoleWorker, bytes.Contains(config, []byte("by.both")))
+		}
+	}
+}
+
+// Req: L-09
+func TestWorkersRegisterWithTheirTaints(t *testing.T) {
+	const startup = "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: startup, effect: NoExecute}]}}}"
+	in := newInput(newBundle(t), func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+		c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: startup}}
+		m.NodeLabels = map[string]string{"line": "a"}
+		m.NodeTaints = []v1alpha1.NodeTaint{{Key: "plant", Value: "mixing", Effect: v1alpha1.TaintNoSchedule}}
+	})
+	worker := mustRender(t, in).Machine()
+	assert.Empty(t, worker.NodeTaints())
+	assert.EqualValues(t, map[string]string{"line": "a"}, worker.NodeLabels())
+	assert.Equal(t, []any{
+		map[string]any{"key": "startup", "effect": "NoExecute"}, map[string]any{"key": "plant", "value": "mixing", "effect": "NoSchedule"},
+	}, worker.Kubelet().ExtraConfig()["registerWithTaints"])
+
+	in.Machine.Spec.NodeTaints[0].Key = "startup"
+	_, err := Render(in)
+	require.ErrorContains(t, err, "spec.nodeTaints[0]: a patch has the same key")
+
+	in.Machine.Spec.Role = v1alpha1.RoleControlPlane
+	assert.EqualValues(t, map[string]string{"startup": "mixing:NoSchedule"}, mustRender(t, in).Machine().NodeTaints())
+}
+
+// withSecret returns a control plane with a patch from a Secret.
+func withSecret(bundle *secrets.Bundle, patch string) Input {
+	ref := v1alpha1.SecretKeyReference{Name: "plant-patches", Key: "a"}
+	in := newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+		m.Role = v1alpha1.RoleControlPlane
+		c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {VISIBLE: inline}}"}, {SecretRef: &ref}}
+	})
+	in.Secrets = SecretPatches{ref: {Text: []byte(patch)}}
+	return in
+}
+
+// Each patch has the secret in another kind of field. Talos's own redaction knows only few of them.
+//
+// Req: T-15, L-09
+func TestValuesFromSecretsAndMachinesAreHidden(t *testing.T) {
+	const secret = "hunter2-x"
+	bundle := newBundle(t)
+	without := withSecret(bundle, "machine: {sysctls: {a: b}}")
+	for _, patch := range []string{
+		"machine: {env: {PROXY: %s}}",
+		"machine: {files: [{op: create, path: /var/x, permissions: 0o600, content: %s}]}",
+		"machine: {registries: {config: {r.example: {auth: {username: u, password: %s}}}}}",
+		"machine: {registries: {mirrors: {r.example: {endpoints: ['https://u:%s@m.example']}}}}",
+		"machine: {registries: {mirrors: {r.example: {endpoints: ['https://m.example/?k=%s']}}}}",
+		"machine: {kubelet: {extraArgs: {x: %s}}}",
+		"machine: {kubelet: {extraConfig: {x: [{y: %s}]}}}",
+		"machine: {pods: [{apiVersion: v1, kind: Pod, metadata: {name: %s}}]}",
+		"machine: {nodeAnnotations: {x: %s}}",
+		"cluster: {inlineManifests: [{name: a, contents: %s}]}",
+		"cluster: {extraManifestHeaders: {X: %s}}",
+		"cluster: {apiServer: {env: {X: %s}}}",
+		"cluster: {etcd: {extraArgs: {x: %s}}}",
+		"{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: vpn, environment: [X=%s]}",
+		"{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: r.example, username: u, password: %s}",
+		"{apiVersion: v1alpha1, kind: SideroLinkConfig, apiUrl: 'https://a.example/?jointoken=%s'}",
+	} {
+		t.Run(patch, func(t *testing.T) {
+			in := withSecret(bundle, fmt.Sprintf(patch, secret))
+			running, err := Render(in)
+			require.NoError(t, err)
+			require.Contains(t, string(running), secret)
+
+			shown, err := Redacted(in)
+			require.NoError(t, err)
+			assert.Contains(t, string(shown), "VISIBLE: inline")
+			onlyOnMachine, err := Difference(running, without)
+			require.NoError(t, err)
+			rotated, err := Difference(running, withSecret(bundle, fmt.Sprintf(patch, secret+"2")))
+			require.NoError(t, err)
+			for _, text := range []string{string(shown), onlyOnMachine, rotated} {
+				assert.Contains(t, text, redacted)
+				for _, value := range append(privateOf(bundle), secret) {
+					assert.NotContains(t, text, value)
+				}
 			}
-			// Certificates are public, and Talos does not redact them.
-			for _, secret := range append(privateOf(bundle), append(privateOf(other), key)...) {
-				assert.NotContains(t, got, secret, "it contains a secret")
-			}
+
+			same, err := Difference(running, in)
+			require.NoError(t, err)
+			assert.Empty(t, same)
 		})
 	}
+}
 
-	// Check that the inputs contained the secrets.
-	for _, secret := range privateOf(bundle) {
-		assert.Contains(t, string(base), secret, "the inputs do not contain the secret")
+// Req: L-09
+func TestSecretsHideEvenPublicFields(t *testing.T) {
+	bundle := newBundle(t)
+	running, err := Render(withSecret(bundle, "machine: {sysctls: {a: former-value}}"))
+	require.NoError(t, err)
+	difference, err := Difference(running, withSecret(bundle, "machine: {sysctls: {a: present-value}}"))
+	require.NoError(t, err)
+	assert.Contains(t, difference, otherValue)
+	assert.NotContains(t, difference, "-value")
+}
+
+// Req: T-15, L-09
+func TestDifferenceShowsPublicValuesOfMachines(t *testing.T) {
+	bundle := newBundle(t)
+	other := parsedBundle(t, func() ([]byte, error) { return GenerateBundle("v1.6") })
+	running, err := Render(withSecret(other, "cluster: {network: {cni: {name: none}, podSubnets: [10.99.0.0/16]}}\n"+
+		"---\n{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 192.0.2.100, link: eth0}"))
+	require.NoError(t, err)
+	in := withSecret(bundle, "machine: {sysctls: {a: b}}")
+	difference, err := Difference(running, in)
+	require.NoError(t, err)
+	for _, want := range []string{"name: none", "10.99.0.0/16", "-kind: Layer2VIPConfig", "-name: 192.0.2.100", "-link: eth0"} {
+		assert.Contains(t, difference, want)
 	}
+	for _, secret := range append(privateOf(bundle), privateOf(other)...) {
+		assert.NotContains(t, difference, secret)
+	}
+
 	for _, broken := range []string{"machine: [", "x: " + bundle.TrustdInfo.Token} {
-		_, err := Difference(base, []byte(broken))
-		require.Error(t, err)
-		assert.NotContains(t, err.Error(), bundle.TrustdInfo.Token)
-
-		_, _, err = Normalise([]byte(broken))
+		_, err := Difference([]byte(broken), in)
 		require.Error(t, err)
 		assert.NotContains(t, err.Error(), bundle.TrustdInfo.Token)
 	}
+}
+
+// Req: T-15, L-09
+func TestErrorsDoNotQuoteSecretPatches(t *testing.T) {
+	bundle := newBundle(t)
+	for patch, want := range map[string]string{
+		"hunter2":                                     "key a of Secret plant-patches is not a valid patch",
+		"machine: {hunter2: 1}":                       "key a of Secret plant-patches is not a valid patch",
+		"machine: {token: hunter2}":                   "cluster spec.configPatches[1]: must not change machine.token",
+		"cluster: {network: {dnsDomain: hunter2!}}":   "not valid with the patch in Secret plant-patches",
+		"machine: {nodeLabels: {hunter2!: hunter2!}}": "not valid with the patch in Secret plant-patches",
+	} {
+		_, err := Render(withSecret(bundle, patch))
+		require.ErrorContains(t, err, want)
+		assert.NotContains(t, err.Error(), "hunter2")
+	}
+
+	// An error that does not depend on the Secret is shown.
+	in := withSecret(bundle, "machine: {sysctls: {a: hunter2}}")
+	in.Machine.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {network: {dnsDomain: wrong!}}"}}
+	_, err := Render(in)
+	assert.ErrorContains(t, err, "wrong!")
 }
 
 // privateOf returns the secrets of a bundle that a control plane's configuration contains.

@@ -115,7 +115,7 @@ func FuzzRender(f *testing.F) {
 			t.Error("the machine belongs to another cluster")
 		}
 
-		shown, err := RedactedConfig(out)
+		shown, err := Redacted(in)
 		require.NoError(t, err)
 		checkNoKeys(t, bundle.Certs.OS.Key, shown)
 	})

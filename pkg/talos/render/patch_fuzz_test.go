@@ -149,23 +149,29 @@ func FuzzRenderPatches(f *testing.F) {
 	f.Fuzz(func(t *testing.T, kind uint8, seed uint64, text string) {
 		g := patchGenerator{Rand: rand.New(rand.NewPCG(seed, uint64(kind))), text: text}
 		// Patches of the same kind are merged. Use only those that admission accepts.
-		var patches []string
+		var patches []v1alpha1.ConfigPatch
 		for range 1 + g.IntN(3) {
 			if patch := g.patch(t, kinds[int(kind)%len(kinds)]); ValidatePatch([]byte(patch)) == nil {
-				patches = append(patches, patch)
+				patches = append(patches, v1alpha1.ConfigPatch{Inline: patch})
 			}
 		}
 
 		if len(patches) == 0 {
 			return
 		}
-		t.Logf("patches: %s", patches)
-		out, err := Render(newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+		t.Logf("patches: %v", patches)
+		in := newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
 			c.ConfigPatches = patches
 			m.Role = g.oneOf(v1alpha1.RoleWorker, v1alpha1.RoleControlPlane).(v1alpha1.MachineRole)
-		}))
+		})
+		out, err := Render(in)
 		if err == nil {
-			_, err = RedactedConfig(out)
+			// Otherwise the machine would look drifted.
+			normal, _, normalErr := Normalise(out)
+			require.NoError(t, normalErr)
+			require.Equal(t, string(out), string(normal))
+			Summarize(out)
+			_, err = Redacted(in)
 		}
 
 		if err != nil {

@@ -337,7 +337,7 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 						PermanentMAC: "b4:45:06:aa:00:01", Addresses: []string{"192.0.2.10/24"}, Gateway: "192.0.2.1",
 					}}}
 					m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", MinSize: "10GiB", DiskSelector: v1alpha1.DiskSelector{Type: "ssd"}}}
-					patches := map[string]*[]string{"cluster": &c.ConfigPatches, "machine": &m.ConfigPatches}
+					patches := map[string]*[]v1alpha1.ConfigPatch{"cluster": &c.ConfigPatches, "machine": &m.ConfigPatches}
 					*patches[owner] = []string{tc.patch}
 				}))
 				switch {
@@ -495,13 +495,30 @@ func TestValidatePatch(t *testing.T) {
 		{"file name", "patch.yaml", "must be a part"},
 		{"invalid YAML", "machine: [", "must be a part"},
 		{"unknown field", "machine: {nonsense: 1}", "must be a part"},
-		{"unknown kind", "apiVersion: v1alpha1\nkind: Nonsense", "must be a part"},
+		{"unknown kind", "apiVersion: v1alpha1\nkind: Nonsense", `kind "Nonsense" is unknown`},
+		{"document of Talos 1.14", "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}", "use the documents of Talos v1.13 or earlier"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			err := ValidatePatch([]byte(tc.patch))
+			if tc.want == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorContains(t, err, tc.want)
+			assert.NotContains(t, err.Error(), "\n")
+		})
+	}
+}
 
+// Req: T-13, L-09
+func TestPatchesCannotChangeProtectedFields(t *testing.T) {
+	bundle := newBundle(t)
+	for _, tc := range []struct{ name, patch, want string }{
 		{"machine type", "machine: {type: worker}", "machine.type"},
 		{"machine token", "machine: {token: a}", "machine.token"},
 		{"machine CA", "machine: {ca: {crt: YQ==, key: YQ==}}", "machine.ca"},
 		{"accepted CAs", "machine: {acceptedCAs: [{crt: YQ==}]}", "machine.acceptedCAs"},
-		{"install disk", "machine: {install: {disk: /dev/sda}}", "spec.install"},
+		{"install disk", "machine: {install: {disk: /dev/sdb}}", "spec.install"},
 		{"install disk selector", "machine: {install: {diskSelector: {model: X}}}", "spec.install"},
 		{"cluster ID", "cluster: {id: a}", "cluster.id"},
 		{"cluster secret", "cluster: {secret: a}", "cluster.secret"},
@@ -516,14 +533,12 @@ func TestValidatePatch(t *testing.T) {
 		{"endpoint", "cluster: {controlPlane: {endpoint: 'https://203.0.113.1'}}", "spec.controlPlaneEndpoint"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			err := ValidatePatch([]byte(tc.patch))
-			assert.Equal(t, tc.want == "", err == nil)
-			if err != nil {
-				assert.ErrorContains(t, err, tc.want)
-			}
-			if err != nil && strings.ContainsAny(err.Error(), "\n") {
-				t.Errorf("the error has several lines: %q", err)
-			}
+			_, err := Render(newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+				m.Role = v1alpha1.RoleControlPlane
+				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}, {Inline: tc.patch}}
+			}))
+			assert.ErrorContains(t, err, "cluster spec.configPatches[1]: must not change")
+			assert.ErrorContains(t, err, tc.want)
 		})
 	}
 }
@@ -576,38 +591,6 @@ func TestExpensivePatchesAreRefused(t *testing.T) {
 			assert.LessOrEqual(t, time.Since(began), 15*time.Second)
 		})
 	}
-}
-
-// Req: T-15
-func TestRedactedConfigContainsNoKeys(t *testing.T) {
-	bundle := newBundle(t)
-	data, err := Render(newInput(bundle, func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-		m.Role = v1alpha1.RoleControlPlane
-	}))
-	require.NoError(t, err)
-	redactedData, err := RedactedConfig(data)
-	require.NoError(t, err)
-
-	for name, secret := range map[string]string{
-		"machine token":   bundle.TrustdInfo.Token,
-		"bootstrap token": bundle.Secrets.BootstrapToken,
-		"cluster secret":  bundle.Cluster.Secret,
-		"secretbox":       bundle.Secrets.SecretboxEncryptionSecret,
-	} {
-		assert.False(t, bytes.Contains(redactedData, []byte(secret)), "%s is left", name)
-	}
-
-	for _, key := range [][]byte{
-		bundle.Certs.OS.Key, bundle.Certs.K8s.Key, bundle.Certs.K8sAggregator.Key, bundle.Certs.Etcd.Key,
-		bundle.Certs.K8sServiceAccount.Key,
-	} {
-		for _, form := range pemForms(key) {
-			assert.False(t, bytes.Contains(redactedData, []byte(form)), "a key is left")
-		}
-	}
-	_, err = RedactedConfig([]byte("machine: {token: abcdef.0123456789abcdef, x: ["))
-	require.Error(t, err, "an unreadable configuration")
-	assert.NotContains(t, err.Error(), "abcdef", "an unreadable configuration")
 }
 
 // Req: T-15, T-16

@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
@@ -24,7 +23,7 @@ type Summary struct {
 	// InstallImage is the installer image.
 	InstallImage string
 	// Images are the images of Kubernetes and etcd that Talos runs.
-	Images []machine.Image
+	Images []Image
 	// Network is nil if the text is not a configuration.
 	Network *v1alpha1.ClusterNetwork
 	Claims  []Claim
@@ -32,6 +31,12 @@ type Summary struct {
 	MACs []string
 	// WorkerTaints reports whether a worker has machine.nodeTaints, which it cannot apply.
 	WorkerTaints bool
+}
+
+// Image is a container image. Talos runs a system image outside of Kubernetes.
+type Image struct {
+	Name   string
+	System bool
 }
 
 // Summarize returns the summary of a configuration. The text may come from a machine.
@@ -45,7 +50,7 @@ func Summarize(config []byte) Summary {
 	summary := Summary{
 		KubernetesVersion: ImageVersion(node.Kubelet().Image()),
 		InstallImage:      node.Install().Image(),
-		Images:            []machine.Image{{Name: node.Kubelet().Image(), System: true}},
+		Images:            []Image{{Name: node.Kubelet().Image(), System: true}},
 		Network: &v1alpha1.ClusterNetwork{
 			PodSubnets:     subnets(cluster.Network().PodCIDRs()),
 			ServiceSubnets: subnets(cluster.Network().ServiceCIDRs()),
@@ -62,10 +67,10 @@ func Summarize(config []byte) Summary {
 	}
 	summary.KubernetesVersion = ImageVersion(cluster.APIServer().Image())
 	summary.Images = append(summary.Images,
-		machine.Image{Name: cluster.APIServer().Image()},
-		machine.Image{Name: cluster.ControllerManager().Image()},
-		machine.Image{Name: cluster.Scheduler().Image()},
-		machine.Image{Name: cluster.Etcd().Image(), System: true},
+		Image{Name: cluster.APIServer().Image()},
+		Image{Name: cluster.ControllerManager().Image()},
+		Image{Name: cluster.Scheduler().Image()},
+		Image{Name: cluster.Etcd().Image(), System: true},
 	)
 	return summary
 }

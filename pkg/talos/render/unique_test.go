@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -28,8 +29,8 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 	const (
 		hostnameDocument = "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: off\nhostname: twin\n"
 		linkDocument     = "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses:\n  - address: 10.0.0.7/24\n"
-		machineSection   = "machine:\n  network:\n    hostname: twin\n    interfaces:\n      - interface: eth0\n" +
-			"        addresses: [10.0.0.7/24]\n"
+		machineSection   = "machine:\n  network:\n    hostname: twin\n    interfaces:\n      - interface: eth1\n" +
+			"        addresses: [10.0.0.7/24]\n---\napiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete\n"
 	)
 	for _, tc := range []struct {
 		name       string
@@ -38,13 +39,19 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 	}{
 		{"nothing", network("a", "10.0.0.1/24"), network("b", "10.0.0.2/24"), ""},
 		{"host name", network("twin"), network("twin"), "spec.network.hostname twin"},
+		{"host name in another domain", network("twin.a.example"), network("twin.b.example"), "spec.network.hostname twin"},
+		{"host name of a machine that cannot be rendered", network("twin"), func() v1alpha1.TalosMachineSpec {
+			spec := network("twin")
+			spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {token: x}"}}
+			return spec
+		}(), "spec.network.hostname twin"},
 		{"static address with another prefix", network("a", "10.0.0.7/24"), network("b", "10.0.0.7/16"),
 			"spec.network.links[0].addresses[0] 10.0.0.7"},
 		{"IPv6 address in another form", network("a", "2001:db8::7/64"), network("b", "2001:db8:0::7/64"),
 			"spec.network.links[0].addresses[0] 2001:db8::7"},
-		{"host name in a patch", patched(hostnameDocument), network("twin"), "spec.configPatches[0] twin"},
+		{"host name in a patch", patched(hostnameDocument), network("twin"), "spec.configPatches twin"},
 		{"host name in the other machine's patch", network("twin"), patched(machineSection), "spec.network.hostname twin"},
-		{"address in a patch", patched(linkDocument), patched(machineSection), "spec.configPatches[0] 10.0.0.7"},
+		{"address in a patch", patched(linkDocument), patched(machineSection), "spec.configPatches 10.0.0.7"},
 		{"endpoint of a machine with DHCP", network("a", "192.0.2.9/24"), v1alpha1.TalosMachineSpec{Endpoint: "192.0.2.9"},
 			"spec.network.links[0].addresses[0] 192.0.2.9"},
 		{"former address of the other machine", network("a", "192.0.2.9/24"), func() v1alpha1.TalosMachineSpec {
@@ -67,14 +74,25 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 		{"unrelated patch", patched("machine:\n  network: {nameservers: [192.0.2.1]}\n"), network("b"), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			one := &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: "one"}, Spec: tc.one}
-			other := &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: "other"}, Spec: tc.other}
-			claim, who := Duplicate(Claims(&one.Spec), one, []*v1alpha1.TalosMachine{one, other})
+			in := newInput(nil, nil)
+			machine := func(name string, spec v1alpha1.TalosMachineSpec) *v1alpha1.TalosMachine {
+				spec.ClusterRef.Name = in.Cluster.Name
+				spec.Role = v1alpha1.RoleWorker
+				spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
+				return &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+			}
+			other := machine("other", tc.other)
+			in.Machine = machine("one", tc.one)
+			in.Machines = []*v1alpha1.TalosMachine{in.Machine, other}
+			summary, err := Preview(in)
+			require.NoError(t, err)
+
+			claim, who := Duplicate(summary.Claims, in)
 			assert.Nil(t, who, "%v is reported although the other machine is not approved", claim)
 			other.Spec.Approved = ptr.To(true)
 			have := ""
-			if claim, who := Duplicate(Claims(&one.Spec), one, []*v1alpha1.TalosMachine{one, other}); who != nil {
-				have = claim.Field + " " + claim.Value
+			if claim, who := Duplicate(summary.Claims, in); who != nil {
+				have = claim.FieldIn(&in.Machine.Spec) + " " + claim.Value
 			}
 			assert.Equal(t, tc.want, have)
 		})

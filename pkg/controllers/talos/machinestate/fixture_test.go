@@ -172,8 +172,8 @@ func installing(m *v1alpha1.TalosMachine) {
 }
 
 // sysctl returns a patch with this number in it.
-func sysctl(value int) []string {
-	return []string{fmt.Sprintf("machine:\n  sysctls:\n    vm.swappiness: %q\n", fmt.Sprint(value))}
+func sysctl(value int) []v1alpha1.ConfigPatch {
+	return []v1alpha1.ConfigPatch{{Inline: fmt.Sprintf("machine:\n  sysctls:\n    vm.swappiness: %q\n", fmt.Sprint(value))}}
 }
 
 // fixture is a running controller with its environment, in a synctest bubble.
@@ -342,7 +342,9 @@ func (w *fixture) retried(write func() error) {
 func (w *fixture) askReboot(n int) {
 	w.t.Helper()
 	w.editStatus(n, func(s *v1alpha1.TalosMachineStatus) {
-		s.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: ptr.To(metav1.Now()), RequestedBy: "ada", Hash: s.Update.Hash}
+		s.Reboot = &v1alpha1.MachineRebootStatus{
+			RequestedAt: ptr.To(metav1.Now()), RequestedBy: "ada", Hash: s.Update.Hash, AcceptQuorumLoss: true,
+		}
 	})
 }
 
@@ -355,6 +357,7 @@ func (w *fixture) editCluster(change func(*v1alpha1.TalosCluster)) {
 			return err
 		}
 		change(c)
+		c.Generation++
 		_, err = clusters.Update(context.Background(), c, metav1.UpdateOptions{})
 		return err
 	})

@@ -3,6 +3,7 @@ package machinestate
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"sync"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
@@ -25,14 +26,14 @@ type rendering struct {
 
 var onceRenderings = sync.OnceValue(func() *renderings { return &renderings{made: map[[sha256.Size]byte]rendering{}} })
 
-// rendered is render.Render with a cache. The result depends only on the specifications, the name of the cluster, the bundle and the
-// kubelet version.
+// rendered is render.Render with a cache. The result depends only on the specifications, the labels, the name of the cluster, its Secrets
+// and the kubelet version.
 func rendered(in render.Input) ([]byte, error) {
 	kubelet := ""
 	if behind := render.Behind(in.Cluster, in.Machines); behind != nil {
 		kubelet = behind.Status.KubernetesVersion
 	}
-	text, err := json.Marshal([]any{in.Machine.Spec, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet})
+	text, err := json.Marshal([]any{in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet, fmt.Sprint(in.Secrets)})
 	if err != nil {
 		return nil, err
 	}
@@ -50,5 +51,5 @@ func rendered(in render.Input) ([]byte, error) {
 
 // renderFor returns the desired configuration of a machine.
 func renderFor(m *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster, secrets *secrets.Bundle) desiredConfig {
-	return (&Controller{Options: Options{Render: rendered}}).renderDesired(m, cluster, nil, secrets)
+	return (&Controller{Options: Options{Render: rendered}}).renderDesired(render.Input{Cluster: cluster, Machine: m, Bundle: secrets})
 }

@@ -105,7 +105,7 @@ func (c *Controller) pullImages(ctx context.Context, in input, secrets *secrets.
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	for _, image := range in.newImages() {
-		if err := session.PullImage(ctx, image); err != nil {
+		if err := session.PullImage(ctx, machine.Image(image)); err != nil {
 			return changeResultOf(err, secrets)
 		}
 	}

@@ -186,8 +186,8 @@ func (d *decision) dryRunPassed() bool {
 }
 
 // newImages returns the images that the machine needs only with the new configuration.
-func (in input) newImages() []machine.Image {
-	return slices.DeleteFunc(slices.Clone(in.desired.summary.Images), func(image machine.Image) bool {
+func (in input) newImages() []render.Image {
+	return slices.DeleteFunc(slices.Clone(in.desired.summary.Images), func(image render.Image) bool {
 		return slices.Contains(in.observed.summary.Images, image)
 	})
 }

@@ -71,7 +71,7 @@ func TestApprovalRecordsInstallDisk(t *testing.T) {
 	// New configuration patches also change the approver. Only the main resource can write them.
 	stored = approvedBy("bo")
 	machine = stored.DeepCopy()
-	machine.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {}"}}
+	machine.Spec.ConfigPatches = []talos.ConfigPatch{{Inline: "machine: {}"}}
 	newMain(scheme(), noon).PrepareForUpdate(as("ada", "update", ""), machine, stored)
 	assert.Equal(t, "ada", machine.Status.Approval.User)
 	// A new machine has not reported its hardware.

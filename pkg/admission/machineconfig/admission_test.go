@@ -1,0 +1,360 @@
+package machineconfig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/warning"
+	kubefake "k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+)
+
+const (
+	ownMAC     = "b4:45:06:aa:00:01"
+	foreignMAC = "b4:45:06:aa:00:99"
+	etcd       = "cluster: {etcd: {extraArgs: {a: b}}}"
+	subnets    = "cluster: {network: {serviceSubnets: [10.200.0.0/16]}}"
+	hostname   = "{apiVersion: v1alpha1, kind: HostnameConfig, auto: off, hostname: twin.b.example}"
+	broken     = "{apiVersion: v1alpha1, kind: KmsgLogConfig, name: x, $patch: delete}"
+)
+
+// plant is a bootstrapped cluster with a running control plane and worker, and a machine that waits for approval.
+type plant struct {
+	cluster                  *v1alpha1.TalosCluster
+	control, worker, pending *v1alpha1.TalosMachine
+	host                     *kubefake.Clientset
+	warnings                 []string
+}
+
+func newPlant() *plant {
+	now := metav1.Now()
+	machine := func(name string, role v1alpha1.MachineRole) *v1alpha1.TalosMachine {
+		return &v1alpha1.TalosMachine{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name},
+			Spec: v1alpha1.TalosMachineSpec{
+				ClusterRef: v1alpha1.ClusterReference{Name: "c"}, Identity: v1alpha1.MachineIdentity{MACAddresses: []string{ownMAC}},
+				Role: role, Approved: ptr.To(true), Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+			},
+			Status: v1alpha1.TalosMachineStatus{
+				Hardware: &v1alpha1.MachineHardware{}, Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &now},
+				TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.2",
+				ClusterNetwork: &v1alpha1.ClusterNetwork{
+					PodSubnets: []string{"10.244.0.0/16"}, ServiceSubnets: []string{"10.96.0.0/12"}, DNSDomain: "cluster.local",
+				},
+			},
+		}
+	}
+	p := &plant{
+		cluster: &v1alpha1.TalosCluster{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c"},
+			Spec: v1alpha1.TalosClusterSpec{
+				ControlPlaneEndpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13", KubernetesVersion: "v1.35.2",
+			},
+			Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: &now}},
+		},
+		control: machine("control", v1alpha1.RoleControlPlane),
+		worker:  machine("worker", v1alpha1.RoleWorker),
+		pending: machine("pending", ""),
+		host:    kubefake.NewClientset(secret("own", "site-a.c"), secret("foreign", "site-b.c")),
+	}
+	p.control.Spec.Network = &v1alpha1.MachineNetwork{Hostname: "twin.a.example"}
+	p.pending.Spec.Approved = nil
+	p.pending.Spec.Install = nil
+	p.pending.Status = v1alpha1.TalosMachineStatus{Hardware: &v1alpha1.MachineHardware{}}
+	return p
+}
+
+func secret(name, cluster string) *corev1.Secret {
+	return &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: name, Labels: map[string]string{bundle.ClusterLabel: cluster}},
+		Data: map[string][]byte{
+			"good": []byte("machine: {env: {TOKEN: hunter2}}"), "bad": []byte("machine: {hunter2: 1}"), "hostname": []byte(hostname),
+		},
+	}
+}
+
+func inline(texts ...string) []v1alpha1.ConfigPatch {
+	patches := make([]v1alpha1.ConfigPatch, len(texts))
+	for i, text := range texts {
+		patches[i].Inline = text
+	}
+	return patches
+}
+
+func fromSecret(name, key string) []v1alpha1.ConfigPatch {
+	return []v1alpha1.ConfigPatch{{SecretRef: &v1alpha1.SecretKeyReference{Name: name, Key: key}}}
+}
+
+// AddWarning implements warning.Recorder.
+func (p *plant) AddWarning(_, text string) { p.warnings = append(p.warnings, text) }
+
+// write validates a write. stored is nil for a new object.
+func (p *plant) write(t *testing.T, stored, object runtime.Object) error {
+	t.Helper()
+	scheme := runtime.NewScheme()
+	require.NoError(t, errors.Join(talos.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)))
+	internal := func(in runtime.Object) runtime.Object {
+		if in == nil {
+			return nil
+		}
+		out, err := scheme.ConvertToVersion(in, talos.SchemeGroupVersion)
+		require.NoError(t, err)
+		return out
+	}
+	store, err := bundle.NewStore(p.host.CoreV1(), "system")
+	require.NoError(t, err)
+	plugin := New()
+	plugin.SetFieldplaneClient(fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending))
+	plugin.SetClusterSecrets(store)
+	require.NoError(t, plugin.ValidateInitialization())
+	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(internal(object),
+		internal(stored), schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "", admission.Update, nil, false, nil), nil)
+}
+
+func (p *plant) editCluster(t *testing.T, edit func(*v1alpha1.TalosClusterSpec)) error {
+	changed := p.cluster.DeepCopy()
+	edit(&changed.Spec)
+	return p.write(t, p.cluster, changed)
+}
+
+func (p *plant) patchCluster(t *testing.T, patches []v1alpha1.ConfigPatch) error {
+	return p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.ConfigPatches = patches })
+}
+
+func (p *plant) patchMachine(t *testing.T, machine *v1alpha1.TalosMachine, patches []v1alpha1.ConfigPatch) error {
+	changed := machine.DeepCopy()
+	changed.Spec.ConfigPatches = patches
+	return p.write(t, machine, changed)
+}
+
+func (p *plant) approve(t *testing.T, edit func(*v1alpha1.TalosMachineSpec)) error {
+	changed := p.pending.DeepCopy()
+	changed.Spec.Approved = ptr.To(true)
+	changed.Spec.Role = v1alpha1.RoleWorker
+	changed.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
+	edit(&changed.Spec)
+	return p.write(t, p.pending, changed)
+}
+
+// expect checks that an error is a 422 with the text, or nil if the text is empty.
+func expect(t *testing.T, err error, refused string) {
+	t.Helper()
+	if refused == "" {
+		assert.NoError(t, err)
+		return
+	}
+	require.ErrorContains(t, err, refused)
+	assert.True(t, apierrors.IsInvalid(err), err)
+	assert.NotContains(t, err.Error(), "hunter2")
+}
+
+// The same mistake is refused wherever it is written.
+//
+// Req: L-09, A-04, T-15
+func TestResultIsCheckedOnEveryPath(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		patches []v1alpha1.ConfigPatch
+		refused string
+	}{
+		{"harmless patch", inline("machine: {sysctls: {a: b}}"), ""},
+		{"mistake that a later patch corrects", inline(subnets, "cluster: {network: {serviceSubnets: [10.96.0.0/12]}}"), ""},
+		{"second IP family", inline("cluster: {network: {serviceSubnets: [10.96.0.0/12, 'fd00::/112']}}"), ""},
+		{"patch from a Secret", fromSecret("own", "good"), ""},
+		{"JSON patch", inline(`[{"op": "remove", "path": "/machine"}]`), "spec.configPatches[0].inline: Invalid value: must not be a JSON"},
+		{"document of Talos 1.14", inline("{apiVersion: v1alpha1, kind: SysctlConfig}"), `kind "SysctlConfig" is unknown`},
+		{"password", inline("machine: {registries: {config: {r: {auth: {password: hunter2}}}}}"), "machine.registries.config.r.auth.password"},
+		{"deletion of nothing", inline(broken), "no such document: KmsgLogConfig/x"},
+		{"invalid patch in a Secret", fromSecret("own", "bad"), "key bad of Secret own is not a valid patch"},
+		{"etcd on a worker", inline(etcd), "etcd config is only allowed on control plane"},
+		{"install disk", inline("machine: {install: {disk: /dev/sdb}}"), "spec.install"},
+		{"foreign CA", inline("machine: {acceptedCAs: [{crt: YQ==}]}"), "machine.acceptedCAs"},
+		{"host name of another machine", inline(hostname), "host name"},
+		{"host name from a Secret", fromSecret("own", "hostname"), "host name"},
+		{"service subnets", inline(subnets), "cluster.network.serviceSubnets must stay 10.96.0.0/12"},
+		{"pod subnets", inline("cluster: {network: {podSubnets: [10.200.0.0/16]}}"), "cluster.network.podSubnets must stay"},
+		{"DNS domain", inline("cluster: {network: {dnsDomain: plant.local}}"), "cluster.network.dnsDomain must stay cluster.local"},
+		{"unsupported kubelet", inline("machine: {kubelet: {image: 'r.example/kubelet:v1.38.0'}}"), "does not support it"},
+		{"taints that a worker cannot set", inline("machine: {nodeTaints: {a: 'b:NoSchedule'}}"), "Use spec.nodeTaints"},
+	} {
+		for path, write := range map[string]func(*plant) error{
+			"cluster": func(p *plant) error { return p.patchCluster(t, tc.patches) },
+			"machine": func(p *plant) error { return p.patchMachine(t, p.worker, tc.patches) },
+			"approval": func(p *plant) error {
+				return p.approve(t, func(spec *v1alpha1.TalosMachineSpec) { spec.ConfigPatches = tc.patches })
+			},
+			"selector": func(p *plant) error {
+				p.worker.Labels = map[string]string{"line": "a"}
+				return p.patchCluster(t, forLine(tc.patches))
+			},
+		} {
+			t.Run(fmt.Sprintf("%s, %s", tc.name, path), func(t *testing.T) { expect(t, write(newPlant()), tc.refused) })
+		}
+	}
+}
+
+func forLine(patches []v1alpha1.ConfigPatch) []v1alpha1.ConfigPatch {
+	var out []v1alpha1.ConfigPatch
+	for _, patch := range patches {
+		patch.MachineSelector = &metav1.LabelSelector{MatchLabels: map[string]string{"line": "a"}}
+		out = append(out, patch)
+	}
+	return out
+}
+
+// Req: L-09
+func TestLabelThatSelectsBadPatchIsRefused(t *testing.T) {
+	p := newPlant()
+	p.cluster.Spec.ConfigPatches = forLine(inline(etcd))
+	labelled := p.worker.DeepCopy()
+	labelled.Labels = map[string]string{"line": "a"}
+	expect(t, p.write(t, p.worker, labelled), "etcd config is only allowed")
+}
+
+// Req: L-09
+func TestControlPlanePatchNeedsItsRole(t *testing.T) {
+	p := newPlant()
+	p.worker.Spec.Approved = nil
+	patches := inline(etcd)
+	expect(t, p.patchCluster(t, patches), "give it role: controlplane")
+	patches[0].Role = v1alpha1.RoleControlPlane
+	expect(t, p.patchCluster(t, patches), "")
+}
+
+// Req: L-09
+func TestPendingMachineNeedsOnePossibleRole(t *testing.T) {
+	p := newPlant()
+	expect(t, p.patchMachine(t, p.pending, inline(etcd)), "")
+	expect(t, p.patchMachine(t, p.pending, inline("machine: {install: {disk: /dev/sda}}")), "spec.install")
+	p.pending.Spec.Role = v1alpha1.RoleWorker
+	expect(t, p.patchMachine(t, p.pending, inline(etcd)), "etcd config is only allowed")
+}
+
+// Req: L-09, T-13
+func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
+	link := func(mac, address string) *v1alpha1.MachineNetwork {
+		return &v1alpha1.MachineNetwork{Links: []v1alpha1.MachineLinkConfig{{PermanentMAC: mac, Addresses: []string{address}}}}
+	}
+	selector := "machine: {network: {interfaces: [{deviceSelector: {hardwareAddr: 'B4:45:06:AA:00:99'}, dhcp: true}]}}"
+	for _, tc := range []struct {
+		name             string
+		network          *v1alpha1.MachineNetwork
+		patches, cluster []v1alpha1.ConfigPatch
+		refused          string
+	}{
+		{name: "own link", network: link(ownMAC, "10.0.0.1/24")},
+		{name: "foreign link", network: link(foreignMAC, "10.0.0.1/24"), refused: "spec.network.links[0].permanentMAC: Invalid value"},
+		{name: "foreign link in a patch", patches: inline(selector), refused: "no link with the MAC address " + foreignMAC},
+		{name: "link of another machine in the cluster's patch", cluster: inline(selector)},
+		{name: "used address", network: link(ownMAC, "10.0.0.7/16"), refused: `spec.network.links[0].addresses[0]: Duplicate value`},
+		{name: "used name of a Node", network: &v1alpha1.MachineNetwork{Hostname: "twin.b.example"},
+			refused: `spec.network.hostname: Duplicate value: "twin": TalosMachine control has the same host name`},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			p := newPlant()
+			p.cluster.Spec.ConfigPatches = tc.cluster
+			p.worker.Spec.Network = link(ownMAC, "10.0.0.7/24")
+			expect(t, p.approve(t, func(spec *v1alpha1.TalosMachineSpec) {
+				spec.Network = tc.network
+				spec.ConfigPatches = tc.patches
+			}), tc.refused)
+		})
+	}
+}
+
+// Req: L-05, L-09
+func TestPatchMayDescribeTheRunningNetwork(t *testing.T) {
+	p := newPlant()
+	p.control.Status.ClusterNetwork.ServiceSubnets = []string{"10.200.0.0/16"}
+	expect(t, p.patchCluster(t, inline(subnets)), "")
+	expect(t, p.approve(t, func(*v1alpha1.TalosMachineSpec) {}), "serviceSubnets must stay 10.200.0.0/16")
+
+	p = newPlant()
+	p.cluster.Status.Bootstrap = nil
+	expect(t, p.patchCluster(t, inline(subnets)), "")
+}
+
+// Req: L-09, T-18a, A-04
+func TestVersionsMustFitWhatMachinesRun(t *testing.T) {
+	for version, refused := range map[string]string{
+		"v1.36.0": "", "v1.35.1": "", "v1.34.0": "cannot be downgraded", "v1.37.0": "runs Talos v1.13.9, which does not support it",
+	} {
+		p := newPlant()
+		// The machines never got this version, so it is no limit.
+		p.cluster.Spec.KubernetesVersion = "v1.36.33"
+		expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.KubernetesVersion = version }), refused)
+	}
+
+	p := newPlant()
+	expect(t, p.patchMachine(t, p.control, inline("cluster: {apiServer: {image: 'r.example/api:v1.34.0'}}")), "cannot be downgraded")
+	p.control.Status.TalosVersion = "v1.14.0"
+	p.worker.Status.TalosVersion = "v1.14.0"
+	p.control.Status.KubernetesVersion = "v1.36.0"
+	p.worker.Status.KubernetesVersion = "v1.36.0"
+	expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.KubernetesVersion = "v1.37.0" }), "")
+}
+
+// Req: L-09, A-04
+func TestNewClusterNeedsSupportedVersions(t *testing.T) {
+	for _, tc := range []struct{ talos, image, kubernetes, refused string }{
+		{"v1.13", "", "v1.36.2", ""},
+		{"v1.6", "", "v1.29.0", ""},
+		{"v1.13", "r.example/installer:v1.14.0", "v1.37.0", ""},
+		{"v1.13", "", "v1.20.0", `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
+		{"v1.14", "", "v1.36.2", `spec.talosVersion: Invalid value: "v1.14": talosVersion v1.14 is not supported. Use v1.13`},
+	} {
+		p := newPlant()
+		created := p.cluster.DeepCopy()
+		created.Name = "new"
+		created.Spec.TalosVersion = tc.talos
+		created.Spec.InstallImage = tc.image
+		created.Spec.KubernetesVersion = tc.kubernetes
+		expect(t, p.write(t, nil, created), tc.refused)
+	}
+}
+
+// Req: L-09
+func TestSecretsOfOtherClustersAreNotRead(t *testing.T) {
+	for name, want := range map[string]string{"foreign": "needs the label", "absent": "does not exist"} {
+		p := newPlant()
+		expect(t, p.patchCluster(t, fromSecret(name, "bad")), "")
+		require.Len(t, p.warnings, 1)
+		assert.Contains(t, p.warnings[0], want)
+	}
+
+	p := newPlant()
+	p.host.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("down") })
+	assert.True(t, apierrors.IsServiceUnavailable(p.patchCluster(t, fromSecret("own", "good"))))
+}
+
+// Req: L-09
+func TestBrokenObjectsCanBeRepairedInSteps(t *testing.T) {
+	p := newPlant()
+	p.cluster.Spec.ConfigPatches = fromSecret("own", "bad")
+	p.worker.Spec.ConfigPatches = inline(broken)
+	expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true }), "")
+	assert.Empty(t, p.warnings)
+	expect(t, p.patchMachine(t, p.worker, nil), "")
+	expect(t, p.patchCluster(t, nil), "")
+	assert.Len(t, p.warnings, 2)
+
+	withdrawn := p.worker.DeepCopy()
+	withdrawn.Spec.Approved = ptr.To(false)
+	expect(t, p.write(t, p.worker, withdrawn), "")
+}

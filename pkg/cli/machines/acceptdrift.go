@@ -1,0 +1,67 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const acceptDriftLong = `Let the server overwrite a configuration that was changed on a machine. Until then, the server sends the machine nothing.
+
+The command shows the difference. Only this difference is accepted. To keep the change, add it to spec.configPatches instead.`
+
+const acceptDriftExample = `  # Show the difference, and overwrite it
+  kubectl fieldplane accept-drift machine ` + ExampleUUID
+
+func newAcceptDriftCommand(env connection.Environment) *cobra.Command {
+	yes := false
+	cmd := newMachineCommand(env, machineCommand{
+		name: "accept-drift", short: "Overwrite a configuration that was changed on a machine",
+		long: acceptDriftLong, example: acceptDriftExample,
+		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
+		run: func(ctx context.Context, t connection.Target, machine string) error {
+			return acceptDrift(ctx, env, t, machine, yes)
+		},
+	})
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
+	return cmd
+}
+
+func acceptDrift(ctx context.Context, env connection.Environment, t connection.Target, name string, yes bool) error {
+	shown, err := getMachine(ctx, t, name)
+	if err != nil {
+		return err
+	}
+	review{machine: shown, now: env.Clock.Now()}.printIdentity(env.Out)
+	switch shown.Status.Drift {
+	case "":
+		fmt.Fprintf(env.Out, "\nThe server has seen no drift on %s. Nothing to do.\n", resourceName(name))
+		return nil
+	case shown.Spec.AcceptedDrift:
+		fmt.Fprintf(env.Out, "\nThe difference is already accepted%s\n", upToDateMessage(shown))
+		return nil
+	}
+
+	fmt.Fprint(env.Out, "\nThe machine will lose the lines with - and get the lines with +:\n")
+	if err := printConfiguration(ctx, env, t, name, true); err != nil {
+		return err
+	}
+	if !yes {
+		if err := env.Confirm(terminal.Question{Text: "Overwrite the configuration?", Done: "accepted", Flag: "--yes"}); err != nil {
+			return err
+		}
+	}
+	wanted := shown.DeepCopy()
+	wanted.Spec.AcceptedDrift = shown.Status.Drift
+	if _, err := updateApproval(ctx, t, "accept the difference", wanted, metav1.UpdateOptions{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n", t.Namespace, name)
+	return nil
+}

@@ -109,7 +109,8 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 	s.run("apply-config --insecure -f worker.yaml" + onWorker)
 	waitFor(t, control, talosnode.StageRunning)
 	waitFor(t, worker, talosnode.StageRunning)
-	s.fail("get disks --insecure -n "+controlIP, "certificate required")
+	// The text depends on whether the client reads the TLS alert before it writes.
+	s.fail("get disks --insecure -n "+controlIP, "Unavailable")
 
 	s.run("version -n "+controlIP+","+workerIP, version, controlIP, workerIP, "RBAC")
 	s.run("get machineconfig v1alpha1 -o yaml"+onWorker, "type: worker")

@@ -24,7 +24,7 @@ func TestApprovalCoversEveryFieldThatIsNotExempt(t *testing.T) {
 		"NodeLabels": "T-13 exempts it",
 		"NodeTaints": "T-13 exempts it",
 	}
-	acceptance := []string{"AcceptedFingerprint", "AcceptUnverifiedFingerprint", "AcceptSharedHardware"}
+	acceptance := []string{"AcceptedFingerprint", "AcceptUnverifiedFingerprint", "AcceptSharedHardware", "AcceptedDrift"}
 	full := TalosMachineSpec{
 		ClusterRef:                  ClusterReference{Name: "x"},
 		Identity:                    MachineIdentity{UUID: "x"},
@@ -41,6 +41,7 @@ func TestApprovalCoversEveryFieldThatIsNotExempt(t *testing.T) {
 		AcceptedFingerprint:         "x",
 		AcceptUnverifiedFingerprint: true,
 		AcceptSharedHardware:        true,
+		AcceptedDrift:               "x",
 	}
 	kind := reflect.TypeOf(full)
 	for i := range kind.NumField() {

@@ -27,6 +27,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	texts := map[string]string{"help": root.Example}
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
+		"docs/howto/configure-machines.md",
 		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
@@ -154,6 +155,9 @@ func siteFor(args []string) []runtime.Object {
 		machine.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
 	case given["unapprove"]:
 		plugintest.ApproveAs(machine, v1alpha1.RoleWorker)
+	case given["accept-drift"]:
+		plugintest.WaitingForReboot(machine)
+		machine.Status.Drift = "0123"
 	case given["reboot"]:
 		plugintest.WaitingForReboot(machine)
 	case given["add"]:

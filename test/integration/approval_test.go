@@ -438,7 +438,7 @@ func TestApprovingOutdatedMachineConflicts(t *testing.T) {
 	m.grant(t, "approve", "talosmachines/approval")
 	seen := m.pending(t)
 	_, err := m.admin.Patch(t.Context(), seen.Name, types.MergePatchType,
-		[]byte(`{"spec":{"configPatches":["machine:\n  sysctls:\n    a.b: \"1\"\n"]}}`), metav1.PatchOptions{})
+		[]byte(`{"spec":{"configPatches":[{"inline":"machine:\n  sysctls:\n    a.b: \"1\"\n"}]}}`), metav1.PatchOptions{})
 	require.NoError(t, err)
 	for _, path := range approvalPaths() {
 		if !strings.HasPrefix(path.name, "update") {
@@ -473,7 +473,7 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 		{"install", `{"spec":{"install":{"disk":"/dev/sdb"}}}`, "spec.install"},
 		{"disk roles", `{"spec":{"diskRoles":[{"role":"data","diskSelector":{"type":"ssd"}}]}}`, "spec.diskRoles"},
 		{"network", `{"spec":{"network":{"hostname":"w2"}}}`, "spec.network"},
-		{"patches", `{"spec":{"configPatches":["machine:\n  sysctls:\n    a.b: \"2\"\n"]}}`, "spec.configPatches"},
+		{"patches", `{"spec":{"configPatches":[{"inline":"machine:\n  sysctls:\n    a.b: \"2\"\n"}]}}`, "spec.configPatches"},
 		{"fingerprint", `{"spec":{"acceptedFingerprint":"` + fingerprint + `"}}`, "spec.acceptedFingerprint"},
 	}
 	refused := m.approved(t)
@@ -499,6 +499,7 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 		"spec.acceptedFingerprint":         `"` + fingerprint + `"`,
 		"spec.acceptUnverifiedFingerprint": "true",
 		"spec.acceptSharedHardware":        "true",
+		"spec.acceptedDrift": `"0123"`,
 		"spec.rejected":                    `{"reason":"x"}`,
 	} {
 		patch := `{"spec":{"` + strings.TrimPrefix(member, "spec.") + `":` + value + `}}`

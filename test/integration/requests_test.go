@@ -384,7 +384,7 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 		"spec.controlPlaneEndpoint": `{"spec":{"controlPlaneEndpoint":"https://192.0.2.2:6443"}}`,
 		"spec.kubernetesVersion":    `{"spec":{"kubernetesVersion":"v1.36.2"}}`,
 		"spec.installImage":         `{"spec":{"installImage":"ghcr.io/siderolabs/installer:v1.13.9"}}`,
-		"spec.configPatches":        `{"spec":{"configPatches":["machine:\n  sysctls:\n    a.b: \"2\"\n"]}}`,
+		"spec.configPatches":        `{"spec":{"configPatches":[{"inline":"machine:\n  sysctls:\n    a.b: \"2\"\n"}]}}`,
 	}
 	for field, change := range changes {
 		assert.NoError(t, patch(change, metav1.DryRunAll), "%s before anybody is approved", field)

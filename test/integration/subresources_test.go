@@ -143,7 +143,7 @@ func TestMachineSubresourcesWriteOnlyTheirOwnFields(t *testing.T) {
 	change := fields{
 		"metadata": fields{"labels": fields{"touched": "yes"}},
 		"spec": fields{
-			"endpoint": "192.0.2.7", "configPatches": []any{"machine:\n  sysctls:\n    a.b: \"1\"\n"},
+			"endpoint": "192.0.2.7", "configPatches": []any{map[string]any{"inline": "machine:\n  sysctls:\n    a.b: \"1\"\n"}},
 		},
 		"status": fields{
 			"observedEndpoint": "192.0.2.99",

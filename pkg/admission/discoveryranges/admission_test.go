@@ -3,7 +3,6 @@ package discoveryranges
 import (
 	"context"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"

@@ -317,7 +317,7 @@ func TestNewClusterNeedsSupportedVersions(t *testing.T) {
 		{"v1.6", "", "v1.29.0", ""},
 		{"v1.13", "r.example/installer:v1.14.0", "v1.37.0", ""},
 		{"v1.13", "", "v1.20.0", `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
-		{"v1.14", "", "v1.36.2", `spec.talosVersion: Invalid value: "v1.14": talosVersion v1.14 is not supported. Use v1.13`},
+		{"v1.14", "", "v1.36.2", `spec.talosVersion: Invalid value: "v1.14": talosVersion "v1.14" is not supported. Use v1.13`},
 	} {
 		p := newPlant()
 		created := p.cluster.DeepCopy()

@@ -58,8 +58,11 @@ TalosCluster plant decides the rest of the configuration:
   Kubernetes:      v1.36.2
   Talos:           v1.13
   Install image:   default of the Talos version
-  Patches:         1
   Last change:     8m ago
+
+The machine gets these patches:
+  cluster spec.configPatches[0] sets
+    machine.sysctls.a
 
 Changes:
   spec.approved                       false -> true

@@ -56,9 +56,33 @@ func TestRebootWarnsOfInterruption(t *testing.T) {
 		plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }),
 		plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true }))
 	s.NoTerminal = true
-	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "-y").WantOK(t))
+	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "-y", "--accept-quorum-loss").WantOK(t))
 	plugintest.WantContains(t, s.Out,
 		"Its etcd member and its Kubernetes API are down", "TalosCluster plant is paused. The machine reboots after")
+}
+
+// Req: L-09
+func TestRebootAsksConsentForLossOfQuorum(t *testing.T) {
+	for members := 1; members <= 3; members++ {
+		objects := []runtime.Object{plugintest.PlantCluster()}
+		for i := range members {
+			objects = append(objects, plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) {
+				m.Name += strings.Repeat("x", i)
+				m.Spec.Role = v1alpha1.RoleControlPlane
+			}))
+		}
+		s := newSession(objects...).Run(t, "reboot", "machine", plugintest.UUID, "--yes")
+		if members == 3 {
+			wantReboot(t, s.WantOK(t))
+			continue
+		}
+		plugintest.WantContains(t, s.ErrOut, "etcd would lose its quorum", "--accept-quorum-loss")
+		assert.Empty(t, s.Writes())
+
+		s = newSession(objects...).Run(t, "reboot", "machine", plugintest.UUID, "--yes", "--accept-quorum-loss").WantOK(t)
+		wantReboot(t, s)
+		assert.True(t, s.Writes()[0].(clienttesting.CreateActionImpl).Object.(*v1alpha1.RebootRequest).Spec.AcceptQuorumLoss)
+	}
 }
 
 // Req: T-18a

@@ -364,7 +364,7 @@ func TestApproverSeesClusterConfiguration(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }), cluster).
 		Run(t, plugintest.ApprovalArgs("--hostname", "mixer-1", "--yes")...).WantOK(t)
 	plugintest.WantContains(t, s.Out, "https://192.0.2.5:6443", "v1.36.2", "v1.13", "factory.example.com/installer:v1.13.9",
-		"Patches:         1",
+		"cluster spec.configPatches[0] sets",
 		"Warning: TalosCluster plant was changed 8m ago, after the machine was approved.")
 }
 

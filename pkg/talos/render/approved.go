@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/siderolabs/talos/pkg/machinery/config"
 	"go.yaml.in/yaml/v4"
 )
 
@@ -19,12 +18,12 @@ type approvedSettings map[string]document
 
 // approvedIn extracts the values that the approval decided from a configuration, in the encoding of the
 // machinery.
-func approvedIn(provider config.Provider, generatedPatch []byte) (approvedSettings, error) {
+func approvedIn(config, generatedPatch []byte) (approvedSettings, error) {
 	chosen, err := documents(generatedPatch)
 	if err != nil {
 		return nil, err
 	}
-	rendered, err := documentsOf(provider)
+	rendered, err := documents(config)
 	if err != nil {
 		return nil, err
 	}
@@ -38,8 +37,8 @@ func approvedIn(provider config.Provider, generatedPatch []byte) (approvedSettin
 }
 
 // changed returns the path of the first value that has changed, and the field of the machine's spec that decides it.
-func (a approvedSettings) changed(provider config.Provider) (path, decidedBy string, err error) {
-	now, err := documentsOf(provider)
+func (a approvedSettings) changed(config []byte) (path, decidedBy string, err error) {
+	now, err := documents(config)
 	if err != nil {
 		return "", "", err
 	}
@@ -100,14 +99,6 @@ func memberOf(path string) string {
 		}
 	}
 	return "spec.network"
-}
-
-func documentsOf(provider config.Provider) (map[string]document, error) {
-	text, err := encode(provider)
-	if err != nil {
-		return nil, err
-	}
-	return documents(text)
 }
 
 // documents returns the documents of a configuration by name. The main document has the name "machine", because an approval decides

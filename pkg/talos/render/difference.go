@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/textdiff"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
@@ -102,11 +101,11 @@ func (r *rendering) fromSecrets() (map[setting.Setting]bool, error) {
 		if !patch.fromSecret() {
 			continue
 		}
-		before, err := settingsOf(r.steps[i])
+		before, err := settingsOf(r.steps[i].text)
 		if err != nil {
 			return nil, err
 		}
-		after, err := settingsOf(r.steps[i+1])
+		after, err := settingsOf(r.steps[i+1].text)
 		if err != nil {
 			return nil, err
 		}
@@ -117,11 +116,7 @@ func (r *rendering) fromSecrets() (map[setting.Setting]bool, error) {
 	return added, nil
 }
 
-func settingsOf(provider config.Provider) (map[setting.Setting]bool, error) {
-	text, err := encode(provider)
-	if err != nil {
-		return nil, errors.New("render: the configuration cannot be written") // The cause may contain secrets.
-	}
+func settingsOf(text []byte) (map[setting.Setting]bool, error) {
 	settings, err := setting.List(text)
 	out := make(map[setting.Setting]bool, len(settings))
 	for _, s := range settings {

@@ -198,6 +198,13 @@ func TestSecretsHideEvenPublicFields(t *testing.T) {
 	require.NoError(t, err)
 	assert.Contains(t, difference, otherValue)
 	assert.NotContains(t, difference, "-value")
+
+	// The machinery changes a URL in place, also in earlier configurations.
+	in := withSecret(bundle, "{apiVersion: v1alpha1, kind: KmsgLogConfig, name: a, url: 'tcp://hidden.example:514'}")
+	in.Cluster.Spec.ConfigPatches[0].Inline = "{apiVersion: v1alpha1, kind: KmsgLogConfig, name: a, url: 'tcp://a.example:514'}"
+	shown, err := Redacted(in)
+	require.NoError(t, err)
+	assert.NotContains(t, string(shown), "hidden.example")
 }
 
 // Req: T-15, L-09

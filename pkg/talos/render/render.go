@@ -53,7 +53,14 @@ type rendering struct {
 	config  []byte
 	patches []Patch
 	// steps[i] is the configuration before patches[i], and steps[i+1] the one after it.
-	steps []config.Provider
+	steps []step
+}
+
+// step is a configuration between two patches. It keeps no provider, because a merge changes parts that a provider shares with its clone.
+type step struct {
+	text []byte
+	// changedField is the first protected field that differs from the generated configuration, or "".
+	changedField string
 }
 
 // render applies the patches. Its errors contain no secrets.
@@ -99,12 +106,23 @@ func build(in Input, patches []Patch) (*rendering, error) {
 		return nil, err
 	}
 
-	result := &rendering{patches: patches, steps: []config.Provider{provider}}
+	result := &rendering{patches: patches}
+	protected := protect(provider)
+	record := func() error {
+		text, err := encode(provider)
+		result.steps = append(result.steps, step{text: text, changedField: protected.changed(provider)})
+		return err
+	}
+	if err := record(); err != nil {
+		return nil, err
+	}
 	for _, patch := range patches {
-		if provider, err = patch.applyTo(provider, in.Secrets); err != nil {
+		if provider, err = patch.applyTo(provider, in.Secrets); err == nil {
+			err = record()
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", patch.Field, err)
 		}
-		result.steps = append(result.steps, provider)
 	}
 	if err := result.checkDecisions(generatedPatch); err != nil {
 		return nil, err
@@ -126,22 +144,24 @@ func build(in Input, patches []Patch) (*rendering, error) {
 // checkDecisions checks that the result has all values that the approval and the bundle decide. Its error names the first patch that
 // changes one.
 func (r *rendering) checkDecisions(generatedPatch []byte) error {
-	protected := protect(r.steps[0])
-	approved, err := approvedIn(r.steps[0], generatedPatch)
+	if len(r.patches) == 0 {
+		return nil
+	}
+	approved, err := approvedIn(r.steps[0].text, generatedPatch)
 	if err != nil {
 		return err
 	}
-	check := func(provider config.Provider) error {
-		if field := protected.changed(provider); field != "" {
-			return fmt.Errorf("must not change %s, which %s decides", field, decidedBy(field))
+	check := func(s step) error {
+		if s.changedField != "" {
+			return fmt.Errorf("must not change %s, which %s decides", s.changedField, decidedBy(s.changedField))
 		}
-		path, member, err := approved.changed(provider)
+		path, member, err := approved.changed(s.text)
 		if err == nil && path != "" {
 			return fmt.Errorf("must not change %s, which the machine's %s decides", path, member)
 		}
 		return err
 	}
-	if len(r.patches) == 0 || check(r.steps[len(r.patches)]) == nil {
+	if check(r.steps[len(r.patches)]) == nil {
 		return nil
 	}
 	for i, patch := range r.patches {

@@ -163,7 +163,7 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		{"Talos version missing", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "" }, "spec.talosVersion"},
 		{"invalid Talos version", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "latest" }, "spec.talosVersion"},
 		{"Talos version too new", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "v1.15.0" },
-			"the newest supported version is v1.14"},
+			"is not supported. Use v1.13"},
 		{"Kubernetes version without a patch number", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.36" },
 			"full version"},
 		{"invalid Kubernetes version", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "a.b.c" }, "spec.kubernetesVersion"},
@@ -181,6 +181,7 @@ func TestRenderErrorsNameCause(t *testing.T) {
 
 		{"invalid label", func(_ *clusterSpec, m *machineSpec) { m.NodeLabels = map[string]string{"a b": "c"} }, "a b"},
 		{"unknown taint effect", func(_ *clusterSpec, m *machineSpec) {
+			m.Role = v1alpha1.RoleControlPlane
 			m.NodeTaints = []v1alpha1.NodeTaint{{Key: "a", Effect: "Never"}}
 		}, "Never"},
 		{"two taints with the same key", func(_ *clusterSpec, m *machineSpec) {
@@ -228,7 +229,7 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		{"patch of the machine type", func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {type: controlplane}"}}
 		},
-			"must not set machine.type, which the machine's spec.role decides"},
+			"must not change machine.type, which the machine's spec.role decides"},
 		{"patch of the endpoint", func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {controlPlane: {endpoint: 'https://203.0.113.1:6443'}}"}}
 		}, "cluster.controlPlane.endpoint"},
@@ -331,6 +332,7 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 					if tc.talos == "v1.10" {
 						c.KubernetesVersion = "v1.33.0"
 					}
+					m.Role = v1alpha1.RoleControlPlane
 					m.NodeLabels = map[string]string{"line": "mixing"}
 					m.NodeTaints = []v1alpha1.NodeTaint{{Key: "plant", Value: "mixing", Effect: "NoSchedule"}}
 					m.Network = &v1alpha1.MachineNetwork{Hostname: "mixer-1", Links: []v1alpha1.MachineLinkConfig{{
@@ -338,7 +340,7 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 					}}}
 					m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", MinSize: "10GiB", DiskSelector: v1alpha1.DiskSelector{Type: "ssd"}}}
 					patches := map[string]*[]v1alpha1.ConfigPatch{"cluster": &c.ConfigPatches, "machine": &m.ConfigPatches}
-					*patches[owner] = []string{tc.patch}
+					*patches[owner] = []v1alpha1.ConfigPatch{{Inline: tc.patch}}
 				}))
 				switch {
 				case tc.want == "" && err != nil:
@@ -365,6 +367,7 @@ func TestRenderIncludesApprovedSettings(t *testing.T) {
 			{Inline: "apiVersion: v1alpha1\nkind: KmsgLogConfig\nname: remote\nurl: tcp://192.0.2.9:514\n"},
 		}
 		m.NodeLabels = map[string]string{"topology.kubernetes.io/zone": "hall-3", "on": "true"}
+		m.Role = v1alpha1.RoleControlPlane
 		m.NodeTaints = []v1alpha1.NodeTaint{
 			{Key: "dedicated", Value: "line-1", Effect: v1alpha1.TaintNoSchedule}, {Key: "quiet", Effect: v1alpha1.TaintNoExecute},
 		}

@@ -29,7 +29,7 @@ func parseContract(talosVersion string) (*config.VersionContract, error) {
 		return nil, fmt.Errorf("cluster spec.talosVersion %q: must be a version such as v1.13", talosVersion)
 	}
 	if contract.Greater(&newestContract) {
-		return nil, fmt.Errorf("talosVersion %s is not supported. Use %s, and choose a newer Talos with spec.installImage",
+		return nil, fmt.Errorf("talosVersion %q is not supported. Use %s, and choose a newer Talos with spec.installImage",
 			talosVersion, &newestContract)
 	}
 	return contract, nil

@@ -198,9 +198,15 @@ func TestRenderErrorIsReportedUntilFixed(t *testing.T) {
 	node := p.Node("worker")
 	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
 	name := c.waitForPending(t, node).Name
-	// Admission accepts the patch. Only rendering shows that it contradicts the approval.
-	c.setPatches(t, "machine:\n  install:\n    wipe: true\n")
+	// Admission does not see that the Secret changes and then contradicts the approval.
+	require.NoError(t, c.patchCluster(t, v1alpha1.ConfigPatch{SecretRef: c.putPatch(t, "machine: {sysctls: {a: b}}")}))
+	pause := func(paused bool) {
+		shell(t, fmt.Sprintf(`kubectl -n %s patch taloscluster %s --type=merge -p '{"spec":{"paused":%t}}'`, c.namespace, clusterName, paused))
+	}
+	pause(true)
 	c.approve(t, node, v1alpha1.RoleWorker)
+	c.putPatch(t, "machine: {install: {wipe: true}}")
+	pause(false)
 	m := c.waitForConfigured(t, name, "False RenderFailed")
 	have := condition(m.Status.Conditions, "RenderFailed")
 	assert.Equal(t, "True RenderFailed", have)
@@ -210,7 +216,7 @@ func TestRenderErrorIsReportedUntilFixed(t *testing.T) {
 		"the conditions do not say what is wrong: %s", text)
 	expectNoConfiguration(t, node)
 
-	c.setPatches(t)
+	require.NoError(t, c.patchCluster(t))
 	m = c.waitForApplied(t, name)
 	assert.Empty(t, condition(m.Status.Conditions, "RenderFailed"), "a stale RenderFailed is left")
 	expectOneConfiguration(t, node, v1alpha1.RoleWorker)

@@ -1,28 +1,102 @@
 package chain
 
 import (
+	"context"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"k8s.io/apimachinery/pkg/api/meta"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/installation"
 )
 
-// Req: I-09
-func TestPatchOfMissingDocumentCanBeRemoved(t *testing.T) {
+// putPatch creates or changes a Secret with a patch for the cluster.
+func (c cell) putPatch(t *testing.T, text string) *v1alpha1.SecretKeyReference {
+	t.Helper()
+	secrets := env.Host().CoreV1().Secrets(installation.Namespace)
+	secret := &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Name: c.namespace + "-patches", Labels: c.bundleLabel()}, StringData: map[string]string{"a": text},
+	}
+	_, err := secrets.Create(t.Context(), secret, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		_, err = secrets.Update(t.Context(), secret, metav1.UpdateOptions{})
+	}
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = secrets.Delete(context.Background(), secret.Name, metav1.DeleteOptions{}) })
+	return &v1alpha1.SecretKeyReference{Name: secret.Name, Key: "a"}
+}
+
+// Req: I-09, L-09
+func TestApprovalThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	node := startNodes(t, 76, 230, "node").Node("node")
 	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
 	machine := c.waitForPending(t, node)
-	c.setPatches(t, "apiVersion: v1alpha1\nkind: KmsgLogConfig\nname: x\n$patch: delete\n")
-	c.approveDirectly(t, machine, func(*v1alpha1.TalosMachineSpec) {})
+	const deletion = "apiVersion: v1alpha1\nkind: KmsgLogConfig\nname: x\n$patch: delete\n"
+	require.ErrorContains(t, c.patchCluster(t, v1alpha1.ConfigPatch{Inline: deletion}), "no such document: KmsgLogConfig/x")
+	require.NoError(t, c.patchCluster(t, v1alpha1.ConfigPatch{Inline: "machine: {nodeLabels: {line: a}}"}))
 
-	machine = c.waitForConfigured(t, machine.Name, "False RenderFailed")
-	rendered := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionRendered)
-	assert.True(t, containsAll(rendered.Message, "cluster spec.configPatches[0]", "no such document: KmsgLogConfig/x"),
-		"have %+v", rendered)
+	output, err := kubectlPlugin(t, "approve", "machine", machine.Name, "-n", c.namespace, "--yes", "--role", "worker",
+		"--install-disk", talosDisk, "--label", "line=b")
+	require.Error(t, err)
+	assert.Contains(t, output, "cluster spec.configPatches[0]: must not change machine.nodeLabels.line")
+	expectNoConfiguration(t, node)
+}
 
-	c.setPatches(t)
-	c.waitForApplied(t, machine.Name)
+// Req: L-09
+func TestEditorCannotSelectOrReadPatches(t *testing.T) {
+	t.Parallel()
+	const password = "hunter2-of-the-plant"
+	f := newFleet(t, "control", "worker")
+	require.NoError(t, f.patchCluster(t,
+		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: "cluster: {etcd: {extraArgs: {election-timeout: '5000'}}}"},
+		v1alpha1.ConfigPatch{
+			MachineSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"registry": "own"}},
+			SecretRef:       f.putPatch(t, "machine: {registries: {config: {r.example: {auth: {username: u, password: "+password+"}}}}}"),
+		}))
+	f.run(t, "control", "worker")
+	assert.Contains(t, string(f.node("control").Configuration()), "election-timeout")
+
+	label := []byte(`{"metadata":{"labels":{"registry":"own"}}}`)
+	editor := env.Editor(t, f.namespace).TalosV1alpha1().TalosMachines(f.namespace)
+	_, err := editor.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
+	require.True(t, apierrors.IsForbidden(err), err)
+	assert.ErrorContains(t, err, "labels that select patches")
+	_, err = f.machines.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
+	require.NoError(t, err)
+	f.waitForChange(t, "worker", password)
+	assert.NotContains(t, string(f.node("control").Configuration()), password)
+
+	require.NoError(t, f.plant.Patch("worker", "machine: {registries: {config: {r.example: {auth: {password: "+password+"-2}}}}}"))
+	f.wake(t)
+	f.waitForCondition(t, turnLimit, "worker", "Drifted", "True ChangedOnTheMachine")
+	waitForEvent(t, f.namespace, "TalosMachine", f.uuid("worker"), corev1.EventTypeWarning, "ChangedOnTheMachine")
+	for _, output := range []string{
+		shell(t, fmt.Sprintf("kubectl -n %s get talosclusters,talosmachines,events -o yaml", f.namespace)),
+		mustPlugin(t, "config", "machine", f.uuid("worker"), "-n", f.namespace),
+		mustPlugin(t, "config", "machine", f.uuid("worker"), "-n", f.namespace, "--diff"),
+	} {
+		assert.Contains(t, output, "password")
+		assert.NotContains(t, output, password)
+	}
+	assert.NotContains(t, serverLog(t), password)
+}
+
+// Req: L-09
+func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, "control")
+	f.run(t, "control")
+	f.editCluster(t, `{"kubernetesVersion":"v1.36.33"}`)
+	f.waitForCondition(t, turnLimit, "control", "UpToDate", "False ImagePullFailed")
+	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
+
+	f.editCluster(t, `{"kubernetesVersion":"v1.36.3"}`)
+	assert.Equal(t, "v1.36.3", f.waitForChange(t, "control", "kubelet:v1.36.3").Status.KubernetesVersion)
 }

@@ -123,7 +123,7 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 		{well.namespace, taking.Hardware().UUID}, {well.namespace, refusing.Hardware().UUID}, {bad.namespace, broken.Hardware().UUID},
 	} {
 		output, err := env.Kubectl(t, "", "patch", "talosmachine", machine.name, "-n", machine.namespace, "--type=merge", "-p",
-			`{"spec":{"configPatches":["machine: {token: x}"]}}`)
+			`{"spec":{"configPatches":[{"inline":"machine: {token: x}"}]}}`)
 		assert.Error(t, err, "a patch of the machine's token was accepted: %s", output)
 		texts["the refusal of a patch of "+machine.name] = output
 	}

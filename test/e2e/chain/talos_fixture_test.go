@@ -289,10 +289,11 @@ func host(node *talosnode.Node) string {
 	return name
 }
 
-func (c cell) setPatches(t *testing.T, patches ...string) {
+// patchCluster replaces the patches of the cluster.
+func (c cell) patchCluster(t *testing.T, patches ...v1alpha1.ConfigPatch) error {
 	t.Helper()
-	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"configPatches": append([]string{}, patches...)}})
+	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"configPatches": patches}})
 	require.NoError(t, err)
 	_, err = c.clusters.Patch(t.Context(), clusterName, types.MergePatchType, patch, metav1.PatchOptions{})
-	require.NoError(t, err)
+	return err
 }

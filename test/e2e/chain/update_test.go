@@ -126,7 +126,7 @@ func TestClusterChangeReachesControlPlaneLast(t *testing.T) {
 	checkUntouched := f.expectUntouched(t, "waiting")
 	f.run(t, "control", "worker")
 	order := f.followTurns(t)
-	f.setPatches(t, "machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n")
+	require.NoError(t, f.patchCluster(t, v1alpha1.ConfigPatch{Inline: "machine: {sysctls: {vm.max_map_count: '262144'}}"}))
 	for _, name := range []string{"worker", "control"} {
 		f.waitForChange(t, name, "vm.max_map_count")
 	}
@@ -143,7 +143,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control", "worker")
 	f.run(t, "control", "worker")
-	f.edit(t, "worker", `{"configPatches":["machine:\n  udev:\n    rules:\n    - SUBSYSTEM==\"tty\"\n"]}`)
+	f.edit(t, "worker", `{"configPatches":[{"inline":"machine:\n  udev:\n    rules:\n    - SUBSYSTEM==\"tty\"\n"}]}`)
 	m := f.waitForCondition(t, turnLimit, "worker", "RebootRequired", "True RebootRequired")
 	assert.Equal(t, "False RebootRequired", condition(m.Status.Conditions, "UpToDate"))
 	require.NotNil(t, m.Status.Update)
@@ -235,7 +235,7 @@ func TestChangeWaitsForHealthyUnpausedCluster(t *testing.T) {
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 }
 
-// Req: T-15, T-18a
+// Req: T-15, T-18a, L-09
 func TestManualChangeIsReportedAndKept(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control", "worker")
@@ -250,14 +250,15 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	for _, name := range f.names {
 		m := f.waitForCondition(t, turnLimit, name, "Drifted", "True ChangedOnTheMachine")
 		text := fmt.Sprint(m.Status.Conditions)
-		assert.True(t, containsAll(text, "changed: by-hand"), "%s: %s", name, text)
+		assert.Contains(t, text, "machine.nodeLabels.changed", name)
+		assert.NotContains(t, text, "by-hand", name)
 		assert.NotContains(t, text, "bm90LXRoZS1zZWNyZXQ", name)
 		for _, c := range m.Status.Conditions {
 			if c.Type == "Drifted" {
 				assert.LessOrEqual(t, len(c.Message), 1024, name)
 			}
 		}
-		assert.Equal(t, "True UpToDate", condition(m.Status.Conditions, "UpToDate"), name)
+		assert.Equal(t, "False DriftNotAccepted", condition(m.Status.Conditions, "UpToDate"), name)
 		line := waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "ChangedOnTheMachine")
 		assert.NotContains(t, line, "bm90LXRoZS1zZWNyZXQ", "the event shows a secret")
 	}
@@ -271,11 +272,21 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 		assert.Contains(t, string(f.node(name).Configuration()), "by-hand", "what was changed on %s is gone", name)
 	}
 
-	// The change can be undone on the machine. The next configuration also removes it.
+	// The change can be undone on the machine. An approver can also let the server overwrite it.
 	require.NoError(t, f.plant.Patch("worker", "machine:\n  nodeLabels:\n    changed:\n      $patch: delete\n"))
 	f.wake(t)
 	f.waitForCondition(t, turnLimit, "worker", "Drifted", "False AsSent")
+	drift := f.get(t, "control").Status.Drift
 	f.edit(t, "control", `{"nodeLabels":{"line":"mixing"}}`)
+	f.waitForMachine(t, turnLimit, "control", func(m *v1alpha1.TalosMachine) string {
+		if m.Status.Drift == drift || m.Status.Drift == "" {
+			return "the difference does not include the label yet"
+		}
+		return ""
+	})
+	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
+	output = mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
+	assert.True(t, containsAll(output, "changed: by-hand", "line: mixing", "secretboxEncryptionSecret: '*** (another value)'"), output)
 	f.waitForChange(t, "control", "line: mixing")
 	f.waitForCondition(t, turnLimit, "control", "Drifted", "False AsSent")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")

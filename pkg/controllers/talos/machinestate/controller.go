@@ -43,7 +43,7 @@ const (
 	connectTimeout   = 10 * time.Second
 	readTimeout      = 15 * time.Second
 	applyTimeout     = time.Minute
-	pullTimeout      = 10 * time.Minute
+	pullTimeout      = 3 * time.Minute
 	// recordTimeout bounds the write of the result after the controller was stopped.
 	recordTimeout = 5 * time.Second
 

@@ -108,7 +108,7 @@ func TestUpdateSteps(t *testing.T) {
 	}{
 		{"no change", func(*input) {}, v1alpha1.ReasonUpToDate, stepNone, "", oldHash},
 		{"no change, no response", func(p *input) { p.observed = observedState{contactProblem: &problem{v1alpha1.ReasonUnreachable, ""}} },
-			v1alpha1.ReasonUpToDate, stepNone, "", oldHash},
+			v1alpha1.ReasonNotObserved, stepNone, "", oldHash},
 		{"configuration changed: dry run first", func(p *input) { p.desired.hash = newHash }, "", stepDryRun, "", oldHash},
 		{"dry run: no reboot needed", func(p *input) {
 			p.desired.hash = newHash
@@ -196,7 +196,7 @@ func TestUpdateSteps(t *testing.T) {
 			later(begun(settleTime), func(p *input) { p.desired = desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, ""}} }),
 			v1alpha1.ReasonRenderFailed, stepNone, "waits", oldHash,
 		},
-		{"just sent", later(begun(0), func(p *input) { p.sendResult = &changeResult{} }), v1alpha1.ReasonUpToDate, stepNone, "sent",
+		{"just sent", later(begun(0), func(p *input) { p.sendResult = &changeResult{} }), v1alpha1.ReasonUpdating, stepNone, "sent",
 			newHash},
 		{"just sent, refused", later(begun(0), func(p *input) { p.sendResult = &changeResult{failed: true, failure: changeRefused} }),
 			v1alpha1.ReasonRefused, stepNone, "waits", oldHash},
@@ -216,7 +216,7 @@ func TestUpdateSteps(t *testing.T) {
 			"applied, no response",
 			later(applied(time.Hour), func(p *input) {
 				p.observed = observedState{contactProblem: &problem{v1alpha1.ReasonUnreachable, ""}}
-			}), v1alpha1.ReasonUpToDate, stepNone, "sent", newHash,
+			}), v1alpha1.ReasonUpdating, stepNone, "sent", newHash,
 		},
 		{"applied, not healthy, another configuration wanted", later(applied(time.Hour), func(p *input) {
 			p.observed.status.Ready = false
@@ -227,7 +227,7 @@ func TestUpdateSteps(t *testing.T) {
 			p.desired = desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, ""}}
 		}), v1alpha1.ReasonRenderFailed, stepNone, "sent", newHash},
 		{"applied, then changed manually", later(applied(time.Hour), func(p *input) { p.observed.configHash = "3333" }),
-			v1alpha1.ReasonUpToDate, stepNone, "sent", newHash},
+			v1alpha1.ReasonDriftNotAccepted, stepNone, "sent", newHash},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := pictureOf(worker(1), newCluster())
@@ -588,6 +588,7 @@ func TestRequestedRebootDoesNotWaitForWorkers(t *testing.T) {
 	p := pictureOf(controlPlane(1), newCluster())
 	p.peers = []peer{{worker(2), "2222"}}
 	asked(&p)
+	p.machine.Status.Reboot.AcceptQuorumLoss = true
 	_, step := decide(p)
 	assert.Equal(t, stepStage, step)
 }

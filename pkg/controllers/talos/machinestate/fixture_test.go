@@ -348,6 +348,12 @@ func (w *fixture) askReboot(n int) {
 	})
 }
 
+// acceptDrift accepts the difference that the status shows, like an approver.
+func (w *fixture) acceptDrift(n int) {
+	w.t.Helper()
+	w.edit(n, func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedDrift = m.Status.Drift })
+}
+
 func (w *fixture) editCluster(change func(*v1alpha1.TalosCluster)) {
 	w.t.Helper()
 	clusters := w.api.Fake.TalosV1alpha1().TalosClusters(namespace)

@@ -53,6 +53,9 @@ func (h *history) watch(n int) {
 		case render.HashOf(renderFor(m, h.cluster(), bundleOf(0)).config) != render.HashOf(call.Config):
 			h.t.Errorf("machine %d: have another configuration in the request than the rendered one", n)
 		}
+		if running, _ := node.Configuration(); render.HashOf(running) != m.Status.ConfigHash {
+			assert.True(h.t, m.Status.Drift != "" && m.Status.Drift == m.Spec.AcceptedDrift, "machine %d: drift is overwritten", n)
+		}
 
 		assert.False(h.t, h.cluster().Spec.Paused, "machine %d: have a configuration request while the cluster is paused", n)
 		for _, other := range h.machines {
@@ -108,7 +111,7 @@ func (h *history) happen() {
 			return &nodeerror.Error{Class: nodeerror.OutcomeUnknown, Op: string(op)}
 		}
 	}
-	switch h.random.Intn(16) {
+	switch h.random.Intn(17) {
 	case 0, 1:
 		h.value++
 		h.edit(n, func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = sysctl(h.value) })
@@ -141,6 +144,8 @@ func (h *history) happen() {
 		h.crash()
 	case 15:
 		h.node(n).SetConfiguration(renderFor(h.machine(n), newCluster(), bundleOf(0)).config)
+	case 16:
+		h.acceptDrift(n)
 	}
 }
 
@@ -178,7 +183,8 @@ func (h *history) crash() {
 }
 
 // With random events, only approved machines get requests, only one machine of the cluster changes at a time, and machines
-// reboot only on request. When all failures end, every machine gets its desired configuration.
+// reboot only on request. Drift is overwritten only if it is accepted.
+// When all failures end, every machine gets its desired configuration.
 // Req: T-12, T-18a, A-06
 func TestInvariantsHoldForRandomEvents(t *testing.T) {
 	t.Parallel()
@@ -215,6 +221,7 @@ func TestInvariantsHoldForRandomEvents(t *testing.T) {
 				for range 40 {
 					h.pass(time.Minute)
 					for _, n := range h.machines {
+						h.acceptDrift(n)
 						status := h.machine(n).Status
 						if slices.Contains([]string{v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRebootFailed},
 							reasonOf(&status, v1alpha1.ConditionUpToDate)) {

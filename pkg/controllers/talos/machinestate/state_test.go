@@ -31,7 +31,7 @@ func TestPhaseFollowsMachineFromInstallingToRunning(t *testing.T) {
 		w.node(1).Fail(machine.OpDial, nodeerror.Unreachable)
 		w.run()
 		w.pass(5 * time.Minute)
-		w.expect(1, v1alpha1.ReasonUnreachable, v1alpha1.ReasonUpToDate)
+		w.expect(1, v1alpha1.ReasonUnreachable, v1alpha1.ReasonNotObserved)
 		assert.Equal(t, v1alpha1.MachineInstalling, w.machine(1).Status.Phase)
 
 		w.node(1).Recover(machine.OpDial).SetStatus(machine.Status{Stage: "booting", Unmet: []string{"services: kubelet"}})
@@ -402,10 +402,11 @@ func TestDriftIsReportedButNotCorrected(t *testing.T) {
 
 		w.node(1).SetConfiguration([]byte(changed))
 		w.pass(time.Hour)
-		w.expect(1, v1alpha1.ReasonChangedOnTheMachine, v1alpha1.ReasonUpToDate)
+		w.expect(1, v1alpha1.ReasonChangedOnTheMachine, v1alpha1.ReasonDriftNotAccepted)
 		w.expectEffects()
 		message := meta.FindStatusCondition(w.machine(1).Status.Conditions, v1alpha1.ConditionDrifted).Message
-		assert.Contains(t, message, "+        vm.swappiness: \"7\"")
+		assert.Contains(t, message, "machine.sysctls.vm.swappiness, machine.token")
+		assert.NotContains(t, message, "7")
 		assert.NotContains(t, message, token)
 		assert.NotContains(t, message, "0123456789abcdef")
 		assert.LessOrEqual(t, len(message), notice.Max)

@@ -18,6 +18,12 @@ const (
 	minHealthyTime = 10 * time.Second
 )
 
+// Messages for a machine that has taken its update.
+const (
+	notSeenYet  = "the server checks whether the machine runs the configuration"
+	notReadyYet = "the machine runs the current configuration, but is not ready yet"
+)
+
 // dryRunResult is the result of a dry run.
 type dryRunResult struct {
 	mode machine.Mode
@@ -224,11 +230,11 @@ func (d *decision) underway(u *v1alpha1.MachineUpdate) {
 	case d.desired.problem != nil:
 		d.set(d.desired.problem.reason, d.desired.problem.message)
 	case d.desired.hash == u.Hash && d.observed.configHash == u.Hash:
-		d.current("the machine runs the current configuration, but is not ready yet")
+		d.current(notReadyYet)
 	case d.status.Drift != "" && !d.driftAccepted():
 		d.driftNotAccepted()
 	case d.desired.hash == u.Hash:
-		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine runs the configuration")
+		d.set(v1alpha1.ReasonUpdating, notSeenYet)
 	default:
 		d.set(v1alpha1.ReasonUpdating, "the next update waits until the machine is ready")
 	}
@@ -241,9 +247,11 @@ func (d *decision) afterSending(u *v1alpha1.MachineUpdate) {
 		d.set(v1alpha1.ReasonRebooting, "the machine reboots with the new configuration")
 		d.step = stepReboot
 	case !d.sendResult.failed && d.observed.configHash == u.Hash:
-		d.current("the machine runs the current configuration, but is not ready yet")
+		d.current(notReadyYet)
 	case !d.sendResult.failed:
-		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine runs the configuration")
+		u.AppliedAt = d.stamp()
+		d.status.ConfigHash = u.Hash
+		d.set(v1alpha1.ReasonUpdating, notSeenYet)
 	case d.sendResult.failure == changeRefused:
 		d.releaseTurn(u.RebootRequired)
 		d.set(v1alpha1.ReasonRefused, "the machine refuses the configuration: "+d.sendResult.message)

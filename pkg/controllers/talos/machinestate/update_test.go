@@ -73,6 +73,8 @@ func TestControlPlaneKeysGoOnlyToTheirOwners(t *testing.T) {
 		w.settle()
 		w.node(1).SetConfiguration(renderFor(worker(2), newCluster(), bundleOf(0)).config)
 		w.edit(1, func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = sysctl(1) })
+		w.settle()
+		w.acceptDrift(1)
 		w.pass(time.Hour)
 		assert.Empty(t, w.node(1).Calls(machine.OpTry, machine.OpApply))
 		upToDate := meta.FindStatusCondition(w.machine(1).Status.Conditions, v1alpha1.ConditionUpToDate)

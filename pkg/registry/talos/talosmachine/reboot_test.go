@@ -3,6 +3,7 @@ package talosmachine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -104,7 +105,7 @@ func TestRebootNeedsWaitingConfiguration(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := tc.machine.DeepCopy()
-			err := requestReboot(machine, tc.hash, "ada", now)
+			err := requestReboot(machine, talos.RebootRequestSpec{Hash: tc.hash}, "ada", now)
 			if tc.refused == nil {
 				require.NoError(t, err)
 				assert.Equal(t, tc.want, machine.Status.Reboot)
@@ -116,6 +117,21 @@ func TestRebootNeedsWaitingConfiguration(t *testing.T) {
 				assert.ErrorContains(t, err, text)
 			}
 		})
+	}
+}
+
+// Req: L-09
+func TestConsentIsAddedToWaitingReboot(t *testing.T) {
+	machine := pending()
+	machine.Spec.Approved = ptr.To(true)
+	machine.Status.Update = &talos.MachineUpdate{Hash: "h", RebootRequired: true}
+	for _, tc := range []struct {
+		user   string
+		accept bool
+		want   string
+	}{{"ada", false, "ada false"}, {"bob", true, "bob true"}, {"eve", false, "bob true"}} {
+		require.NoError(t, requestReboot(machine, talos.RebootRequestSpec{AcceptQuorumLoss: tc.accept}, tc.user, noon.Now()))
+		assert.Equal(t, tc.want, fmt.Sprint(machine.Status.Reboot.RequestedBy, " ", machine.Status.Reboot.AcceptQuorumLoss))
 	}
 }
 

@@ -334,8 +334,8 @@ func full(t *testing.T, variant string) talos.TalosMachineSpec {
 		Role: talos.MachineRole(variant), Approved: ptr.To(variant == "a"), Rejected: &talos.MachineRejection{Reason: variant},
 		Endpoint: variant, NodeLabels: map[string]string{variant: "x"}, NodeTaints: []talos.NodeTaint{{Key: variant}},
 		Install: &talos.MachineInstall{Disk: variant}, DiskRoles: []talos.DiskRole{{Role: variant}},
-		Network: &talos.MachineNetwork{Hostname: variant}, ConfigPatches: []talos.ConfigPatch{{Inline: variant}}, AcceptedFingerprint: variant,
-		AcceptUnverifiedFingerprint: true, AcceptSharedHardware: true,
+		Network: &talos.MachineNetwork{Hostname: variant}, ConfigPatches: []talos.ConfigPatch{{Inline: variant}},
+		AcceptedFingerprint: variant, AcceptUnverifiedFingerprint: true, AcceptSharedHardware: true, AcceptedDrift: variant,
 	}
 	for i := range reflect.TypeOf(spec).NumField() {
 		if reflect.ValueOf(spec).Field(i).IsZero() {

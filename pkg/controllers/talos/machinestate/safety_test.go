@@ -1,0 +1,291 @@
+package machinestate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// byHand has a VIP, another CNI and a password, like a configuration that a user has made with talosctl.
+const byHand = `machine:
+  network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 192.0.2.100}}]}
+  registries: {config: {r.example: {auth: {username: u, password: hunter2}}}}
+cluster: {network: {cni: {name: none}}}`
+
+// changeByHand makes a node run its configuration with another patch, and returns that configuration.
+func (w *fixture) changeByHand(n int, patch string) []byte {
+	w.t.Helper()
+	m := w.machine(n)
+	m.Spec.ConfigPatches = append(m.Spec.ConfigPatches, v1alpha1.ConfigPatch{Inline: patch})
+	config := renderFor(m, newCluster(), bundleOf(0)).config
+	require.NotEmpty(w.t, config)
+	w.node(n).SetConfiguration(config)
+	return config
+}
+
+func label(m *v1alpha1.TalosMachine) { m.Spec.NodeLabels = map[string]string{"line": "a"} }
+
+// published returns all texts that viewers can read about a machine.
+func (w *fixture) published(n int) string {
+	w.t.Helper()
+	object, err := json.Marshal(w.machine(n))
+	require.NoError(w.t, err)
+	return string(object) + strings.Join(w.events.Lines(), "\n")
+}
+
+// Req: L-09
+func TestDriftedMachineGetsNothingUntilAccepted(t *testing.T) {
+	for _, reboot := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := start(t, newCluster(), controlPlane(1))
+			w.node(1).NeedsReboot(func([]byte, []byte) bool { return reboot })
+			w.changeByHand(1, byHand)
+			w.pass(longInterval)
+			// This acceptance is for another difference than the one with the label.
+			stale := w.machine(1).Status.Drift
+			w.edit(1, func(m *v1alpha1.TalosMachine) {
+				label(m)
+				m.Spec.AcceptedDrift = stale
+			})
+			w.pass(10 * time.Minute)
+			w.expect(1, v1alpha1.ReasonChangedOnTheMachine, v1alpha1.ReasonDriftNotAccepted)
+			assert.Empty(t, w.node(1).Calls(machine.OpTry, machine.OpApply))
+			assert.Contains(t, w.published(1), "machine.registries.config.r.example.auth.password")
+			assert.NotContains(t, w.published(1), "hunter2")
+			assert.NotContains(t, w.published(1), "192.0.2.100")
+
+			w.acceptDrift(1)
+			w.pass(longInterval)
+			if reboot {
+				w.askReboot(1)
+				w.pass(longInterval)
+			}
+			w.expect(1, v1alpha1.ReasonAsSent, v1alpha1.ReasonUpToDate)
+			assert.True(t, w.running(1))
+			assert.Empty(t, w.machine(1).Status.Drift)
+		})
+	}
+}
+
+// Req: L-09
+func TestAcceptanceOfDriftIsValidOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), controlPlane(1))
+		w.changeByHand(1, byHand)
+		w.pass(longInterval)
+		w.acceptDrift(1)
+		w.pass(time.Second)
+		require.True(t, w.running(1))
+
+		w.changeByHand(1, byHand)
+		w.pass(10 * time.Minute)
+		w.expect(1, v1alpha1.ReasonDriftNotAccepted)
+		assert.Len(t, w.effects(), 1)
+		w.acceptDrift(1)
+		w.pass(longInterval)
+		assert.True(t, w.running(1))
+	})
+}
+
+// Req: L-09
+func TestChangeJustBeforeSendingIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), controlPlane(1))
+		w.node(1).After(machine.OpTry, func(context.Context, machinetest.Call) error {
+			w.changeByHand(1, byHand)
+			return nil
+		})
+		w.edit(1, label)
+		w.pass(10 * time.Minute)
+		w.expect(1, v1alpha1.ReasonDriftNotAccepted)
+		w.expectEffects()
+	})
+}
+
+// Req: L-05, L-09
+func TestPatchFromSecretEndsDrift(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), controlPlane(1), worker(2))
+		before := w.changeByHand(1, byHand)
+		w.editCluster(func(c *v1alpha1.TalosCluster) {
+			c.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{
+				SecretRef:       &v1alpha1.SecretKeyReference{Name: "patches", Key: "a"},
+				MachineSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"vip": "yes"}},
+			}}
+		})
+		w.edit(1, func(m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"vip": "yes"} })
+		w.settle()
+		w.expect(1, v1alpha1.ReasonRenderFailed)
+		w.expect(2, v1alpha1.ReasonUpToDate)
+
+		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "patches"}, Data: map[string][]byte{"a": []byte(byHand)}}
+		_, err := w.host.CoreV1().Secrets(own).Create(t.Context(), secret, metav1.CreateOptions{})
+		require.NoError(t, err)
+		w.pass(longInterval)
+		assert.Contains(t, w.published(1), "needs the label "+bundle.ClusterLabel)
+
+		secret.Labels = map[string]string{bundle.ClusterLabel: namespace + ".c"}
+		_, err = w.host.CoreV1().Secrets(own).Update(t.Context(), secret, metav1.UpdateOptions{})
+		require.NoError(t, err)
+		w.pass(longInterval)
+		w.expect(1, v1alpha1.ReasonAsSent, v1alpha1.ReasonUpToDate)
+		w.expectEffects()
+
+		w.edit(1, label)
+		w.pass(longInterval)
+		after, _ := w.node(1).Configuration()
+		changed, err := setting.ChangedPaths(before, after)
+		require.NoError(t, err)
+		assert.Equal(t, []string{"machine.nodeLabels.line"}, changed)
+		assert.NotContains(t, w.published(1), "hunter2")
+	})
+}
+
+// Req: L-09
+func TestAcceptedDriftCannotMoveTheNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), controlPlane(1))
+		w.changeByHand(1, "cluster: {network: {serviceSubnets: [10.200.0.0/16]}}")
+		w.pass(longInterval)
+		w.acceptDrift(1)
+		w.pass(10 * time.Minute)
+		w.expect(1, v1alpha1.ReasonNetworkChanged)
+		assert.Equal(t, []string{"10.200.0.0/16"}, w.machine(1).Status.ClusterNetwork.ServiceSubnets)
+		w.expectEffects()
+	})
+}
+
+// Req: L-09
+func TestVersionWithoutImagesIsNotSent(t *testing.T) {
+	for _, missing := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := start(t, newCluster(), controlPlane(1), worker(2))
+			w.settle()
+			w.node(1).SetMissingImages("registry.k8s.io/" + missing + ":v1.36.33")
+			w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.33" })
+			w.pass(5 * time.Minute)
+			w.expect(1, v1alpha1.ReasonImagePullFailed)
+			w.expectEffects()
+			assert.Equal(t, "v1.36.2", w.machine(1).Status.KubernetesVersion)
+
+			w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
+			w.pass(5 * time.Minute)
+			for _, n := range []int{1, 2} {
+				w.expect(n, v1alpha1.ReasonUpToDate)
+				assert.Equal(t, "v1.36.3", w.machine(n).Status.KubernetesVersion)
+			}
+			pulls := w.node(2).Calls(machine.OpPull)
+			require.NotEmpty(t, pulls)
+			assert.Equal(t, machine.Image{Name: "ghcr.io/siderolabs/kubelet:v1.36.3", System: true}, pulls[0].Image)
+		})
+	}
+}
+
+// Req: L-09
+func TestKubeletsWaitForTheRunningAPIServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), controlPlane(1), worker(2))
+		w.node(1).SetStatus(machine.Status{Stage: "running", Ready: true, APIServerImage: "registry.k8s.io/kube-apiserver:v1.36.2"})
+		w.settle()
+		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
+		w.pass(5 * time.Minute)
+		w.expect(1, v1alpha1.ReasonUpdating)
+		w.expectEffects("apply configuration NO_REBOOT 001")
+		assert.Equal(t, "v1.36.2", w.machine(1).Status.KubernetesVersion)
+	})
+}
+
+// Req: L-09
+func TestMachinesThatOneMistakeBrokeAreRepaired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := prepare(t, newCluster(), worker(1), controlPlane(2), controlPlane(3), worker(4))
+		var order []int
+		for n := 1; n <= 4; n++ {
+			w.node(n).SetStatus(machine.Status{Stage: "running"}).After(machine.OpApply, func(context.Context, machinetest.Call) error {
+				order = append(order, n)
+				w.node(n).SetStatus(machine.Status{Stage: "running", Ready: true})
+				return nil
+			})
+		}
+		w.run()
+		w.settle()
+		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.ConfigPatches = sysctl(1) })
+		w.pass(10 * time.Minute)
+		w.stop()
+		require.Len(t, order, 4)
+		assert.ElementsMatch(t, []int{2, 3}, order[:2])
+	})
+}
+
+// Req: L-09
+func TestUpToDateShowsOnlyWhatIsObserved(t *testing.T) {
+	schematic := strings.Repeat("a", 64)
+	synctest.Test(t, func(t *testing.T) {
+		w := start(t, newCluster(), worker(1))
+		for _, tc := range []struct{ version, schematic, want string }{
+			{"v1.13.9", schematic, v1alpha1.ReasonTalosDiffers},
+			{"v1.13.10", strings.Repeat("b", 64), v1alpha1.ReasonTalosDiffers},
+			{"v1.13.10", schematic, v1alpha1.ReasonUpToDate},
+		} {
+			w.node(1).SetStatus(machine.Status{Stage: "running", Ready: true, TalosVersion: tc.version, Schematic: tc.schematic})
+			w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.InstallImage = "r.example/installer/" + schematic + ":v1.13.10" })
+			w.pass(2 * longInterval)
+			w.expect(1, tc.want)
+		}
+
+		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true })
+		w.settle()
+		w.expect(1, v1alpha1.ReasonNotObserved, v1alpha1.ReasonUnreadable)
+		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Paused = false })
+		w.settle()
+		w.expect(1, v1alpha1.ReasonUpToDate, v1alpha1.ReasonAsSent)
+		w.node(1).Fail(machine.OpDial, nodeerror.Unreachable)
+		w.pass(longInterval)
+		w.expect(1, v1alpha1.ReasonUnreachable, v1alpha1.ReasonNotObserved, v1alpha1.ReasonUnreadable)
+	})
+}
+
+// Req: L-09
+func TestRebootThatStopsEtcdNeedsConsent(t *testing.T) {
+	for members := 1; members <= 3; members++ {
+		synctest.Test(t, func(t *testing.T) {
+			objects := []runtime.Object{newCluster()}
+			for n := 1; n <= members; n++ {
+				objects = append(objects, controlPlane(n))
+			}
+			w := start(t, objects...)
+			w.node(1).NeedsReboot(needsReboot)
+			w.edit(1, label)
+			w.settle()
+			w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) {
+				s.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: new(metav1.Now()), Hash: s.Update.Hash}
+			})
+			w.pass(5 * time.Minute)
+			if members < 3 {
+				w.expect(1, v1alpha1.ReasonQuorumAtRisk)
+				assert.Contains(t, w.published(1), fmt.Sprintf("%d of %d members", members-1, members))
+				w.expectEffects()
+				w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) { s.Reboot.AcceptQuorumLoss = true })
+				w.pass(shortInterval)
+			}
+			assert.Equal(t, 1, w.node(1).Boots())
+		})
+	}
+}

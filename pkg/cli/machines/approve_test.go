@@ -808,7 +808,7 @@ func TestChangedClusterStopsApproval(t *testing.T) {
 			return true, nil, err
 		}
 		changed := stored.DeepCopyObject().(*v1alpha1.TalosCluster)
-		changed.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}}
+		changed.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: c}}"}}
 		return true, changed, nil
 	})
 	s.Run(t, plugintest.ApprovalArgs("--yes")...).WantRefused(t,

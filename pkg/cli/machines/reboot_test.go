@@ -67,6 +67,7 @@ func TestRebootAsksConsentForLossOfQuorum(t *testing.T) {
 		objects := []runtime.Object{plugintest.PlantCluster()}
 		for i := range members {
 			objects = append(objects, plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) {
+				m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.Now())}
 				m.Name += strings.Repeat("x", i)
 				m.Spec.Role = v1alpha1.RoleControlPlane
 			}))

@@ -99,8 +99,10 @@ func TestConfigurationIsShownWithoutSecrets(t *testing.T) {
 		})
 		for _, diff := range []bool{false, true} {
 			text, err := configuration(t.Context(), client.RESTClient(), f.namespace, f.uuid("control"), diff)
-			assert.Equal(t, err == nil, allowed, "%s (difference: %v", role, diff)
-			assert.False(t, !allowed && (!apierrors.IsForbidden(err) || strings.Contains(text, "controlplane")),
+			// An approver must see the difference that it accepts.
+			mayRead := allowed || role == "fieldplane-approver"
+			assert.Equal(t, mayRead, err == nil, "%s (difference: %v", role, diff)
+			assert.False(t, !mayRead && (!apierrors.IsForbidden(err) || strings.Contains(text, "controlplane")),
 				"%s (difference: %v, %v, %s", role, diff, err, text)
 		}
 		_, err := client.TalosClusters(f.namespace).RequestDiscovery(t.Context(), clusterName, &v1alpha1.DiscoveryRequest{},

@@ -39,9 +39,13 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 	well.waitForApplied(t, taking.Hardware().UUID)
 	well.approveDirectly(t, well.waitForPending(t, refusing), func(*v1alpha1.TalosMachineSpec) {})
 	well.waitForConfigured(t, refusing.Hardware().UUID, "False Refused")
-	// The running machine was changed manually, including a secret. It also refuses a change, and its readiness message contains a secret.
+	// The running machine refuses a change. Then it is changed manually, including a secret, and its readiness message contains a secret.
 	f := fleet{cell: well, plant: p, names: []string{"taking", "refusing"}}
 	f.waitForRunning(t, "taking")
+	f.fault(t, "taking", talosnode.FaultRefuse)
+	f.edit(t, "taking", `{"nodeLabels":{"line":"mixing"}}`)
+	f.waitForCondition(t, turnLimit, "taking", "UpToDate", "False Refused")
+	f.heal(t, "taking")
 	require.NoError(t, p.Patch("taking", "machine:\n  nodeLabels:\n    changed: by-hand\ncluster:\n  token: abcdef.0123456789abcdef\n"))
 	require.NoError(t, taking.SetReadiness(&talosnode.Readiness{
 		Unmet: []talosnode.Unmet{{Name: "services", Reason: "etcd says " + material.Cluster.Secret}},
@@ -50,9 +54,6 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 	f.waitForCondition(t, turnLimit, "taking", "Drifted", "True ChangedOnTheMachine")
 	f.waitForCondition(t, turnLimit, "taking", "Ready", "False NotReady")
 	require.NoError(t, taking.SetReadiness(nil))
-	f.fault(t, "taking", talosnode.FaultRefuse)
-	f.edit(t, "taking", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForCondition(t, turnLimit, "taking", "UpToDate", "False Refused")
 
 	texts := map[string]string{}
 	for name, spoil := range map[string]func([]byte) []byte{

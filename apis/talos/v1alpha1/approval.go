@@ -6,6 +6,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 )
 
+// NoFingerprint is a value of spec.acceptedFingerprint that no certificate has. It approves a machine that already runs: the server
+// neither installs nor bootstraps it.
+const NoFingerprint = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+
 // ConditionsForApprovers returns the conditions of an approved machine that only another approval solves.
 func ConditionsForApprovers() []string {
 	return []string{

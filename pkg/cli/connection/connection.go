@@ -49,13 +49,13 @@ type Target struct {
 	ReadConfiguration ConfigurationReader
 	ReadChannels      ChannelsReader
 	WatchTags         TagsWatcher
-	// Secrets are those of the cluster in which fieldplane runs. Only gen-secrets uses them.
+	// Secrets are those of the cluster in which fieldplane runs.
 	Secrets corev1client.SecretsGetter
 	// ConfigMaps, Objects and ServerNamespace are of the same cluster. Objects reads and deletes all kinds.
 	ConfigMaps      corev1client.ConfigMapsGetter
 	Objects         metadata.Interface
 	ServerNamespace ServerNamespaceReader
-	// Live is for a long connection. Only console uses it.
+	// Live is for a long connection, and for questions about rights.
 	Live      Live
 	Namespace string
 }

@@ -124,14 +124,7 @@ func (g genSecretsCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	secret := &corev1.Secret{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: g.secretNamespace, Name: cluster.Spec.SecretsRef.Name, Labels: map[string]string{bundle.ClusterLabel: label},
-		},
-		Type: corev1.SecretTypeOpaque,
-		Data: map[string][]byte{bundle.Key: content},
-	}
+	secret := bundle.NewSecret(cluster, g.secretNamespace, cluster.Spec.SecretsRef.Name, map[string][]byte{bundle.Key: content})
 	if g.dryRun {
 		return g.checkOnServer(ctx, secret)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"go.yaml.in/yaml/v4"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -123,6 +124,16 @@ func (s *Store) describe(cluster *v1alpha1.TalosCluster, name string) string {
 
 // LabelOf returns the value of ClusterLabel for a cluster.
 func LabelOf(cluster *v1alpha1.TalosCluster) string { return cluster.Namespace + "." + cluster.Name }
+
+// NewSecret returns a Secret that belongs to a cluster. namespace is that of the server.
+func NewSecret(cluster *v1alpha1.TalosCluster, namespace, name string, data map[string][]byte) *corev1.Secret {
+	return &corev1.Secret{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, Labels: map[string]string{ClusterLabel: LabelOf(cluster)}},
+		Type:       corev1.SecretTypeOpaque,
+		Data:       data,
+	}
+}
 
 // HashOf returns the hexadecimal SHA-256 of a bundle's content. It does not depend on the formatting and reveals no secrets.
 func HashOf(bundle *secrets.Bundle) (string, error) {

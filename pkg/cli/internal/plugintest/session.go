@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
@@ -70,6 +71,8 @@ type Session struct {
 
 	Out, ErrOut string
 	Code        int
+	// Denied reports whether the user lacks a right. By default the user has all rights.
+	Denied func(authorizationv1.ResourceAttributes) bool
 	// Unregistered means that the cluster has no APIService of fieldplane.
 	Unregistered bool
 }
@@ -205,6 +208,9 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 func (s *Session) connect(namespace string) connection.Target {
 	return connection.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
+		Live: connection.Live{Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
+			return s.Denied == nil || !s.Denied(right), nil
+		}},
 		ServerNamespace: func(context.Context) (string, error) {
 			if s.Unregistered {
 				return "", nil

@@ -1,0 +1,337 @@
+package machines
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// storePlan stores the objects of a running cluster, and waits until the server has adopted all machines. It approves them with
+// v1alpha1.NoFingerprint, so that none is installed. It keeps objects that agree with the plan, so it can be repeated.
+func storePlan(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
+	writes, err := missingWrites(ctx, t, plan)
+	if err != nil {
+		return err
+	}
+	for _, write := range writes {
+		if err := write.send(ctx); err != nil {
+			return &terminal.Error{
+				Cause:   err,
+				Problem: fmt.Sprintf("cannot store %s: %s", write.object, terminal.Clean(err.Error())),
+				Advice:  "Solve the problem and run the command again. It keeps the objects that are stored.",
+			}
+		}
+		fmt.Fprintf(env.Out, "%s stored\n", write.object)
+	}
+	return awaitAdoption(ctx, env, t, plan, timeout)
+}
+
+// plannedWrite stores one object of a plan.
+type plannedWrite struct {
+	object string
+	rights []right
+	send   func(context.Context) error
+}
+
+// missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a right for one of them, or if a
+// stored object contradicts the plan.
+func missingWrites(ctx context.Context, t connection.Target, plan adoption.Plan) ([]plannedWrite, error) {
+	namespace := plan.Cluster.Namespace
+	reads := []right{talosRight("get", "talosclusters", "", namespace), talosRight("get", "talosmachines", "", namespace)}
+	for _, secret := range plan.Secrets {
+		reads = append(reads, right{Verb: "get", Resource: "secrets", Namespace: secret.Namespace})
+	}
+	if err := requireRights(ctx, t, reads); err != nil {
+		return nil, err
+	}
+
+	p := &writePlanner{Target: t}
+	for _, secret := range plan.Secrets {
+		if err := p.addSecret(ctx, secret); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.addCluster(ctx, plan.Cluster); err != nil {
+		return nil, err
+	}
+	for _, machine := range plan.Machines {
+		if err := p.addMachine(ctx, machine); err != nil {
+			return nil, err
+		}
+	}
+	var rights []right
+	for _, write := range p.writes {
+		rights = append(rights, write.rights...)
+	}
+	return p.writes, requireRights(ctx, t, rights)
+}
+
+// writePlanner compares the objects of a plan with the stored ones.
+type writePlanner struct {
+	connection.Target
+	writes []plannedWrite
+	// discovery has the ranges that the cluster declares.
+	discovery v1alpha1.TalosDiscovery
+}
+
+func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) error {
+	client := p.Secrets.Secrets(secret.Namespace)
+	object := "secret/" + secret.Name
+	stored, err := client.Get(ctx, secret.Name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		p.writes = append(p.writes, plannedWrite{
+			object: object,
+			rights: []right{{Verb: "create", Resource: "secrets", Namespace: secret.Namespace}},
+			send: func(ctx context.Context) error {
+				_, err := client.Create(ctx, secret, metav1.CreateOptions{})
+				return err
+			},
+		})
+	case err != nil:
+		return request{operation: "read " + object, namespace: secret.Namespace}.explain(err)
+	case !sameSecret(stored, secret):
+		return terminal.NewError(
+			fmt.Sprintf("Secret %s/%s exists with other content or for another cluster, and is never replaced", secret.Namespace, secret.Name),
+			"Nothing was written. Use another name for the cluster, or delete the Secret if no cluster needs it.")
+	}
+	return nil
+}
+
+func sameSecret(stored, wanted *corev1.Secret) bool {
+	for key, data := range wanted.Data {
+		if !bytes.Equal(stored.Data[key], data) && (key != bundle.Key || !sameBundle(stored.Data[key], data)) {
+			return false
+		}
+	}
+	return stored.Labels[bundle.ClusterLabel] == wanted.Labels[bundle.ClusterLabel]
+}
+
+// sameBundle reports whether two texts have the same secrets in any formatting.
+func sameBundle(a, b []byte) bool {
+	hashOf := func(text []byte) string {
+		parsed, err := render.ParseBundle(text)
+		if err != nil {
+			return ""
+		}
+		hash, _ := bundle.HashOf(parsed) // It is "" after an error.
+		return hash
+	}
+	hash := hashOf(a)
+	return hash != "" && hash == hashOf(b)
+}
+
+func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCluster) error {
+	client := p.Client.TalosV1alpha1().TalosClusters(cluster.Namespace)
+	object := "taloscluster/" + cluster.Name
+	stored, err := client.Get(ctx, cluster.Name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err) && !connection.NotServed(err):
+		p.discovery = cluster.Spec.Discovery
+		p.writes = append(p.writes, plannedWrite{
+			object: object,
+			rights: []right{talosRight("create", "talosclusters", "", cluster.Namespace)},
+			send: func(ctx context.Context) error {
+				_, err := client.Create(ctx, cluster, metav1.CreateOptions{})
+				return err
+			},
+		})
+		return nil
+	case err != nil:
+		return request{operation: "read " + object, namespace: cluster.Namespace}.explain(err)
+	}
+	p.discovery = stored.Spec.Discovery
+	wanted := cluster.Spec
+	wanted.Discovery = stored.Spec.Discovery
+	switch {
+	case stored.DeletionTimestamp != nil:
+		return contradiction(object, "is being deleted", "Wait until it is gone.")
+	case stored.Spec.Paused:
+		return contradiction(object, "is paused", "Set spec.paused to false.")
+	case !equality.Semantic.DeepEqual(stored.Spec, wanted):
+		return contradiction(object, "exists with another spec", "Use another name for the cluster, or delete the TalosCluster.")
+	}
+	return nil
+}
+
+func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMachine) error {
+	machine := planned.DeepCopy()
+	machine.Spec.Approved = ptr.To(true)
+	machine.Spec.AcceptedFingerprint = v1alpha1.NoFingerprint
+	machine.Spec.AcceptUnverifiedFingerprint = false
+
+	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
+	write := plannedWrite{
+		object: "talosmachine/" + machine.Name,
+		rights: []right{talosRight("approve", "talosmachines", "approval", machine.Namespace)},
+	}
+	stored, err := client.Get(ctx, machine.Name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		stored = &v1alpha1.TalosMachine{}
+		write.rights = append(write.rights, talosRight("create", "talosmachines", "", machine.Namespace))
+		write.send = func(ctx context.Context) error {
+			_, err := client.Create(ctx, machine, metav1.CreateOptions{})
+			return err
+		}
+	case err != nil:
+		return request{operation: "read " + write.object, namespace: machine.Namespace}.explain(err)
+	case stored.DeletionTimestamp == nil && equality.Semantic.DeepEqual(stored.Spec, machine.Spec):
+		return nil
+	default:
+		if err := checkReplaceable(stored, machine); err != nil {
+			return err
+		}
+		write.rights = append(write.rights, talosRight("update", "talosmachines", "", machine.Namespace))
+		write.send = func(ctx context.Context) error { return p.replacePending(ctx, machine) }
+	}
+	declared, err := ranges.Parse(p.discovery.Addresses, p.discovery.Cidrs)
+	if endpoint := machine.Spec.Endpoint; endpoint != stored.Spec.Endpoint && (err != nil || !declared.Contains(endpoint)) {
+		write.rights = append(write.rights, talosRight("update", "talosmachines", "endpoint", machine.Namespace))
+	}
+	p.writes = append(p.writes, write)
+	return nil
+}
+
+// replacePending gives the planned spec to a machine that discovery has registered. Discovery may write its status at the same time.
+func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.TalosMachine) error {
+	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		stored, err := client.Get(ctx, machine.Name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if err := checkReplaceable(stored, machine); err != nil {
+			return err
+		}
+		stored.Spec = machine.Spec
+		_, err = client.Update(ctx, stored, metav1.UpdateOptions{})
+		return err
+	})
+}
+
+// checkReplaceable accepts only the same machine in the same cluster, about which no approver has decided.
+func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
+	const remove = "Delete the TalosMachine. This does not change the machine."
+	object := "talosmachine/" + machine.Name
+	switch {
+	case stored.DeletionTimestamp != nil:
+		return contradiction(object, "is being deleted", "Wait until it is gone.")
+	case stored.Spec.ClusterRef != machine.Spec.ClusterRef:
+		return contradiction(object, "belongs to TalosCluster "+stored.Spec.ClusterRef.Name, remove)
+	case !equality.Semantic.DeepEqual(stored.Spec.Identity, machine.Spec.Identity):
+		return contradiction(object, "has another serial number or other MAC addresses", remove)
+	case stored.Spec.Rejected != nil:
+		return contradiction(object, "is rejected", "Take that back with: kubectl fieldplane unreject machine "+machine.Name)
+	case approved(stored), stored.Status.Configuration != nil:
+		return contradiction(object, "was approved with another spec", "Unapprove it and delete the TalosMachine.")
+	}
+	return nil
+}
+
+func contradiction(object, problem, advice string) error {
+	return terminal.NewError(object+" "+problem, "Nothing was replaced. "+advice)
+}
+
+type right = authorizationv1.ResourceAttributes
+
+func talosRight(verb, resource, subresource, namespace string) right {
+	return right{Verb: verb, Group: v1alpha1.GroupName, Resource: resource, Subresource: subresource, Namespace: namespace}
+}
+
+// requireRights returns an error with all rights that the user lacks.
+func requireRights(ctx context.Context, t connection.Target, rights []right) error {
+	var missing []string
+	for i, r := range rights {
+		if slices.Contains(rights[:i], r) {
+			continue
+		}
+		allowed, err := t.Live.Allowed(ctx, r)
+		if err != nil {
+			return request{operation: "check your rights", namespace: r.Namespace}.explain(err)
+		}
+		if !allowed {
+			resource := strings.TrimSuffix(r.Resource+"/"+r.Subresource, "/")
+			missing = append(missing, fmt.Sprintf("%s on %s in namespace %s", r.Verb, resource, r.Namespace))
+		}
+	}
+	if len(missing) > 0 {
+		return terminal.NewError("you lack rights: "+strings.Join(missing, "; "),
+			"Nothing was written. Ask an administrator for these rights, or to run the command.")
+	}
+	return nil
+}
+
+// awaitAdoption waits until the server has seen that each machine runs the configuration that it renders.
+func awaitAdoption(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
+	start := env.Clock.Now()
+	for _, planned := range plan.Machines {
+		inspect := fmt.Sprintf("kubectl -n %s describe talosmachine %s", planned.Namespace, planned.Name)
+		for {
+			readCtx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+			machine, err := t.Client.TalosV1alpha1().TalosMachines(planned.Namespace).Get(readCtx, planned.Name, metav1.GetOptions{})
+			cancel()
+			if err != nil && !connection.Retriable(err) {
+				return request{operation: "follow the adoption", namespace: planned.Namespace, machine: planned.Name}.explain(err)
+			}
+			obstacle, final := adoptionObstacle(machine, err)
+			if obstacle == "" {
+				break
+			}
+			problem := fmt.Sprintf("machine %s is not adopted: %s", planned.Name, terminal.Clean(obstacle))
+			if final {
+				return terminal.NewError(problem, "The server sends it nothing. Check it: "+inspect)
+			}
+			if env.Clock.Since(start) >= timeout {
+				return terminal.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
+			}
+			if err := env.Pause(ctx, connection.PollInterval); err != nil {
+				return err
+			}
+		}
+		fmt.Fprintf(env.Out, "talosmachine/%s adopted\n", planned.Name)
+	}
+	return nil
+}
+
+// adoptionObstacle returns why a machine is not adopted, or "". final is true if only a user can change that.
+func adoptionObstacle(machine *v1alpha1.TalosMachine, readErr error) (obstacle string, final bool) {
+	if readErr != nil {
+		return readErr.Error(), false
+	}
+	isConfigured := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionConfigured)
+	drifted := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionDrifted)
+	switch {
+	case condition(machine, v1alpha1.ConditionFingerprintMismatch) != nil, condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
+		return "it is in maintenance mode", true
+	case isConfigured == nil:
+		return "the server has not contacted it yet", false
+	case isConfigured.Status != metav1.ConditionTrue:
+		return isConfigured.Message, false
+	case drifted == nil:
+		return "the server has not read its configuration yet", false
+	case drifted.Status != metav1.ConditionFalse:
+		return drifted.Message, drifted.Status == metav1.ConditionTrue
+	}
+	return "", false
+}

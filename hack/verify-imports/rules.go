@@ -34,6 +34,7 @@ func rules() []rule {
 		{path: "pkg/shortlist"},
 		{path: "pkg/version"},
 		{path: "pkg/wildcard"},
+		{path: "artifacts/deploy"},
 		{path: "artifacts/profiles"},
 
 		{path: "apis", imports: foundation, kubernetes: true},
@@ -114,7 +115,7 @@ func rules() []rule {
 			imports:    append([]string{plugin + "/machines", plugin + "/units", plugin + "/devices"}, commands...),
 			kubernetes: true,
 		},
-		{path: plugin + "/machines", imports: commands, kubernetes: true},
+		{path: plugin + "/machines", imports: append([]string{"artifacts/deploy"}, commands...), kubernetes: true},
 		{path: plugin + "/units", imports: commands, kubernetes: true},
 		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},

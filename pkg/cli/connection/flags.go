@@ -19,6 +19,9 @@ type Flags struct {
 	overrides  clientcmd.ConfigOverrides
 }
 
+// FlagsOf returns the flags that select the current context of a kubeconfig file.
+func FlagsOf(kubeconfig string) *Flags { return &Flags{kubeconfig: kubeconfig} }
+
 // Add registers the flags.
 func (f *Flags) Add(set *pflag.FlagSet) {
 	names := clientcmd.RecommendedConfigOverrideFlags("")

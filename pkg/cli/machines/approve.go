@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -50,6 +51,8 @@ const approveExample = `  # Show a machine and approve it as a worker
 
   # Renew the approval of a worker that was wiped
   kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda --renew`
+
+const fingerprintRequired = "a control plane needs the fingerprint from the machine's own console"
 
 // approveCommand is one run of the command.
 type approveCommand struct {
@@ -103,11 +106,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&flags.role, "role", "", "Role of the machine: worker or controlplane")
-	set.StringVar(&flags.disk, "install-disk", "", "Install disk, for example /dev/sda. It will be erased")
-	set.StringVar(&flags.diskSelector, "install-disk-selector", "",
-		"Install disk by its properties, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
-	set.StringVar(&flags.fingerprint, "fingerprint", "",
-		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
+	flags.addMachineFlags(set)
 	set.BoolVar(&flags.acceptUnverified, "accept-unverified-fingerprint", false,
 		"Approve a control plane without a fingerprint from its console. This is recorded")
 	set.BoolVar(&flags.acceptShared, "accept-shared-hardware", false,
@@ -133,6 +132,15 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete)
 	}
 	return cmd
+}
+
+// addMachineFlags adds the flags that approve and init share.
+func (f *approveFlags) addMachineFlags(set *pflag.FlagSet) {
+	set.StringVar(&f.disk, "install-disk", "", "Install disk, for example /dev/sda. It will be erased")
+	set.StringVar(&f.diskSelector, "install-disk-selector", "",
+		"Install disk by its properties, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
+	set.StringVar(&f.fingerprint, "fingerprint", "",
+		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
 }
 
 func parseDryRun(value string) (bool, error) {
@@ -464,7 +472,7 @@ func (a approveCommand) validateFingerprint(shown, wanted *v1alpha1.TalosMachine
 	spec := &wanted.Spec
 	acceptedBefore := approved(shown) && (spec.AcceptedFingerprint != "" || spec.AcceptUnverifiedFingerprint)
 	if spec.Role == v1alpha1.RoleControlPlane && a.values.fingerprint == "" && !a.values.acceptUnverified && !acceptedBefore {
-		return terminal.NewError("a control plane needs the fingerprint from the machine's own console",
+		return terminal.NewError(fingerprintRequired,
 			"Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. "+
 				"To go without it, add --accept-unverified-fingerprint. This is recorded.")
 	}

@@ -73,7 +73,9 @@ func (r review) printIdentity(out io.Writer) {
 		fingerprint += "  (read over the network: compare it with the machine's console)"
 	}
 	line("Fingerprint", fingerprint)
-	line("First seen", terminal.Age(r.now, r.machine.CreationTimestamp)+" ago")
+	if !r.machine.CreationTimestamp.IsZero() {
+		line("First seen", terminal.Age(r.now, r.machine.CreationTimestamp)+" ago")
+	}
 	_ = table.Flush()
 }
 

@@ -11,6 +11,11 @@ func Hint(manufacturer, product string, missing []Part) string {
 	if len(missing) == 0 {
 		return ""
 	}
+	return Repair(manufacturer, product, missing) + byHand
+}
+
+// Repair returns how to set the missing parts of a weak identity.
+func Repair(manufacturer, product string, missing []Part) string {
 	names := make([]string, 0, len(missing))
 	for _, part := range missing {
 		names = append(names, partName(part))
@@ -18,7 +23,7 @@ func Hint(manufacturer, product string, missing []Part) string {
 
 	hypervisors := hypervisorsOf(strings.ToLower(manufacturer + " " + product))
 	if len(hypervisors) == 0 {
-		return "Give it " + list(names, "and") + ": " + boardAdvice(manufacturer, product, missing) + byHand
+		return "Give it " + list(names, "and") + ": " + boardAdvice(manufacturer, product, missing)
 	}
 	var ways []string
 	for _, h := range hypervisors {
@@ -30,7 +35,7 @@ func Hint(manufacturer, product string, missing []Part) string {
 		}
 		ways = append(ways, h.name+": "+strings.Join(steps, ", "))
 	}
-	return "Give the virtual machine " + list(names, "and") + ". " + strings.Join(ways, "; ") + byHand
+	return "Give the virtual machine " + list(names, "and") + ". " + strings.Join(ways, "; ")
 }
 
 const byHand = ". Or register the machine manually with its current identity"

@@ -10,6 +10,7 @@ import (
 	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -25,6 +26,8 @@ type Summary struct {
 	InstallImage string
 	// Images are the images of Kubernetes and etcd that Talos runs.
 	Images []machine.Image
+	// AddOnImages are the images of kube-proxy, CoreDNS and Flannel, if a control plane installs them.
+	AddOnImages []string
 	// Network is nil if the text is not a configuration.
 	Network *v1alpha1.ClusterNetwork
 	Claims  []Claim
@@ -67,6 +70,15 @@ func Summarize(config []byte) Summary {
 		machine.Image{Name: cluster.Scheduler().Image()},
 		machine.Image{Name: cluster.Etcd().Image(), System: true},
 	)
+	if cluster.Proxy().Enabled() {
+		summary.AddOnImages = append(summary.AddOnImages, cluster.Proxy().Image())
+	}
+	if cluster.CoreDNS().Enabled() {
+		summary.AddOnImages = append(summary.AddOnImages, cluster.CoreDNS().Image())
+	}
+	if cluster.Network().CNI().Name() == constants.FlannelCNI {
+		summary.AddOnImages = append(summary.AddOnImages, "ghcr.io/siderolabs/flannel:"+constants.FlannelVersion)
+	}
 	return summary
 }
 

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
 // maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
@@ -26,7 +26,7 @@ const installTime = 20 * time.Minute
 
 // classify registers, updates or reports the machine that answered. Its errors come from API calls.
 func (s *sweep) classify(ctx context.Context, r response) error {
-	id := machines.Identity(r.hardware)
+	id := inventory.Identity(r.hardware)
 	machine, stale := s.lookUp(id.UUID)
 	if stale {
 		var err error
@@ -37,7 +37,7 @@ func (s *sweep) classify(ctx context.Context, r response) error {
 
 	if !id.Strong() {
 		// A user may have registered it with exactly this identity.
-		if machine != nil && machines.Equal(machine.Spec.Identity, id) {
+		if machine != nil && inventory.Equal(machine.Spec.Identity, id) {
 			return s.observe(ctx, machine, r)
 		}
 		s.report(weakFinding(r, id))
@@ -62,7 +62,7 @@ func (s *sweep) classify(ctx context.Context, r response) error {
 
 	s.countLate(machine, r.addr)
 	// The object keeps the identity of the first machine.
-	if !machines.Equal(machine.Spec.Identity, id) {
+	if !inventory.Equal(machine.Spec.Identity, id) {
 		s.report(collisionFinding(r, id, machine))
 		return nil
 	}
@@ -108,7 +108,7 @@ func (s *sweep) register(ctx context.Context, addr netip.Addr, id identity.Ident
 		ObjectMeta: metav1.ObjectMeta{Namespace: s.cluster.Namespace, Name: id.UUID},
 		Spec: v1alpha1.TalosMachineSpec{
 			ClusterRef: v1alpha1.ClusterReference{Name: s.cluster.Name},
-			Identity:   machines.Stored(id),
+			Identity:   inventory.Stored(id),
 			Endpoint:   addr.String(),
 			// Users set approved and role.
 		},
@@ -184,7 +184,7 @@ func (s *sweep) observe(ctx context.Context, machine *v1alpha1.TalosMachine, r r
 		switch {
 		case err != nil:
 			return err
-		case machine == nil, !machines.Equal(machine.Spec.Identity, machines.Identity(r.hardware)):
+		case machine == nil, !inventory.Equal(machine.Spec.Identity, inventory.Identity(r.hardware)):
 			return nil // Deleted, or created again for another machine.
 		}
 	}
@@ -229,7 +229,7 @@ func (s *sweep) withObservation(machine *v1alpha1.TalosMachine, r response) *v1a
 	out := machine.DeepCopy()
 	status := &out.Status
 	status.ObservedEndpoint = r.addr.String()
-	status.Hardware = machines.Describe(r.hardware)
+	status.Hardware = inventory.Describe(r.hardware)
 	s.setSharing(out, s.sharing(machine))
 	if status.Phase == "" && !ptr.Deref(machine.Spec.Approved, false) {
 		status.Phase = v1alpha1.MachinePending

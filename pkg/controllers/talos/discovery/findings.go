@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 )
 
 const (
@@ -57,7 +58,7 @@ func keyFor(addr string, reported v1alpha1.MachineIdentity, holder string) findi
 }
 
 func weakFinding(r response, id identity.Identity) finding {
-	reported := machines.AsRead(r.hardware)
+	reported := inventory.AsRead(r.hardware)
 	missing := make([]string, 0, 3)
 	for _, part := range id.Missing() {
 		missing = append(missing, string(part))
@@ -82,16 +83,16 @@ func weakFinding(r response, id identity.Identity) finding {
 func collisionFinding(r response, id identity.Identity, holder *v1alpha1.TalosMachine) finding {
 	message := fmt.Sprintf(
 		"the machine at %s has the UUID of machine %s, so it is not registered: %s. It reports %s; the registered machine has %s",
-		r.addr, holder.Name, identity.Compare(machines.FromStored(holder.Spec.Identity), id).Explain(),
-		describe(machines.Stored(id)), describe(holder.Spec.Identity))
+		r.addr, holder.Name, identity.Compare(inventory.FromStored(holder.Spec.Identity), id).Explain(),
+		describe(inventory.Stored(id)), describe(holder.Spec.Identity))
 	return newCollision(r, id, v1alpha1.ReasonIdentityCollision, holder.Name, message)
 }
 
 // replayedFinding is for a machine with the identity of a machine that runs elsewhere.
 func replayedFinding(r response, holder *v1alpha1.TalosMachine) finding {
-	id := machines.Identity(r.hardware)
+	id := inventory.Identity(r.hardware)
 	message := fmt.Sprintf("the machine at %s, in maintenance mode, has the identity of machine %s, which runs elsewhere. "+
-		"Check the machine at %s. It reports %s", r.addr, holder.Name, r.addr, describe(machines.Stored(id)))
+		"Check the machine at %s. It reports %s", r.addr, holder.Name, r.addr, describe(inventory.Stored(id)))
 	return newCollision(r, id, v1alpha1.ReasonIdentityCollision, holder.Name, message)
 }
 
@@ -99,12 +100,12 @@ func replayedFinding(r response, holder *v1alpha1.TalosMachine) finding {
 func claimedFinding(r response, id identity.Identity) finding {
 	message := fmt.Sprintf("the machine at %s has the UUID of a machine in another namespace, so it is not registered here. "+
 		"One namespace declares a wrong address, or two machines have the same UUID. It reports %s",
-		r.addr, describe(machines.Stored(id)))
+		r.addr, describe(inventory.Stored(id)))
 	return newCollision(r, id, v1alpha1.ReasonIdentityClaimed, id.UUID, message)
 }
 
 func newCollision(r response, id identity.Identity, reason, holder, message string) finding {
-	reported := machines.Stored(id)
+	reported := inventory.Stored(id)
 	return finding{
 		key:     keyFor(r.addr.String(), reported, holder),
 		addr:    r.addr,

@@ -25,7 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
@@ -332,7 +332,7 @@ func byHand(read maintenance.Hardware) *v1alpha1.TalosMachine {
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: read.UUID},
 		Spec: v1alpha1.TalosMachineSpec{
 			ClusterRef: v1alpha1.ClusterReference{Name: "c"},
-			Identity:   machines.Stored(machines.Identity(read)),
+			Identity:   inventory.Stored(inventory.Identity(read)),
 		},
 	}
 }

@@ -21,7 +21,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -127,7 +127,7 @@ func (w *life) put(addr string, n *node) {
 	if w.reported[addr] == nil {
 		w.reported[addr] = make(map[string]bool)
 	}
-	w.reported[addr][fmt.Sprint(machines.Identity(n.hardware))] = true
+	w.reported[addr][fmt.Sprint(inventory.Identity(n.hardware))] = true
 }
 
 func live(t *testing.T, c chance) *life {
@@ -232,7 +232,7 @@ func (w *life) check(t *testing.T) map[string]int {
 		key := machine.Namespace + "/" + machine.Name
 
 		// The observed endpoint is an address where this identity was read.
-		if at := machine.Status.ObservedEndpoint; at != "" && !w.reported[at][fmt.Sprint(machines.FromStored(machine.Spec.Identity))] {
+		if at := machine.Status.ObservedEndpoint; at != "" && !w.reported[at][fmt.Sprint(inventory.FromStored(machine.Spec.Identity))] {
 			t.Errorf("%s: have observed endpoint %s, where it never was", key, at)
 		}
 		spec, hand := w.byHand[key]
@@ -242,7 +242,7 @@ func (w *life) check(t *testing.T) map[string]int {
 		case hand:
 		default:
 			found[machine.Name] = append(found[machine.Name], machine.Namespace)
-			id := machines.FromStored(machine.Spec.Identity)
+			id := inventory.FromStored(machine.Spec.Identity)
 			assert.True(t, id.Strong(), key)
 			assert.Equal(t, machine.Name, machine.Spec.Identity.UUID, key)
 			assert.Nil(t, machine.Spec.Approved, key)

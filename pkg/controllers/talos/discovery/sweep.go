@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -306,7 +307,7 @@ func (s *sweep) takeRetries() []response {
 	slices.SortFunc(moves, func(r, b response) int { return r.addr.Compare(b.addr) })
 	moved := make(map[string]bool)
 	for _, r := range moves {
-		uuid := machines.Identity(r.hardware).UUID
+		uuid := inventory.Identity(r.hardware).UUID
 		machine := s.lookUpLocked(uuid)
 		if machine == nil || moved[uuid] {
 			continue

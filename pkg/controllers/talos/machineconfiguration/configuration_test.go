@@ -166,20 +166,6 @@ func TestBundleMustBelongToCluster(t *testing.T) {
 	}
 }
 
-// Req: T-18
-func TestMissingDisksAreReported(t *testing.T) {
-	for disks, want := range map[string]string{"": "The machine has none", "/dev/sdb": "The machine has /dev/sdb"} {
-		read := maintenance.Hardware{}
-		if disks != "" {
-			read.Disks = []maintenance.Disk{{DevPath: disks}}
-		}
-		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
-		r, message := checkInstallDisk(m, read)
-		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, r)
-		assert.True(t, strings.HasSuffix(message, want), "%q", message)
-	}
-}
-
 // Req: T-06, T-18
 func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 	data := bundleYAML(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -102,27 +102,8 @@ func (c *Controller) connect(ctx context.Context, a attempt) (maintenance.Client
 	if err != nil {
 		return stop(askReason(nodeerror.ClassOf(err)), machines.Explain(err, a.bundle))
 	}
-	if id := machines.Identity(hardware); !machines.Equal(a.machine.Spec.Identity, id) {
-		return stop(v1alpha1.ReasonIdentityMismatch, fmt.Sprintf("another machine answers at %s: %s. Nothing was sent",
-			a.intent.Endpoint, difference(a.machine.Spec.Identity, id)))
-	}
-
-	if accepted := a.machine.Spec.AcceptedFingerprint; accepted != "" && !maintenance.SameFingerprint(accepted, session.Fingerprint()) {
-		return stop(v1alpha1.ReasonFingerprintMismatch, fmt.Sprintf(
-			"the certificate at %s has the fingerprint %s, not the accepted one. "+
-				"Compare it with the last line \"server certificate issued\" on the console and approve the machine again",
-			a.intent.Endpoint, session.Fingerprint()))
-	}
-	if reason, message := checkInstallDisk(a.machine, hardware); reason != "" {
-		return stop(reason, message+", so nothing was sent")
-	}
-
-	// A configured machine stays in maintenance mode for a moment.
-	switch hardware.Stage {
-	case "", "unknown", "maintenance":
-	default:
-		return stop(v1alpha1.ReasonMachineBusy,
-			fmt.Sprintf("%s is not ready for a configuration: its stage is %s", a.intent.Endpoint, hardware.Stage))
+	if mismatch := inventory.Verify(a.machine, a.intent.Endpoint, hardware, session.Fingerprint()); mismatch != nil {
+		return stop(mismatch.Reason, mismatch.Message+adviceFor(mismatch.Reason))
 	}
 	if perhapsSent(a.machine) && c.Clock.Since(a.machine.Status.Configuration.IntendedAt.Time) < settleTime {
 		return stop(v1alpha1.ReasonMachineBusy, "the machine is still in maintenance mode after its configuration")
@@ -171,16 +152,17 @@ func (a attempt) result(reason, message string) attemptResult {
 	return attemptResult{problem: problem{reason, message}, machine: a.machine}
 }
 
-// difference returns how the machine differs from the approved one.
-func difference(approved v1alpha1.MachineIdentity, hardware identity.Identity) string {
-	want := machines.FromStored(approved)
-	match := identity.Compare(want, hardware)
-	switch {
-	case !match.UUID:
-		return fmt.Sprintf("its UUID is %q", hardware.UUID)
-	case !match.Serial:
-		return fmt.Sprintf("its serial number is %q, not %q", hardware.Serial, want.Serial)
-	default:
-		return fmt.Sprintf("its MAC addresses are %v, not %v", hardware.MACs, want.MACs)
+// adviceFor returns the end of the message for a mismatch.
+func adviceFor(reason string) string {
+	switch reason {
+	case v1alpha1.ReasonIdentityMismatch:
+		return ". Nothing was sent"
+	case v1alpha1.ReasonFingerprintMismatch:
+		return ". Compare it with the last line \"server certificate issued\" on the console and approve the machine again"
+	case v1alpha1.ReasonInstallDiskChanged:
+		return ". Nothing was sent. Check the machine and approve it again"
+	case v1alpha1.ReasonInstallDiskNotFound:
+		return ", so nothing was sent"
 	}
+	return ""
 }

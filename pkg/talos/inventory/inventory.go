@@ -1,15 +1,13 @@
-// Package machines holds what the controllers of TalosMachines share: identity, hardware, conditions of other machines, and status updates.
-package machines
+// Package inventory converts the hardware that a machine reports to API types, and verifies it against an approval.
+package inventory
 
 import (
 	"cmp"
 	"math"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -103,9 +101,4 @@ func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk {
 	}
 	slices.SortStableFunc(out, func(a, b v1alpha1.MachineDisk) int { return cmp.Compare(a.Path, b.Path) })
 	return out
-}
-
-// Target returns an address with the only port that the server dials.
-func Target(addr netip.Addr) string {
-	return netip.AddrPortFrom(addr, ranges.TalosPort).String()
 }

@@ -1,8 +1,7 @@
-package machines
+package inventory
 
 import (
 	"fmt"
-	"net/netip"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -67,7 +66,17 @@ func TestStoredIdentityIsLimited(t *testing.T) {
 	assert.GreaterOrEqual(t, got.Disks[0].SizeBytes, int64(0))
 }
 
-// Req: T-02
-func TestTargetHasApidPort(t *testing.T) {
-	assert.Equal(t, "192.0.2.1:50000", Target(netip.MustParseAddr("192.0.2.1")))
+// Req: T-18
+func TestMissingDisksAreReported(t *testing.T) {
+	for disks, want := range map[string]string{"": "The machine has none", "/dev/sdb": "The machine has /dev/sdb"} {
+		read := maintenance.Hardware{}
+		if disks != "" {
+			read.Disks = []maintenance.Disk{{DevPath: disks}}
+		}
+		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
+		mismatch := verifyInstallDisk(m, read)
+		require.NotNil(t, mismatch)
+		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, mismatch.Reason)
+		assert.True(t, strings.HasSuffix(mismatch.Message, want), "%q", mismatch.Message)
+	}
 }

@@ -1,0 +1,9 @@
+// Package deploy contains the manifests of an installation.
+package deploy
+
+import "embed"
+
+// Files has the folder base and the volume in a folder of one node.
+//
+//go:embed base/*.yaml local-volume.yaml
+var Files embed.FS

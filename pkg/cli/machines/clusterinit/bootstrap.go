@@ -1,0 +1,71 @@
+package clusterinit
+
+import (
+	"context"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const etcdStarts = "etcd starts"
+
+// advanceEtcd bootstraps etcd only if the machine reports on the same connection that it has never had one. It returns the obstacle, or ""
+// if etcd runs.
+func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, error) {
+	if r.request.Reinstall {
+		// The machine is not in maintenance mode, so it keeps the configuration that it has.
+		r.request.Reinstall = false
+		if err := r.checkUnchanged(); err != nil {
+			return "", err
+		}
+	}
+	if !r.record.Started {
+		if err := r.save(func(saved *record) { saved.Started = true }); err != nil {
+			return "", err
+		}
+	}
+
+	_, err := session.EtcdMembers(ctx)
+	switch {
+	case err == nil:
+		return "", r.save(func(saved *record) { saved.EtcdSeen = true })
+	case nodeerror.ClassOf(err) != nodeerror.NotBootstrapped:
+		// The machine may have an etcd that does not run.
+		return r.explain(err), nil
+	case r.record.EtcdSeen:
+		return "", terminal.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
+			"Restore etcd from a snapshot with talosctl. For a new cluster, wipe the machine and use another --dir.")
+	case r.Clock.Since(r.record.BootstrapAt) < settleTime:
+		return etcdStarts, nil
+	}
+	return r.bootstrap(ctx, session)
+}
+
+func (r *run) bootstrap(ctx context.Context, session machine.Client) (string, error) {
+	// With its image, etcd has data well within settleTime. Otherwise a slow download would look like a lost request.
+	summary, err := render.Preview(r.recordedPlan().input())
+	if err != nil {
+		return "", err
+	}
+	const advice = "Copy the image to the mirror, and run the command again. To change a version, wipe the machine and add --reinstall."
+	if obstacle, err := r.pull(ctx, session, summary.Images, advice); obstacle != "" || err != nil {
+		return obstacle, err
+	}
+
+	if err := r.save(func(saved *record) { saved.BootstrapAt = r.Clock.Now() }); err != nil {
+		return "", err
+	}
+	err = session.Bootstrap(ctx)
+	switch nodeerror.ClassOf(err) {
+	case nodeerror.Busy:
+		return r.explain(err), r.save(func(saved *record) { saved.BootstrapAt = time.Time{} })
+	case nodeerror.Rejected, nodeerror.Denied:
+		return "", terminal.NewUnfinished("the machine refuses to bootstrap etcd: "+r.explain(err),
+			"Read its console, and run the command again.")
+	}
+	// Only members prove a bootstrap, whatever the response was.
+	return etcdStarts, nil
+}

@@ -1,0 +1,250 @@
+package clusterinit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const installing = "the machine installs Talos"
+
+// advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the obstacle, or "" if etcd runs.
+func (r *run) advanceMachine(ctx context.Context) (string, error) {
+	if !r.record.perhapsSent() {
+		read, err := r.readHardware(ctx)
+		if err != nil {
+			return "", r.notInMaintenance(err)
+		}
+		return r.advanceInMaintenance(ctx, read)
+	}
+
+	session, err := r.connect(ctx)
+	if err == nil {
+		defer session.Close()
+		return r.advanceEtcd(ctx, session)
+	}
+	var other *machine.OtherMachineError
+	class := nodeerror.ClassOf(err)
+	if errors.As(err, &other) || class == nodeerror.Untrusted {
+		return "", terminal.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
+			r.request.finalAddress(), r.explain(err)), "Find out which machine has this address.")
+	}
+	moves := r.request.Address != r.request.finalAddress()
+	if class != nodeerror.InMaintenance && !moves {
+		return r.explain(err), nil
+	}
+	read, readErr := r.readHardware(ctx)
+	switch {
+	case readErr == nil && inventory.Equal(r.record.Identity, inventory.Identity(read)):
+		return r.advanceInMaintenance(ctx, read)
+	case readErr != nil || moves:
+		// DHCP may have given the former address to another machine.
+		return r.explain(err), nil
+	}
+	return "", terminal.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
+		"Find out which machine has this address. For another cluster, use another --dir. "+nothingSent)
+}
+
+// connect opens a session with the configured machine.
+func (r *run) connect(ctx context.Context) (machine.Client, error) {
+	access := machine.Access{Bundle: r.bundle, Role: machine.RoleAdmin}
+	return machine.Connect(ctx, r.Dial, r.request.finalAddress().String(), r.record.Identity.UUID, access)
+}
+
+// openMaintenance opens a session with a machine in maintenance mode, and reads its hardware.
+func (r *run) openMaintenance(ctx context.Context) (maintenance.Client, maintenance.Hardware, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	session, err := r.DialMaintenance(ctx, r.request.Address.String())
+	if err != nil {
+		return nil, maintenance.Hardware{}, err
+	}
+	read, err := session.Identity(ctx)
+	if err != nil {
+		session.Close()
+		return nil, maintenance.Hardware{}, err
+	}
+	return session, read, nil
+}
+
+func (r *run) readHardware(ctx context.Context) (maintenance.Hardware, error) {
+	session, read, err := r.openMaintenance(ctx)
+	if err == nil {
+		session.Close()
+	}
+	return read, err
+}
+
+func (r *run) notInMaintenance(err error) error {
+	if nodeerror.ClassOf(err) == nodeerror.NotInMaintenance {
+		return terminal.NewError(fmt.Sprintf("the machine at %s already has a configuration", r.request.Address),
+			"If init configured it, use the --dir of that run. Otherwise wipe it, or adopt its cluster. "+nothingSent)
+	}
+	return terminal.NewError(fmt.Sprintf("cannot read the machine at %s: %s", r.request.Address, r.explain(err)),
+		"Start it from a Talos medium, and use the address on its console. "+nothingSent)
+}
+
+func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardware) (string, error) {
+	switch r.record.inMaintenance(read.Fingerprint, r.request.Reinstall, r.Clock.Now()) {
+	case install:
+		confirmed, err := r.confirm(ctx, read)
+		if err != nil {
+			return "", err
+		}
+		if err := r.saveSecrets(); err != nil {
+			return "", err
+		}
+		// One flag allows one installation.
+		r.request.Reinstall = false
+		return r.send(ctx, confirmed)
+	case resend:
+		return r.send(ctx, r.record)
+	case awaitStart:
+		return "the machine is still in maintenance mode", nil
+	case refuseLostCluster:
+		return "", terminal.NewError("the machine ran this cluster and is back in maintenance mode; init does not bootstrap a cluster twice",
+			"Restore etcd from a snapshot with talosctl. For a new cluster with new secrets, use another --dir. "+nothingSent)
+	default:
+		return "", terminal.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
+			"Read its console. To erase the install disk again, add --reinstall. You can then also change flags.")
+	}
+}
+
+// confirm shows and checks the machine, and asks the user. It returns what the user has confirmed.
+func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, error) {
+	r.progress.End()
+	id := inventory.Identity(read)
+	hardware := inventory.Describe(read)
+	linkMAC, linkErr := chooseLink(r.request, hardware.Links)
+	p := newPlan(r.request, inventory.Stored(id), linkMAC)
+	shown := p.machine
+	shown.Spec.AcceptedFingerprint = r.request.Fingerprint
+	shown.Status.Hardware = hardware
+
+	if err := r.checkIdentity(read); err != nil {
+		return record{}, err
+	}
+	if err := r.Review(shown, p.cluster); err != nil {
+		return record{}, err
+	}
+	if linkErr != nil {
+		return record{}, linkErr
+	}
+	if err := r.verify(shown, read, read.Fingerprint); err != nil {
+		return record{}, err
+	}
+	if err := p.validate(ctx); err != nil {
+		return record{}, err
+	}
+	if err := r.Confirm(shown); err != nil {
+		return record{}, err
+	}
+	return record{
+		Flags:       r.request.fixedFlags(),
+		Identity:    shown.Spec.Identity,
+		InstallDisk: installdisk.Only(r.request.Install, inventory.Disks(read)),
+		LinkMAC:     linkMAC,
+		Fingerprint: read.Fingerprint,
+	}, nil
+}
+
+// checkIdentity refuses a weak identity, like discovery. Users can accept what they could register manually.
+func (r *run) checkIdentity(read maintenance.Hardware) error {
+	id := inventory.Identity(read)
+	usable := inventory.Equal(inventory.Stored(id), id)
+	if id.Strong() || usable && r.request.AcceptWeakIdentity {
+		return nil
+	}
+	advice := terminal.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
+	if usable {
+		advice += " Or add --accept-weak-identity."
+	}
+	return terminal.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
+}
+
+func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware, fingerprint string) error {
+	mismatch := inventory.Verify(confirmed, r.request.Address.String(), read, fingerprint)
+	if mismatch == nil {
+		return nil
+	}
+	advice := "Check the machine. "
+	if mismatch.Reason == v1alpha1.ReasonFingerprintMismatch {
+		advice = "Read the last line \"server certificate issued\" on its console again. If it still differs, another machine answers. "
+	}
+	return terminal.NewError(terminal.Clean(mismatch.Message), advice+nothingSent)
+}
+
+// saveSecrets creates the secrets, unless they exist.
+func (r *run) saveSecrets() error {
+	if r.bundle != nil {
+		return nil
+	}
+	content, err := r.GenerateSecrets(r.request.TalosVersion)
+	if err != nil {
+		return fmt.Errorf("cannot create the secrets: %w", err)
+	}
+	if r.bundle, err = render.ParseBundle(content); err != nil {
+		return err
+	}
+	if err := r.dir.write(secretsFile, content); err != nil {
+		return err
+	}
+	r.bundleYAML = content
+	r.report("secrets saved in %s", r.dir.file(secretsFile))
+	return nil
+}
+
+// send verifies that the machine is the confirmed one, records the attempt, and sends the configuration on the same connection.
+func (r *run) send(ctx context.Context, confirmed record) (string, error) {
+	p := newPlan(r.request, confirmed.Identity, confirmed.LinkMAC)
+	config, err := r.render(p)
+	if err != nil {
+		return "", err
+	}
+	session, read, err := r.openMaintenance(ctx)
+	if err != nil {
+		return "", r.notInMaintenance(err)
+	}
+	defer session.Close()
+	p.machine.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: confirmed.InstallDisk}
+	for _, fingerprint := range []string{confirmed.Fingerprint, r.request.Fingerprint} {
+		p.machine.Spec.AcceptedFingerprint = fingerprint
+		if err := r.verify(p.machine, read, session.Fingerprint()); err != nil {
+			return "", err
+		}
+	}
+
+	before := r.record
+	confirmed.ConfigHash = render.HashOf(config)
+	confirmed.SentAt = r.Clock.Now()
+	if err := r.save(func(saved *record) { *saved = confirmed }); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	result, err := session.ApplyConfiguration(ctx, config, maintenance.ApplyOptions{})
+	switch nodeerror.ClassOf(err) {
+	case nodeerror.Rejected, nodeerror.Busy:
+		// The machine is unchanged, so other flags are allowed again.
+		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err), "Solve the problem, and run the command again.")
+		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
+	}
+	if err != nil {
+		return r.explain(err), nil
+	}
+	r.report("configuration sent to %s", r.request.Address)
+	for _, warning := range result.Warnings {
+		fmt.Fprintf(r.ErrOut, "Warning: %s\n", terminal.Clean(warning))
+	}
+	return installing, r.save(func(saved *record) { saved.Accepted = true })
+}

@@ -1,0 +1,228 @@
+package clusterinit
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/operation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/talos/validation"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+const (
+	workloadsPatch = `cluster:
+  allowSchedulingOnControlPlanes: true
+`
+	// storePatch creates the folder of artifacts/deploy/local-volume.yaml. It is no partition, because EPHEMERAL fills the install disk.
+	storePatch = `apiVersion: v1alpha1
+kind: UserVolumeConfig
+name: fieldplane
+volumeType: directory
+`
+	nothingSent = "Nothing was sent."
+)
+
+// plan has the objects from which the configuration is rendered, and which the server gets afterwards.
+type plan struct {
+	cluster *v1alpha1.TalosCluster
+	machine *v1alpha1.TalosMachine
+	// secretPatches are the keys of the Secret with patches.
+	secretPatches map[string][]byte
+}
+
+// newPlan returns the objects for a machine. linkMAC selects the link with the static address.
+func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string) plan {
+	p := plan{secretPatches: map[string][]byte{}}
+	p.cluster = &v1alpha1.TalosCluster{
+		ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: r.Name},
+		Spec: v1alpha1.TalosClusterSpec{
+			ControlPlaneEndpoint: r.endpoint(),
+			SecretsRef:           v1alpha1.SecretReference{Name: r.Name + "-bundle"},
+			TalosVersion:         r.TalosVersion,
+			KubernetesVersion:    r.KubernetesVersion,
+			InstallImage:         r.InstallImage,
+		},
+	}
+	own := []v1alpha1.ConfigPatch{{Inline: workloadsPatch, Role: v1alpha1.RoleControlPlane}}
+	if r.Mirror != "" {
+		own = append(own, v1alpha1.ConfigPatch{Inline: mirrorPatch(r.Mirror)})
+	}
+	p.cluster.Spec.ConfigPatches = slices.Concat(
+		own, p.patches("patch", r.Patches, ""), p.patches("control-plane-patch", r.ControlPlanePatches, v1alpha1.RoleControlPlane))
+
+	network := &v1alpha1.MachineNetwork{Hostname: r.Hostname, Nameservers: r.Nameservers, TimeServers: r.TimeServers}
+	if linkMAC != "" {
+		network.Links = []v1alpha1.MachineLinkConfig{
+			{PermanentMAC: linkMAC, Addresses: []string{r.StaticAddress.String()}, Gateway: r.Gateway},
+		}
+	}
+	p.machine = &v1alpha1.TalosMachine{
+		ObjectMeta: metav1.ObjectMeta{Namespace: r.Namespace, Name: identity.UUID},
+		Spec: v1alpha1.TalosMachineSpec{
+			ClusterRef:    v1alpha1.ClusterReference{Name: r.Name},
+			Identity:      identity,
+			Role:          v1alpha1.RoleControlPlane,
+			Endpoint:      r.finalAddress().String(),
+			Install:       r.Install,
+			Network:       network,
+			ConfigPatches: append([]v1alpha1.ConfigPatch{{Inline: storePatch}}, p.patches("machine-patch", r.MachinePatches, "")...),
+		},
+	}
+	return p
+}
+
+// patches returns the entries for the files of a flag. A file that may contain a secret goes into the Secret, with the key FLAG-NUMBER.
+func (p plan) patches(flag string, files [][]byte, role v1alpha1.MachineRole) []v1alpha1.ConfigPatch {
+	var out []v1alpha1.ConfigPatch
+	for i, file := range files {
+		patch := v1alpha1.ConfigPatch{Role: role}
+		if isPublic(file) {
+			patch.Inline = string(file)
+		} else {
+			patch.SecretRef = &v1alpha1.SecretKeyReference{Name: p.patchSecretName(), Key: fmt.Sprintf("%s-%d", flag, i+1)}
+			p.secretPatches[patch.SecretRef.Key] = file
+		}
+		out = append(out, patch)
+	}
+	return out
+}
+
+// isPublic reports whether all viewers may read a patch. A comment can contain anything.
+func isPublic(patch []byte) bool {
+	settings, err := setting.List(patch)
+	private := slices.ContainsFunc(settings, func(s setting.Setting) bool { return !s.IsPublic() })
+	return err == nil && len(settings) > 0 && !private && !bytes.Contains(patch, []byte("#"))
+}
+
+func (p plan) patchSecretName() string { return p.cluster.Name + "-patches" }
+
+// input returns the input for rendering, without the bundle.
+func (p plan) input() render.Input {
+	in := render.Input{Cluster: p.cluster, Machine: p.machine, Secrets: render.SecretPatches{}}
+	for key, text := range p.secretPatches {
+		in.Secrets[v1alpha1.SecretKeyReference{Name: p.patchSecretName(), Key: key}] = render.SecretPatch{Text: text}
+	}
+	return in
+}
+
+// objects returns what the server gets.
+func (p plan) objects(bundleYAML []byte) adoption.Plan {
+	secrets := []*corev1.Secret{
+		bundle.NewSecret(p.cluster, serverNamespace, p.cluster.Spec.SecretsRef.Name, map[string][]byte{bundle.Key: bundleYAML}),
+	}
+	if len(p.secretPatches) > 0 {
+		secrets = append(secrets, bundle.NewSecret(p.cluster, serverNamespace, p.patchSecretName(), p.secretPatches))
+	}
+	return adoption.Plan{Cluster: p.cluster, Machines: []*v1alpha1.TalosMachine{p.machine}, Secrets: secrets}
+}
+
+// validate makes the checks of the server now. Otherwise the server would refuse the objects after the disk was erased.
+func (p plan) validate(ctx context.Context) error {
+	for _, check := range []func() error{func() error { return p.validateFields(ctx) }, p.validateTalosVersion, p.validatePatches} {
+		if err := check(); err != nil {
+			return terminal.NewError(terminal.Clean(strings.TrimPrefix(err.Error(), "render: ")), "Correct the flags. "+nothingSent)
+		}
+	}
+	return nil
+}
+
+func (p plan) validateFields(ctx context.Context) error {
+	if len(kubevalidation.IsDNS1123Label(p.cluster.Namespace)) > 0 {
+		return fmt.Errorf("--namespace %q is not the name of a namespace", p.cluster.Namespace)
+	}
+	// The volume selects the Node by this name, and the name of a Node ends at the first dot.
+	if hostname := p.machine.Spec.Network.Hostname; len(kubevalidation.IsDNS1123Label(hostname)) > 0 {
+		return fmt.Errorf("--hostname %q must have only lower-case letters, digits and -", hostname)
+	}
+	var cluster talos.TalosCluster
+	if err := v1alpha1.Convert_v1alpha1_TalosCluster_To_talos_TalosCluster(p.cluster, &cluster, nil); err != nil {
+		return err
+	}
+	var machine talos.TalosMachine
+	if err := v1alpha1.Convert_v1alpha1_TalosMachine_To_talos_TalosMachine(p.machine, &machine, nil); err != nil {
+		return err
+	}
+	create := operation.Operation{Type: operation.Create}
+	return slices.Concat(
+		validation.ValidateTalosCluster(&cluster), v1alpha1.Validate_TalosCluster(ctx, create, nil, p.cluster, nil),
+		validation.ValidateTalosMachine(&machine), v1alpha1.Validate_TalosMachine(ctx, create, nil, p.machine, nil),
+	).ToAggregate()
+}
+
+func (p plan) validateTalosVersion() error {
+	version := p.cluster.Spec.TalosVersion
+	contract, err := config.ParseContractFromVersion(version)
+	if err != nil || !contract.Greater(config.TalosVersion1_11) {
+		return fmt.Errorf("--talos-version %s must be v1.12 or later, which can create the folder for the store", version)
+	}
+	return nil
+}
+
+// validatePatches checks this machine, and what later machines of each role get.
+func (p plan) validatePatches() error {
+	in := p.input()
+	own, err := render.Preview(in)
+	if err != nil {
+		return err
+	}
+	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
+		in.Machine = &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Role: role, Install: p.machine.Spec.Install}}
+		shared, err := render.Preview(in)
+		switch {
+		case err != nil && role == v1alpha1.RoleWorker:
+			return fmt.Errorf("--patch is not valid for workers; use --control-plane-patch: %w", err)
+		case err != nil:
+			return fmt.Errorf("a patch is valid only for this machine; use --machine-patch: %w", err)
+		case len(shared.Claims) > 0:
+			return fmt.Errorf("a patch sets the same %s for several machines; use --machine-patch", shared.Claims[0].What)
+		case shared.WorkerTaints:
+			return fmt.Errorf("--patch sets machine.nodeTaints, which a %s cannot apply", role)
+		}
+		own.MACs = slices.DeleteFunc(own.MACs, func(mac string) bool { return slices.Contains(shared.MACs, mac) })
+	}
+	return p.validateLinks(own.MACs)
+}
+
+// validateLinks checks that the machine has the links that its own settings select.
+func (p plan) validateLinks(macs []string) error {
+	hardware := p.machine.Status.Hardware
+	for _, mac := range macs {
+		if hardware != nil && !slices.ContainsFunc(hardware.Links, func(link v1alpha1.MachineLink) bool { return link.PermanentMAC == mac }) {
+			return fmt.Errorf("--machine-patch selects the MAC address %s, which the machine does not have", mac)
+		}
+	}
+	return nil
+}
+
+// chooseLink returns the MAC address of the link that gets the static address, or "" without one.
+func chooseLink(r Request, links []v1alpha1.MachineLink) (string, error) {
+	if !r.StaticAddress.IsValid() {
+		return "", nil
+	}
+	var macs []string
+	for _, link := range links {
+		named := r.Link == link.Name || strings.EqualFold(r.Link, link.PermanentMAC)
+		if link.PermanentMAC != "" && (named || r.Link == "" && link.Up) {
+			macs = append(macs, link.PermanentMAC)
+		}
+	}
+	if len(macs) != 1 {
+		return "", terminal.NewError(fmt.Sprintf("%d links could get --static-address, but exactly one must", len(macs)),
+			"Choose one of the links above with --link. "+nothingSent)
+	}
+	return macs[0], nil
+}

@@ -1,0 +1,73 @@
+package clusterinit
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+)
+
+const (
+	// settleTime is the time in which a request without a response may still have an effect.
+	settleTime = time.Minute
+	// maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
+	maintenanceGrace = 2 * time.Minute
+)
+
+// record is what a later run cannot observe on the machine. Each request is recorded before it is sent. It contains no secrets.
+type record struct {
+	Flags       map[string]string        `json:"flags,omitempty"`
+	Identity    v1alpha1.MachineIdentity `json:"identity,omitzero"`
+	InstallDisk *v1alpha1.MachineDisk    `json:"installDisk,omitempty"`
+	LinkMAC     string                   `json:"linkMAC,omitempty"`
+	ConfigHash  string                   `json:"configHash,omitempty"`
+	// Fingerprint is that of the connection that carried the configuration. The machine has a new one after each start.
+	Fingerprint string    `json:"fingerprint,omitempty"`
+	SentAt      time.Time `json:"sentAt,omitzero"`
+	// Accepted is true if the machine confirmed the configuration, and Started if it answered with a certificate of the cluster.
+	Accepted    bool      `json:"accepted,omitempty"`
+	Started     bool      `json:"started,omitempty"`
+	BootstrapAt time.Time `json:"bootstrapAt,omitzero"`
+	EtcdSeen    bool      `json:"etcdSeen,omitempty"`
+	// Adopted is true if the server manages the machine.
+	Adopted bool `json:"adopted,omitempty"`
+}
+
+// perhapsSent reports whether the machine may have got a configuration.
+func (r record) perhapsSent() bool { return !r.SentAt.IsZero() }
+
+// maintenanceAction is the reaction to a machine in maintenance mode.
+type maintenanceAction int
+
+const (
+	// install shows the machine, asks, and sends the configuration.
+	install maintenanceAction = iota
+	// resend sends the confirmed configuration again, because it did not arrive.
+	resend
+	// awaitStart waits for a machine that may be leaving maintenance mode.
+	awaitStart
+	// refuseReinstall refuses a machine that may have been installed.
+	refuseReinstall
+	// refuseLostCluster refuses a machine that had an etcd. Other machines may still have its data.
+	refuseLostCluster
+)
+
+// inMaintenance decides about the recorded machine if it is in maintenance mode.
+func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time) maintenanceAction {
+	age := now.Sub(r.SentAt)
+	// With the same key, the machine has not restarted, so it was not installed and wiped in the meantime.
+	neverArrived := !r.Accepted && !r.Started && maintenance.SameFingerprint(r.Fingerprint, fingerprint)
+	switch {
+	case !r.perhapsSent():
+		return install
+	case r.EtcdSeen:
+		return refuseLostCluster
+	case neverArrived && age < settleTime, !neverArrived && !r.Started && age < maintenanceGrace:
+		return awaitStart
+	case reinstall:
+		return install
+	case neverArrived:
+		return resend
+	}
+	return refuseReinstall
+}

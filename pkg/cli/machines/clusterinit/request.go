@@ -1,0 +1,113 @@
+package clusterinit
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// Request has the values of the flags.
+type Request struct {
+	Name, Namespace string
+	// Address is the address of the machine in maintenance mode.
+	Address netip.Addr
+	Install *v1alpha1.MachineInstall
+	// Fingerprint is the one from the machine's console, or "" if the user accepts any.
+	Fingerprint        string
+	AcceptWeakIdentity bool
+	Reinstall          bool
+
+	Hostname string
+	// StaticAddress is not valid if the machine keeps DHCP. Link is the name or the MAC address of the link that gets it.
+	StaticAddress            netip.Prefix
+	Link, Gateway            string
+	Nameservers, TimeServers []string
+	Endpoint                 string
+
+	TalosVersion, KubernetesVersion, InstallImage string
+	// Registry has fieldplane's images. Mirror has the images of Talos and Kubernetes, and may be empty.
+	Registry, Mirror string
+	// Patches are for all machines, ControlPlanePatches for all control planes, and MachinePatches for this machine.
+	Patches, ControlPlanePatches, MachinePatches [][]byte
+}
+
+// finalAddress returns the address of the machine after its configuration.
+func (r Request) finalAddress() netip.Addr {
+	if r.StaticAddress.IsValid() {
+		return r.StaticAddress.Addr()
+	}
+	return r.Address
+}
+
+func (r Request) endpoint() string {
+	return cmp.Or(r.Endpoint, "https://"+netip.AddrPortFrom(r.finalAddress(), 6443).String())
+}
+
+// fixedFlags returns the flags that must not change after the configuration was sent. It contains no secrets.
+func (r Request) fixedFlags() map[string]string {
+	flags := map[string]string{
+		"CLUSTER":               r.Name,
+		"--namespace":           r.Namespace,
+		"--hostname":            r.Hostname,
+		"--link":                r.Link,
+		"--gateway":             r.Gateway,
+		"--nameserver":          strings.Join(r.Nameservers, ","),
+		"--time-server":         strings.Join(r.TimeServers, ","),
+		"--endpoint":            r.Endpoint,
+		"--talos-version":       r.TalosVersion,
+		"--kubernetes-version":  r.KubernetesVersion,
+		"--install-image":       r.InstallImage,
+		"--mirror":              r.Mirror,
+		"--patch":               describeFiles(r.Patches),
+		"--control-plane-patch": describeFiles(r.ControlPlanePatches),
+		"--machine-patch":       describeFiles(r.MachinePatches),
+	}
+	// With a static address, DHCP may give the machine another address in maintenance mode.
+	if r.StaticAddress.IsValid() {
+		flags["--static-address"] = r.StaticAddress.String()
+	} else {
+		flags["--address"] = r.Address.String()
+	}
+	if r.Install != nil {
+		flags["--install-disk"] = r.Install.Disk
+		if selector := r.Install.DiskSelector; selector != nil {
+			flags["--install-disk-selector"] = fmt.Sprintf("%+v", *selector)
+		}
+	}
+	maps.DeleteFunc(flags, func(_, value string) bool { return value == "" })
+	return flags
+}
+
+// describeFiles identifies the content of files. The hash is too short to confirm a guessed password.
+func describeFiles(files [][]byte) string {
+	var hashes []string
+	for _, file := range files {
+		hashes = append(hashes, "file with hash "+render.HashOf(file)[:4])
+	}
+	return strings.Join(hashes, ", ")
+}
+
+// checkFlags returns an error if a flag differs from those of the configuration that was sent.
+func (r Request) checkFlags(sent map[string]string) error {
+	now := r.fixedFlags()
+	all := maps.Clone(now)
+	maps.Copy(all, sent)
+	var changes []string
+	for _, flag := range slices.Sorted(maps.Keys(all)) {
+		if now[flag] != sent[flag] {
+			changes = append(changes, fmt.Sprintf("%s was %s", flag, cmp.Or(sent[flag], "not set")))
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return terminal.NewError("the configuration was sent with other flags: "+terminal.Clean(strings.Join(changes, "; ")),
+		"Use the same flags, and change the objects afterwards. If the installation failed, add --reinstall.")
+}

@@ -1,0 +1,220 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/gendata"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+)
+
+const initLong = `Turn one machine in Talos maintenance mode into a cluster that runs fieldplane and manages itself. It needs no kubeconfig.
+
+The command shows the machine and asks, because the install disk will be erased. It saves new secrets in a directory, installs
+Talos, starts Kubernetes, installs fieldplane, and stores the TalosCluster and the TalosMachine in the namespace of -n.
+
+Read the fingerprint on the machine's own console, in the last line "server certificate issued".
+
+After a failure, run the same command again. It continues with the same secrets, and refuses other flags once they were sent.
+When the cluster is complete, the command only writes a new kubeconfig and talosconfig.`
+
+const initExample = `  # List the images that the cluster needs, and their names in your registry
+  kubectl fieldplane init --list-images --registry registry.example.com/fieldplane --mirror registry.example.com/mirror
+
+  # Create the cluster plant on the machine at 192.0.2.10
+  kubectl fieldplane -n site-a init plant --address 192.0.2.10 --install-disk /dev/sda \
+    --fingerprint 'xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=' --registry registry.example.com/fieldplane`
+
+// registryPath matches HOST[:PORT][/PATH].
+var registryPath = regexp.MustCompile(`^[a-z0-9]+([.-]+[a-z0-9]+)*(:\d{1,5})?(/[a-z0-9]+([._-]+[a-z0-9]+)*)*$`)
+
+// initFlags are the flags of init. request has those that need no parsing.
+type initFlags struct {
+	request                                      clusterinit.Request
+	approval                                     approveFlags
+	address, staticAddress, dir                  string
+	patches, controlPlanePatches, machinePatches []string
+	listImages                                   bool
+	timeout                                      time.Duration
+}
+
+func newInitCommand(env connection.Environment) *cobra.Command {
+	flags := &initFlags{}
+	cmd := &cobra.Command{
+		Use:                   "init CLUSTER --address ADDRESS --install-disk DISK --fingerprint FINGERPRINT",
+		Short:                 "Create a cluster with fieldplane on one bare machine",
+		Long:                  initLong,
+		Example:               initExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if flags.listImages && len(args) == 0 {
+				args = []string{"cluster"}
+			}
+			if len(args) != 1 {
+				return terminal.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
+			}
+			// The namespace of the kubeconfig belongs to another cluster.
+			namespace, _ := cmd.Flags().GetString("namespace")
+			request, err := flags.parse(cmp.Or(namespace, metav1.NamespaceDefault), args[0])
+			if err != nil {
+				return err
+			}
+			if flags.listImages {
+				return listImages(cmd.Context(), env, request)
+			}
+			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
+		},
+	}
+	flags.add(cmd.Flags())
+	return cmd
+}
+
+func (f *initFlags) add(set *pflag.FlagSet) {
+	r := &f.request
+	set.SortFlags = false
+	set.StringVar(&f.address, "address", "", "IPv4 address of the machine in maintenance mode")
+	f.approval.addMachineFlags(set)
+	set.BoolVar(&f.approval.acceptUnverified, "accept-unverified-fingerprint", false, "Continue without a fingerprint from the console")
+	set.BoolVar(&r.AcceptWeakIdentity, "accept-weak-identity", false, "Accept a machine without a serial number or without a MAC address")
+	set.StringVar(&r.Hostname, "hostname", "cp-1", "Host name of the machine, without a domain")
+	set.StringVar(&f.staticAddress, "static-address", "", "Address of the machine after the installation, for example 192.0.2.10/24")
+	set.StringVar(&r.Link, "link", "", "Name or MAC address of the link for --static-address. The default is the only one with a cable")
+	set.StringVar(&r.Gateway, "gateway", "", "Default gateway for --static-address")
+	set.StringArrayVar(&r.Nameservers, "nameserver", nil, "Address of a DNS server; may be repeated")
+	set.StringArrayVar(&r.TimeServers, "time-server", nil, "Name or address of an NTP server; may be repeated")
+	set.StringVar(&r.Endpoint, "endpoint", "", "URL of the Kubernetes API. The default is port 6443 of the machine")
+	set.StringVar(&r.Registry, "registry", clusterinit.DefaultRegistry, "Registry and path with the images of fieldplane")
+	set.StringVar(&r.Mirror, "mirror", "", "Registry with copies of the images of Talos and Kubernetes, [http://]HOST[/PATH]")
+	set.StringVar(&r.TalosVersion, "talos-version", gendata.VersionTag, "Version of Talos")
+	set.StringVar(&r.KubernetesVersion, "kubernetes-version", "v"+constants.DefaultKubernetesVersion, "Version of Kubernetes")
+	set.StringVar(&r.InstallImage, "install-image", "", "Installer image of Talos. The default has no extensions")
+	set.StringArrayVar(&f.patches, "patch", nil, "File with a patch for all machines of the cluster; may be repeated")
+	set.StringArrayVar(&f.controlPlanePatches, "control-plane-patch", nil, "File with a patch for all control planes; may be repeated")
+	set.StringArrayVar(&f.machinePatches, "machine-patch", nil, "File with a patch for only this machine; may be repeated")
+	set.StringVar(&f.dir, "dir", "", "Directory for the secrets and the credentials. The default is ./CLUSTER")
+	set.BoolVar(&f.listImages, "list-images", false, "Only list the images that the cluster needs. This needs no machine")
+	set.BoolVar(&r.Reinstall, "reinstall", false, "Erase the install disk again if the machine is back in maintenance mode")
+	set.DurationVar(&f.timeout, "timeout", 20*time.Minute, "How long to wait for each step")
+	set.BoolVarP(&f.approval.yes, "yes", "y", false, "Do not ask for confirmation")
+}
+
+// parse checks the flags without the machine.
+func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
+	r := f.request
+	r.Namespace = namespace
+	r.Name = name
+	r.Mirror = strings.TrimPrefix(r.Mirror, "https://")
+	values, err := f.approval.parse()
+	if err != nil {
+		return r, err
+	}
+	r.Install = values.install
+	r.Fingerprint = values.fingerprint
+	r.Address, _ = netip.ParseAddr(f.address)
+	r.StaticAddress, _ = netip.ParsePrefix(f.staticAddress)
+	switch {
+	case !f.listImages && !r.Address.Is4():
+		return r, terminal.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address), "Use the address on the machine's console.")
+	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
+		return r, terminal.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
+			"Write it like 192.0.2.10/24.")
+	case f.staticAddress == "" && (r.Link != "" || r.Gateway != ""):
+		return r, terminal.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
+	case !registryPath.MatchString(r.Registry):
+		return r, terminal.NewError("--registry is not HOST[/PATH]", "Write it like registry.example.com/fieldplane. Use --patch for a login.")
+	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):
+		return r, terminal.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
+	}
+	if r.Patches, err = readPatches(f.patches); err != nil {
+		return r, err
+	}
+	if r.ControlPlanePatches, err = readPatches(f.controlPlanePatches); err != nil {
+		return r, err
+	}
+	r.MachinePatches, err = readPatches(f.machinePatches)
+	return r, err
+}
+
+func readPatches(paths []string) ([][]byte, error) {
+	var patches [][]byte
+	for _, path := range paths {
+		// talosctl marks files with @.
+		patch, err := os.ReadFile(strings.TrimPrefix(path, "@"))
+		if err != nil {
+			return nil, terminal.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
+		}
+		patches = append(patches, patch)
+	}
+	return patches, nil
+}
+
+func (f *initFlags) options(env connection.Environment, request clusterinit.Request) clusterinit.Options {
+	return clusterinit.Options{
+		Terminal:        env.Terminal,
+		Dir:             cmp.Or(f.dir, request.Name),
+		Timeout:         f.timeout,
+		GenerateSecrets: env.GenerateSecrets,
+		DialMaintenance: maintenance.Dial,
+		Dial:            machine.Dial,
+		Open: func(kubeconfig string) (clusterinit.Kubernetes, error) {
+			return openNewCluster(env, kubeconfig, f.timeout)
+		},
+		Review: func(shown *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster) error {
+			review{machine: shown, wanted: shown, cluster: cluster, now: env.Clock.Now()}.print(env.Out)
+			if !request.StaticAddress.IsValid() {
+				fmt.Fprintf(env.Out, "\nWarning: the machine must keep the address %s. Reserve it in DHCP, or use --static-address.\n",
+					request.Address)
+			}
+			if err := validateDisk(request.Install, shown.Status.Hardware); err != nil {
+				return err
+			}
+			if request.Fingerprint == "" && !f.approval.acceptUnverified {
+				return terminal.NewError(fingerprintRequired,
+					"Read it in the last line \"server certificate issued\", and add --fingerprint. Or add --accept-unverified-fingerprint.")
+			}
+			return nil
+		},
+		Confirm: func(shown *v1alpha1.TalosMachine) error {
+			if f.approval.yes {
+				return nil
+			}
+			disk := describeInstall(request.Install, shown.Status.Hardware.Disks)
+			return env.Confirm(terminal.Question{
+				Text: fmt.Sprintf("Create the cluster %s on this machine? This erases %s.", request.Name, disk), Done: "sent", Flag: "--yes",
+			})
+		},
+	}
+}
+
+// listImages prints a line for each image, with its name in the user's registry if it needs a copy.
+func listImages(ctx context.Context, env connection.Environment, request clusterinit.Request) error {
+	images, err := clusterinit.Images(ctx, request)
+	if err != nil {
+		return err
+	}
+	for _, image := range images {
+		fmt.Fprintln(env.Out, strings.TrimSpace(image.Source+" "+image.Copy))
+	}
+	if request.TalosVersion != gendata.VersionTag || request.InstallImage != "" {
+		fmt.Fprintf(env.ErrOut, "Warning: etcd, CoreDNS, Flannel and pause are those of Talos %s. "+
+			"For another version, run its talosctl image k8s-bundle.\n", gendata.VersionTag)
+	}
+	return nil
+}

@@ -1,0 +1,54 @@
+package machines
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/pkg/version"
+)
+
+// Req: L-08
+func TestInitRefusesMalformedFlags(t *testing.T) {
+	const valid = "init plant --address 192.0.2.10 "
+	for args, want := range map[string]string{
+		"init --address 192.0.2.10":                 "needs one name",
+		"init plant":                                `--address "" is not an IPv4 address`,
+		"init plant --address 192.0.2.10:50000":     "is not an IPv4 address",
+		valid + "--static-address 192.0.2.7":        "with a prefix length",
+		valid + "--gateway 192.0.2.1":               "need --static-address",
+		valid + "--fingerprint abc":                 "SHA-256",
+		valid + "--registry me:secret@example.com":  "--registry is not",
+		valid + "--mirror me:secret@example.com":    "--mirror is not",
+		valid + "--patch missing.yaml":              "cannot read a patch",
+		"init --list-images --talos-version v1.11":  "v1.12 or later",
+		"init --list-images --kubernetes-version 1": "kubernetesVersion",
+	} {
+		t.Run(args, func(t *testing.T) {
+			s := newSession().Run(t, strings.Fields(args)...)
+			s.WantRefused(t, want)
+			assert.NotContains(t, s.ErrOut, "me:secret")
+		})
+	}
+}
+
+// Req: L-08
+func TestInitListsImagesWithoutMachine(t *testing.T) {
+	out := newSession().Run(t, strings.Fields(
+		"init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).WantOK(t).Out
+	var names []string
+	for line := range strings.Lines(out) {
+		name, _, _ := strings.Cut(line, ":")
+		names = append(names, name[strings.LastIndex(name, "/")+1:])
+		assert.Len(t, strings.Fields(line), 2, "each image needs a copy")
+	}
+	assert.Len(t, names, 13)
+	assert.Subset(t, names, []string{
+		"fieldplane-apiserver", "io-probe", "unit-runtime", "kubelet", "kube-apiserver", "kube-controller-manager", "kube-scheduler",
+		"kube-proxy", "etcd", "coredns", "flannel", "pause",
+	})
+	assert.Contains(t, out, " example.com:5000/m/metal-installer/")
+	assert.Contains(t, out, " example.com/fp/io-probe:v"+version.Version+"\n")
+	assert.Contains(t, out, "registry.k8s.io/kube-proxy:v1.35.1 example.com:5000/m/kube-proxy:v1.35.1\n")
+}

@@ -1,0 +1,88 @@
+package inventory
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+)
+
+// Mismatch is the reason why a machine must not get its first configuration. The message contains text of the machine.
+type Mismatch struct {
+	Reason  string
+	Message string
+}
+
+// Verify checks that the machine at an address has the approved identity, fingerprint and install disk, and waits for a configuration.
+// Read the hardware on the connection that then carries the configuration.
+func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Hardware, fingerprint string) *Mismatch {
+	if id := Identity(read); !Equal(machine.Spec.Identity, id) {
+		return &Mismatch{
+			v1alpha1.ReasonIdentityMismatch, fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
+		}
+	}
+	if accepted := machine.Spec.AcceptedFingerprint; accepted != "" && !maintenance.SameFingerprint(accepted, fingerprint) {
+		return &Mismatch{
+			v1alpha1.ReasonFingerprintMismatch,
+			fmt.Sprintf("the certificate at %s has the fingerprint %s, not the accepted one", address, fingerprint),
+		}
+	}
+	if mismatch := verifyInstallDisk(machine, read); mismatch != nil {
+		return mismatch
+	}
+	// A configured machine stays in maintenance mode for a moment.
+	switch read.Stage {
+	case "", "unknown", "maintenance":
+		return nil
+	}
+	return &Mismatch{v1alpha1.ReasonMachineBusy, fmt.Sprintf("%s is not ready for a configuration: its stage is %s", address, read.Stage)}
+}
+
+// difference returns how a machine differs from the approved one.
+func difference(approved v1alpha1.MachineIdentity, read identity.Identity) string {
+	want := FromStored(approved)
+	match := identity.Compare(want, read)
+	switch {
+	case !match.UUID:
+		return fmt.Sprintf("its UUID is %q", read.UUID)
+	case !match.Serial:
+		return fmt.Sprintf("its serial number is %q, not %q", read.Serial, want.Serial)
+	default:
+		return fmt.Sprintf("its MAC addresses are %v, not %v", read.MACs, want.MACs)
+	}
+}
+
+// verifyInstallDisk checks that spec.install matches exactly one disk, the one at the approval. The disks may have been replaced since, and
+// their paths change at every boot.
+func verifyInstallDisk(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
+	disks := Disks(read)
+	disk := installdisk.Only(machine.Spec.Install, disks)
+	if disk == nil {
+		have := make([]string, len(disks))
+		for i, d := range disks {
+			have[i] = d.Path
+		}
+		if len(have) == 0 {
+			have = []string{"none"}
+		}
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf("spec.install matches %d disks and must match one. The machine has %s",
+			installdisk.Choose(machine.Spec.Install, disks).Count, strings.Join(have, ", "))}
+	}
+	approval := machine.Status.Approval
+	if approval == nil || approval.InstallDisk == nil || installdisk.Same(*approval.InstallDisk, *disk) {
+		return nil
+	}
+	return &Mismatch{v1alpha1.ReasonInstallDiskChanged, fmt.Sprintf("spec.install matches another disk than at the approval: %s, not %s",
+		describeDisk(*disk), describeDisk(*approval.InstallDisk))}
+}
+
+func describeDisk(disk v1alpha1.MachineDisk) string {
+	out := fmt.Sprintf("%s (model %q, serial number %q, %d bytes", disk.Path, disk.Model, disk.Serial, disk.SizeBytes)
+	if disk.WWID != "" {
+		out += ", " + disk.WWID
+	}
+	return out + ")"
+}

@@ -1,0 +1,32 @@
+package baremachine
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// Req: L-08
+func TestInitNeedsTheChoicesOfAnApproval(t *testing.T) {
+	t.Parallel()
+	node := startMachine(t, "127.0.125.1", firstUUID, nil)
+	fingerprint := " --fingerprint " + node.Fingerprint()
+	for flags, want := range map[string]string{
+		"--yes" + fingerprint: "the install disk is missing",
+		"--yes --install-disk-selector type=ssd" + fingerprint:                                     "2 disks have type=ssd",
+		"--yes --install-disk /dev/sda":                                                            "needs the fingerprint",
+		"--yes --install-disk /dev/sda --fingerprint xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=": "not the accepted one",
+		"--install-disk /dev/sda" + fingerprint:                                                    "no terminal to confirm",
+		"--install-disk /dev/sda --accept-unverified-fingerprint":                                  "no terminal to confirm",
+	} {
+		home := t.TempDir()
+		output, err := shell(t, home, "kubectl-fieldplane init plant --address 127.0.125.1 "+flags).CombinedOutput()
+		require.Error(t, err, flags)
+		assert.Contains(t, string(output), want)
+		assert.Contains(t, string(output), "SERIAL01", "the machine is shown")
+		assert.NoFileExists(t, filepath.Join(home, "plant", "secrets.yaml"))
+	}
+	assert.Empty(t, node.Configurations())
+}

@@ -57,7 +57,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s := newSession(siteFor(args)...)
 				if slices.Contains(args, "init") && !slices.Contains(args, "--list-images") {
 					// test/e2e/baremachine has a machine for it. Here it ends after the check of its flags.
-					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t, "cannot write to --dir")
+					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t, "cannot write to --dir", "Choose a directory")
 					return
 				}
 				s.Channels = func(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {

@@ -27,7 +27,7 @@ func TestInitRefusesMalformedFlags(t *testing.T) {
 	} {
 		t.Run(args, func(t *testing.T) {
 			s := newSession().Run(t, strings.Fields(args)...)
-			s.WantRefused(t, want)
+			s.WantRefused(t, want, "")
 			assert.NotContains(t, s.ErrOut, "me:secret")
 		})
 	}

@@ -131,14 +131,16 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	r.StaticAddress, _ = netip.ParsePrefix(f.staticAddress)
 	switch {
 	case !f.listImages && !r.Address.Is4():
-		return r, terminal.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address), "Use the address on the machine's console.")
+		return r, terminal.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
+			"Use the address on the machine's console.")
 	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
 		return r, terminal.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
 			"Write it like 192.0.2.10/24.")
 	case f.staticAddress == "" && (r.Link != "" || r.Gateway != ""):
 		return r, terminal.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
 	case !registryPath.MatchString(r.Registry):
-		return r, terminal.NewError("--registry is not HOST[/PATH]", "Write it like registry.example.com/fieldplane. Use --patch for a login.")
+		return r, terminal.NewError("--registry is not HOST[/PATH]",
+			"Write it like registry.example.com/fieldplane. Use --patch for a login.")
 	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):
 		return r, terminal.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
 	}
@@ -187,7 +189,8 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 			}
 			if request.Fingerprint == "" && !f.approval.acceptUnverified {
 				return terminal.NewError(fingerprintRequired,
-					"Read it in the last line \"server certificate issued\", and add --fingerprint. Or add --accept-unverified-fingerprint.")
+					"Read it in the last line \"server certificate issued\", and add --fingerprint. "+
+						"Or add --accept-unverified-fingerprint.")
 			}
 			return nil
 		},
@@ -197,7 +200,8 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 			}
 			disk := describeInstall(request.Install, shown.Status.Hardware.Disks)
 			return env.Confirm(terminal.Question{
-				Text: fmt.Sprintf("Create the cluster %s on this machine? This erases %s.", request.Name, disk), Done: "sent", Flag: "--yes",
+				Text: fmt.Sprintf("Create the cluster %s on this machine? This erases %s.", request.Name, disk),
+				Done: "sent", Flag: "--yes",
 			})
 		},
 	}

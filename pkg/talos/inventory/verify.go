@@ -21,7 +21,8 @@ type Mismatch struct {
 func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Hardware, fingerprint string) *Mismatch {
 	if id := Identity(read); !Equal(machine.Spec.Identity, id) {
 		return &Mismatch{
-			v1alpha1.ReasonIdentityMismatch, fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
+			v1alpha1.ReasonIdentityMismatch,
+			fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
 		}
 	}
 	if accepted := machine.Spec.AcceptedFingerprint; accepted != "" && !maintenance.SameFingerprint(accepted, fingerprint) {
@@ -68,7 +69,8 @@ func verifyInstallDisk(machine *v1alpha1.TalosMachine, read maintenance.Hardware
 		if len(have) == 0 {
 			have = []string{"none"}
 		}
-		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf("spec.install matches %d disks and must match one. The machine has %s",
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
+			"spec.install matches %d disks and must match one. The machine has %s",
 			installdisk.Choose(machine.Spec.Install, disks).Count, strings.Join(have, ", "))}
 	}
 	approval := machine.Status.Approval

@@ -243,8 +243,8 @@ func startServer(t *testing.T, cluster *localcluster.Cluster, nodeName string) {
 		Name: container.Name,
 		Path: filepath.Join(binDir(t), container.Name),
 		Args: slices.Concat(container.Args, []string{
-			"--kubeconfig=" + kubeconfig, "--bind-address=" + firstAddress, "--secure-port=443", "--data-dir=" + filepath.Join(dir, "store"),
-			"--allow-loopback-machines",
+			"--kubeconfig=" + kubeconfig, "--bind-address=" + firstAddress, "--secure-port=443",
+			"--data-dir=" + filepath.Join(dir, "store"), "--allow-loopback-machines",
 		}),
 		Env:     []string{"POD_NAMESPACE=" + pod.Namespace, "POD_NAME=" + pod.Name},
 		Output:  log,

@@ -112,7 +112,7 @@ func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardwar
 	case awaitStart:
 		return "the machine is still in maintenance mode", nil
 	case refuseLostCluster:
-		return "", terminal.NewError("the machine ran this cluster and is back in maintenance mode; init does not bootstrap a cluster twice",
+		return "", terminal.NewError("the machine had an etcd and was wiped; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster with new secrets, use another --dir. "+nothingSent)
 	default:
 		return "", terminal.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
@@ -236,7 +236,8 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Rejected, nodeerror.Busy:
 		// The machine is unchanged, so other flags are allowed again.
-		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err), "Solve the problem, and run the command again.")
+		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err),
+			"Solve the problem, and run the command again.")
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
 	}
 	if err != nil {

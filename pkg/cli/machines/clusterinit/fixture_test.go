@@ -75,7 +75,10 @@ func newWorld(t *testing.T) *world {
 				{Name: "eth0", Physical: true, PermanentAddr: "b4:45:06:00:00:01", Up: true},
 				{Name: "eth1", Physical: true, PermanentAddr: "b4:45:06:00:00:02"},
 			},
-			Disks: []maintenance.Disk{{DevPath: "/dev/sda", Serial: "A", Transport: "sata"}, {DevPath: "/dev/sdb", Serial: "B", Transport: "sata"}},
+			Disks: []maintenance.Disk{
+				{DevPath: "/dev/sda", Serial: "A", Transport: "sata"},
+				{DevPath: "/dev/sdb", Serial: "B", Transport: "sata"},
+			},
 		},
 		request: Request{
 			Name: "plant", Namespace: "site-a", Address: netip.MustParseAddr(address), Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},

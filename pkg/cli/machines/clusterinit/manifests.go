@@ -86,7 +86,8 @@ func customise(object *unstructured.Unstructured, registry string) error {
 	if object.GetKind() != "Deployment" {
 		return nil
 	}
-	if err := unstructured.SetNestedField(object.Object, version.Version, "spec", "template", "metadata", "labels", versionLabel); err != nil {
+	err := unstructured.SetNestedField(object.Object, version.Version, "spec", "template", "metadata", "labels", versionLabel)
+	if err != nil {
 		return err
 	}
 	path := []string{"spec", "template", "spec", "containers"}

@@ -201,7 +201,8 @@ func (p plan) validatePatches() error {
 func (p plan) validateLinks(macs []string) error {
 	hardware := p.machine.Status.Hardware
 	for _, mac := range macs {
-		if hardware != nil && !slices.ContainsFunc(hardware.Links, func(link v1alpha1.MachineLink) bool { return link.PermanentMAC == mac }) {
+		hasMAC := func(link v1alpha1.MachineLink) bool { return link.PermanentMAC == mac }
+		if hardware != nil && !slices.ContainsFunc(hardware.Links, hasMAC) {
 			return fmt.Errorf("--machine-patch selects the MAC address %s, which the machine does not have", mac)
 		}
 	}

@@ -68,7 +68,7 @@ type run struct {
 	dir      *directory
 	record   record
 	progress *terminal.Progress
-	pulled   map[machine.Image]bool
+	pulled   map[render.Image]bool
 	// bundleYAML and bundle are nil until the secrets exist.
 	bundleYAML []byte
 	bundle     *secrets.Bundle
@@ -81,7 +81,7 @@ func Run(ctx context.Context, options Options, request Request) error {
 		return err
 	}
 	defer dir.close()
-	r := &run{Options: options, request: request, dir: dir, pulled: map[machine.Image]bool{}}
+	r := &run{Options: options, request: request, dir: dir, pulled: map[render.Image]bool{}}
 	r.progress = &terminal.Progress{Out: r.ErrOut, Draws: r.Draws(), Clock: r.Clock, Since: r.Clock.Now()}
 	if err := r.load(); err != nil {
 		return err
@@ -240,21 +240,21 @@ func (r *run) pullImages(ctx context.Context) (string, error) {
 		return r.explain(err), nil
 	}
 	defer session.Close()
-	var images []machine.Image
+	var images []render.Image
 	for _, program := range programs() {
-		images = append(images, machine.Image{Name: imageOf(r.request.Registry, program)})
+		images = append(images, render.Image{Name: imageOf(r.request.Registry, program)})
 	}
 	return r.pull(ctx, session, images, "Copy the image to the registry, or correct --registry. Then run the command again.")
 }
 
 // pull downloads images to the machine. advice is for an image that does not exist.
-func (r *run) pull(ctx context.Context, session machine.Client, images []machine.Image, advice string) (string, error) {
+func (r *run) pull(ctx context.Context, session machine.Client, images []render.Image, advice string) (string, error) {
 	for _, image := range images {
 		if r.pulled[image] {
 			continue
 		}
 		r.progress.Show(0, 0, "pulling "+image.Name)
-		switch err := session.PullImage(ctx, image); {
+		switch err := session.PullImage(ctx, machine.Image(image)); {
 		case nodeerror.ClassOf(err) == nodeerror.Rejected:
 			return "", terminal.NewUnfinished(r.explain(err), advice)
 		case err != nil:
@@ -275,8 +275,8 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 		case connection.Retriable(err):
 			return err.Error(), nil
 		default:
-			return "", terminal.NewUnfinished(fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), terminal.FirstLine(err)),
-				"Solve the problem, and run the command again.")
+			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), terminal.FirstLine(err))
+			return "", terminal.NewUnfinished(problem, "Solve the problem, and run the command again.")
 		}
 	}
 	return "", nil

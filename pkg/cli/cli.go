@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/uninstall"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
@@ -32,8 +33,9 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 		ConnectTo: func(context string) (connection.Target, error) {
 			return connection.Open(flags.In(context), streams.ErrOut)
 		},
-		GenerateSecrets: render.GenerateBundle,
-		NewID:           func() string { return string(utiluuid.NewUUID()) },
+		ReadTalosCluster: adoption.Read,
+		GenerateSecrets:  render.GenerateBundle,
+		NewID:            func() string { return string(utiluuid.NewUUID()) },
 	})
 	flags.Add(cmd.PersistentFlags())
 	cmd.SetArgs(args)

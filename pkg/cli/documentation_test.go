@@ -27,7 +27,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	texts := map[string]string{"help": root.Example}
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
-		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
+		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/adopt-a-cluster.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
 		require.NoError(t, err)
@@ -49,6 +49,10 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					switch arg {
 					case "secrets.yaml":
 						args[i] = plugintest.BundleFile(t, plugintest.BundleForTests(t))
+					case "talosconfig":
+						if args[0] == "adopt" {
+							args[i] = os.DevNull
+						}
 					case "meter.csv", "meter.xlsx":
 						args[i] = filepath.Join(t.TempDir(), arg)
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))
@@ -70,7 +74,10 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s.ThenMachine(t, plugintest.RebootAsked(func(r *v1alpha1.MachineRebootStatus) { r.CompletedAt = r.RequestedAt }))
 				rebooted := s.Steps
 				s.Steps = nil
-				s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+				s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+					if action.GetSubresource() != "reboot" {
+						return false, nil, nil
+					}
 					rebooted[0]()
 					return true, &v1alpha1.RebootRequest{}, nil
 				})
@@ -78,6 +85,9 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s.AnswerUnits(func(command *physical.UnitCommand) (*physical.UnitCommand, error) {
 					return plugintest.Done(destinations[command.Spec.Command])(command)
 				}, quickstartTags(), nil)
+				if args[0] == "adopt" {
+					s.WithRunningCluster(t)
+				}
 				s.Interrupted = slices.Contains(args, "-w") || args[0] == "console"
 				s.Run(t, args...).WantOK(t)
 			})

@@ -87,6 +87,10 @@ func checkPending(in render.Input) *field.Error {
 // machines.
 func (c change) checkLinks() *field.Error {
 	machine := c.in.Machine
+	// A machine that is adopted keeps what it has.
+	if machine.Spec.AcceptedFingerprint == v1alpha1.NoFingerprint && machine.Status.Configuration == nil {
+		return nil
+	}
 	for _, mac := range c.after.MACs {
 		if slices.Contains(c.before.MACs, mac) || mayHave(machine, mac) {
 			continue

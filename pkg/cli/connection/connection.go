@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
 const (
@@ -39,6 +40,8 @@ type Environment struct {
 	ConnectTo func(context string) (Target, error)
 	// GenerateSecrets creates the secrets of a new cluster for a Talos version.
 	GenerateSecrets func(talosVersion string) ([]byte, error)
+	// ReadTalosCluster reads the machines of a running cluster.
+	ReadTalosCluster func(context.Context, adoption.Source) ([]adoption.Machine, error)
 	// NewID returns a new id for a command to a Unit.
 	NewID func() string
 }

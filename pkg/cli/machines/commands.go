@@ -58,7 +58,7 @@ func newMachineCommand(env connection.Environment, c machineCommand) *cobra.Comm
 // Commands returns the commands about machines and their clusters.
 func Commands(env connection.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		newDiscoverCommand(env), newPendingCommand(env), newGenSecretsCommand(env),
+		newDiscoverCommand(env), newPendingCommand(env), newGenSecretsCommand(env), newAdoptCommand(env),
 		acceptAnyName(env, newApproveCommand(env)), acceptAnyName(env, newUnapproveCommand(env)),
 		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
 		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newRebootCommand(env)),

@@ -74,14 +74,8 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			command.manifest = output == "yaml"
-			switch {
-			case output != "" && output != "yaml":
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", output), "Use --dry-run -o yaml.")
-			case command.manifest && !command.dryRun:
-				return terminal.NewError("-o yaml needs --dry-run", "Use --dry-run -o yaml.")
-			case len(validation.IsDNS1123Label(command.secretNamespace)) > 0:
-				return terminal.NewError(fmt.Sprintf("--secret-namespace %q is not the name of a namespace", command.secretNamespace),
-					"Use the namespace in which the fieldplane server runs.")
+			if err := checkManifestFlags(output, command.dryRun, command.secretNamespace); err != nil {
+				return err
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -101,6 +95,20 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	connection.CompleteFlag(cmd, "output", "yaml")
 	connection.CompleteFlag(cmd, "secret-namespace")
 	return cmd
+}
+
+// checkManifestFlags checks the flags of a command that creates Secrets or prints manifests.
+func checkManifestFlags(output string, dryRun bool, secretNamespace string) error {
+	switch {
+	case output != "" && output != "yaml":
+		return terminal.NewError(fmt.Sprintf("-o %s is not supported", output), "Use --dry-run -o yaml.")
+	case output != "" && !dryRun:
+		return terminal.NewError("-o yaml needs --dry-run", "Use --dry-run -o yaml.")
+	case len(validation.IsDNS1123Label(secretNamespace)) > 0:
+		return terminal.NewError(fmt.Sprintf("--secret-namespace %q is not the name of a namespace", secretNamespace),
+			"Use the namespace in which the fieldplane server runs.")
+	}
+	return nil
 }
 
 func (g genSecretsCommand) run(ctx context.Context) error {

@@ -34,7 +34,7 @@ func storePlan(ctx context.Context, env connection.Environment, t connection.Tar
 		return err
 	}
 	for _, write := range writes {
-		if err := write.send(ctx); err != nil {
+		if err := write.send(ctx, nil); err != nil {
 			return &terminal.Error{
 				Cause:   err,
 				Problem: fmt.Sprintf("cannot store %s: %s", write.object, terminal.Clean(err.Error())),
@@ -50,7 +50,8 @@ func storePlan(ctx context.Context, env connection.Environment, t connection.Tar
 type plannedWrite struct {
 	object string
 	rights []right
-	send   func(context.Context) error
+	// send takes the option DryRun of the request.
+	send func(ctx context.Context, dryRun []string) error
 }
 
 // missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a right for one of them, or if a
@@ -103,8 +104,12 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 		p.writes = append(p.writes, plannedWrite{
 			object: object,
 			rights: []right{{Verb: "create", Resource: "secrets", Namespace: secret.Namespace}},
-			send: func(ctx context.Context) error {
-				_, err := client.Create(ctx, secret, metav1.CreateOptions{})
+			send: func(ctx context.Context, dryRun []string) error {
+				sent := secret.DeepCopy()
+				if dryRun != nil {
+					sent.Data = nil
+				}
+				_, err := client.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
 				return err
 			},
 		})
@@ -151,8 +156,13 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 		p.writes = append(p.writes, plannedWrite{
 			object: object,
 			rights: []right{talosRight("create", "talosclusters", "", cluster.Namespace)},
-			send: func(ctx context.Context) error {
-				_, err := client.Create(ctx, cluster, metav1.CreateOptions{})
+			send: func(ctx context.Context, dryRun []string) error {
+				sent := cluster.DeepCopy()
+				if dryRun != nil {
+					// The server would warn that the Secrets do not exist.
+					sent.Spec.ConfigPatches = slices.DeleteFunc(sent.Spec.ConfigPatches, inSecret)
+				}
+				_, err := client.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
 				return err
 			},
 		})
@@ -174,6 +184,8 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 	return nil
 }
 
+func inSecret(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }
+
 func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMachine) error {
 	machine := planned.DeepCopy()
 	machine.Spec.Approved = ptr.To(true)
@@ -190,8 +202,8 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 	case apierrors.IsNotFound(err):
 		stored = &v1alpha1.TalosMachine{}
 		write.rights = append(write.rights, talosRight("create", "talosmachines", "", machine.Namespace))
-		write.send = func(ctx context.Context) error {
-			_, err := client.Create(ctx, machine, metav1.CreateOptions{})
+		write.send = func(ctx context.Context, dryRun []string) error {
+			_, err := client.Create(ctx, machine, metav1.CreateOptions{DryRun: dryRun})
 			return err
 		}
 	case err != nil:
@@ -203,7 +215,7 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 			return err
 		}
 		write.rights = append(write.rights, talosRight("update", "talosmachines", "", machine.Namespace))
-		write.send = func(ctx context.Context) error { return p.replacePending(ctx, machine) }
+		write.send = func(ctx context.Context, dryRun []string) error { return p.replacePending(ctx, machine, dryRun) }
 	}
 	declared, err := ranges.Parse(p.discovery.Addresses, p.discovery.Cidrs)
 	if endpoint := machine.Spec.Endpoint; endpoint != stored.Spec.Endpoint && (err != nil || !declared.Contains(endpoint)) {
@@ -214,7 +226,7 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 }
 
 // replacePending gives the planned spec to a machine that discovery has registered. Discovery may write its status at the same time.
-func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.TalosMachine) error {
+func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.TalosMachine, dryRun []string) error {
 	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
 		stored, err := client.Get(ctx, machine.Name, metav1.GetOptions{})
@@ -225,7 +237,7 @@ func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.Tal
 			return err
 		}
 		stored.Spec = machine.Spec
-		_, err = client.Update(ctx, stored, metav1.UpdateOptions{})
+		_, err = client.Update(ctx, stored, metav1.UpdateOptions{DryRun: dryRun})
 		return err
 	})
 }

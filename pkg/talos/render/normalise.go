@@ -10,6 +10,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	configdocument "github.com/siderolabs/talos/pkg/machinery/config/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
+	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
@@ -47,6 +48,11 @@ func normalise(provider config.Provider) (config.Provider, error) {
 	slices.SortStableFunc(documents, func(a, b configdocument.Document) int { return cmp.Compare(a.Kind(), b.Kind()) })
 	for _, document := range documents {
 		dropRepeatedItems(reflect.ValueOf(document))
+		// A rendered configuration always has this field, and no patch may remove it.
+		if main, ok := document.(*talosv1alpha1.Config); ok && main.MachineConfig != nil && main.MachineConfig.MachineInstall != nil {
+			install := main.MachineConfig.MachineInstall
+			install.InstallWipe = cmp.Or(install.InstallWipe, new(false))
+		}
 	}
 	return container.New(documents...)
 }

@@ -125,14 +125,14 @@ func loadPatch(patch []byte) (configpatcher.Patch, error) {
 // unknownKind matches the machinery's error for a document that it does not know. The error has no type.
 var unknownKind = regexp.MustCompile(`("\w{1,64}") "v1alpha1": not registered`)
 
-// maxPatch is the maximum length of a patch. It is enough for the manifests of a network plugin.
-const maxPatch = 512 << 10
+// MaxPatch is the maximum length of a patch. It is enough for the manifests of a network plugin.
+const MaxPatch = 512 << 10
 
 // checkDocuments refuses empty patches, empty list items, JSON patches, and YAML that is too expensive to
 // parse.
 func checkDocuments(patch []byte) error {
-	if len(patch) > maxPatch {
-		return fmt.Errorf("must have at most %d KiB, but has %d: divide it into several patches", maxPatch>>10, (len(patch)+1023)>>10)
+	if len(patch) > MaxPatch {
+		return fmt.Errorf("must have at most %d KiB, but has %d: divide it into several patches", MaxPatch>>10, (len(patch)+1023)>>10)
 	}
 	if len(bytes.TrimSpace(patch)) == 0 {
 		return errEmptyPatch

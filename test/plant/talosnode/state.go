@@ -3,6 +3,7 @@ package talosnode
 import (
 	"context"
 	"net"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -88,7 +89,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
 		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
-		&k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
+		&network.NodeAddress{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
 		if err := types.Register(ctx, r); err != nil {
@@ -184,7 +185,11 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	clock := timeresource.NewStatus()
 	clock.TypedSpec().Synced = n.fault != FaultNoTime
 
-	out = append(out, machineStatus, hostname, clock)
+	own := n.address.AddrPort().Addr().Unmap()
+	addresses := network.NewNodeAddress(network.NamespaceName, network.NodeAddressCurrentID)
+	addresses.TypedSpec().Addresses = []netip.Prefix{netip.PrefixFrom(own, own.BitLen())}
+
+	out = append(out, machineStatus, hostname, clock, addresses)
 
 	if n.running.since(10) {
 		out = append(out, version)

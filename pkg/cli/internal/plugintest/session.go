@@ -33,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
 // Session runs the plugin against a fake server without admission and resource versions.
@@ -56,6 +57,8 @@ type Session struct {
 	Channels func(physical.ChannelListOptions) (*physical.IOModuleChannels, error)
 	// GenerateSecrets returns the same secrets each time by default, because new ones take a second.
 	GenerateSecrets func(talosVersion string) ([]byte, error)
+	// Running has the machines that adopt finds.
+	Running []adoption.Machine
 	// Steps run one after another, one at each pause of the plugin.
 	Steps []func()
 	// Display describes Out. The default is no terminal.
@@ -195,9 +198,10 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 			},
 			Ticks: func(time.Duration) (<-chan time.Time, func()) { return s.Ticks, func() {} },
 		},
-		Connect:         func() (connection.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
-		GenerateSecrets: s.GenerateSecrets,
-		NewID:           func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
+		Connect:          func() (connection.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
+		GenerateSecrets:  s.GenerateSecrets,
+		ReadTalosCluster: func(context.Context, adoption.Source) ([]adoption.Machine, error) { return s.Running, nil },
+		NewID:            func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
 	})
 	flags.Add(cmd.PersistentFlags())
 	cmd.SetArgs(args)

@@ -21,6 +21,24 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// Req: L-05
+func TestAdoptedClusterIsNeverBootstrapped(t *testing.T) {
+	adopted := func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = v1alpha1.NoFingerprint }
+	for name, objects := range map[string][]runtime.Object{
+		"the members of etcd are not stored yet": {cluster(), controlPlane(1, adopted)},
+		"a new control plane is faster":          {cluster(), controlPlane(1), controlPlane(2, adopted, unconfigured)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := start(t, objects...)
+				w.pass(time.Minute)
+				w.expect(v1alpha1.ReasonEtcdUnknown, "was adopted")
+				w.expectSends(map[int]int{})
+			})
+		})
+	}
+}
+
 // Req: A-06, T-18
 func TestClusterIsBootstrappedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

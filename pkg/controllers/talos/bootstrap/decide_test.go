@@ -21,6 +21,7 @@ func kinds() map[string]subject {
 		"installing":              {approved: true, configured: true, required: true, installing: true},
 		"perhaps configured":      {approved: true, required: true},
 		"to be configured":        {approved: true, askOnce: true},
+		"adopted":                 {approved: true, configured: true, required: true, adopted: true},
 		"un-approved":             {configured: true},
 		"pending":                 {askOnce: true},
 		"recorded":                {approved: true, configured: true, required: true, recorded: true},
@@ -63,7 +64,7 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 		}
 		for _, a := range answers {
 			switch {
-			case a.state == etcdMember, a.state == etcdUnknown:
+			case a.state == etcdMember, a.state == etcdUnknown, a.adopted:
 				t.Errorf("%s: have a bootstrap although %s may have an etcd", describe(), a.name)
 			case a.required && a.state != noEtcd && a.state != notControlPlane:
 				t.Errorf("%s: have a bootstrap although %s has not reported that it has no etcd", describe(), a.name)

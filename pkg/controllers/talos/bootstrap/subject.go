@@ -25,6 +25,8 @@ type subject struct {
 	addresses []netip.Addr
 	// approved is true for an approved control plane.
 	approved bool
+	// adopted is true for an approved control plane that was taken over from a running cluster.
+	adopted bool
 	// configured is true if the machine has its configuration. Only such a machine can be bootstrapped.
 	configured bool
 	// required is true if the machine may have an etcd. The bootstrap waits for its answer.
@@ -95,6 +97,7 @@ func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 		installing: m.Status.Phase == v1alpha1.MachineInstalling || m.Status.Phase == v1alpha1.MachineConfiguring,
 		bundleHash: configuration.BundleHash,
 	}
+	s.adopted = s.approved && m.Spec.AcceptedFingerprint == v1alpha1.NoFingerprint
 
 	if configuration.AppliedAt != nil {
 		s.appliedAt = configuration.AppliedAt.Time

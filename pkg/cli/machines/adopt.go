@@ -1,0 +1,232 @@
+package machines
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+const adoptLong = `Take over a running Talos cluster. The command reads all machines with a talosconfig of the role os:admin. It creates a
+TalosCluster, its Secrets and an approved TalosMachine for each machine.
+
+Settings that differ from the defaults become patches, so nothing is sent to the machines. The command shows the patches first.
+Values that may be secret go into Secrets and are never shown.
+
+If the command is interrupted, run it again. It never replaces a Secret, a TalosCluster or an approved machine.`
+
+const adoptExample = `  # Show the machines and the patches, and store nothing
+  kubectl fieldplane adopt factory --talosconfig talosconfig --dry-run
+
+  # Adopt the cluster
+  kubectl fieldplane adopt factory --talosconfig talosconfig
+
+  # Adopt a cluster in which Talos's discovery is disabled
+  kubectl fieldplane adopt factory --talosconfig talosconfig --nodes 192.0.2.31,192.0.2.32`
+
+// adoptCommand is one run of the command.
+type adoptCommand struct {
+	connection.Environment
+	connection.Target
+
+	source      adoption.Source
+	options     adoption.Options
+	output      string
+	dryRun, yes bool
+	timeout     time.Duration
+}
+
+func newAdoptCommand(env connection.Environment) *cobra.Command {
+	command := adoptCommand{Environment: env}
+	dryRun := ""
+	file := ""
+	cmd := &cobra.Command{
+		Use:                   "adopt CLUSTER --talosconfig FILE",
+		Short:                 "Take over a running Talos cluster without changing it",
+		Long:                  adoptLong,
+		Example:               adoptExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if command.options.Name, err = parseCluster("adopt", args); err != nil {
+				return err
+			}
+			if command.dryRun, err = parseDryRun(dryRun); err != nil {
+				return err
+			}
+			if err := checkManifestFlags(command.output, command.dryRun, command.options.SecretNamespace); err != nil {
+				return err
+			}
+			const advice = "Name the file with which talosctl reaches the cluster, for example ~/.talos/config."
+			if file == "" {
+				return terminal.NewError("--talosconfig is missing", advice)
+			}
+			if command.source.Talosconfig, err = os.ReadFile(file); err != nil {
+				return terminal.NewError("cannot read --talosconfig: "+err.Error(), advice)
+			}
+			if command.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			command.options.Namespace = command.Namespace
+			return command.run(cmd.Context())
+		},
+	}
+	set := cmd.Flags()
+	set.SortFlags = false
+	set.StringVar(&file, "talosconfig", "", "File with a client certificate of the role os:admin")
+	set.StringVar(&command.source.Context, "talos-context", "", "Context in the talosconfig. Default: its current context")
+	set.StringSliceVar(&command.source.Nodes, "nodes", nil, "Addresses or names of all machines to adopt. Default: all members")
+	set.StringVar(&command.options.SecretNamespace, "secret-namespace", serverNamespace, "Namespace in which the fieldplane server runs")
+	set.StringVar(&dryRun, "dry-run", "none",
+		"none or server. With server, or without a value, the server checks the objects and stores nothing")
+	set.Lookup("dry-run").NoOptDefVal = "server"
+	set.StringVarP(&command.output, "output", "o", "", "With --dry-run, yaml prints the objects, except the Secrets")
+	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	set.DurationVar(&command.timeout, "timeout", 5*time.Minute, "How long to wait until the server has adopted all machines")
+	connection.CompleteFlag(cmd, "dry-run", "none", "server")
+	connection.CompleteFlag(cmd, "output", "yaml")
+	for _, flag := range []string{"talos-context", "nodes", "secret-namespace", "timeout"} {
+		connection.CompleteFlag(cmd, flag)
+	}
+	return cmd
+}
+
+func (a adoptCommand) run(ctx context.Context) error {
+	machines, err := a.ReadTalosCluster(ctx, a.source)
+	if err != nil {
+		return explainRefusal(err)
+	}
+	plan, err := adoption.NewPlan(machines, a.options)
+	if err != nil {
+		return explainRefusal(err)
+	}
+	if a.output != "" {
+		return a.printManifests(plan)
+	}
+	a.show(plan, machines)
+	if err := a.checkOnServer(ctx, plan); err != nil {
+		return err
+	}
+	if a.dryRun {
+		fmt.Fprintf(a.Out, "\ntaloscluster/%s would be adopted (server dry run: nothing was stored)\n", plan.Cluster.Name)
+		return nil
+	}
+	if !a.yes {
+		question := terminal.Question{Text: "Store the secrets of this cluster and approve its machines?", Done: "adopted", Flag: "--yes"}
+		if err := a.Confirm(question); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintln(a.Out)
+	if err := storePlan(ctx, a.Environment, a.Target, plan, a.timeout); err != nil {
+		return err
+	}
+	fmt.Fprintln(a.Out, "Nothing was sent to the machines. From now on, change their configuration only through these objects.")
+	return nil
+}
+
+func explainRefusal(err error) error {
+	var refusal *adoption.Refusal
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	return terminal.NewError(terminal.Clean(refusal.Problem), terminal.Clean(refusal.Advice)+" Nothing was written.")
+}
+
+// checkOnServer checks the rights, the stored objects and the rules of the server. It does not send the Secrets.
+func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) error {
+	writes, err := missingWrites(ctx, a.Target, plan)
+	if err != nil {
+		return err
+	}
+	for _, write := range writes {
+		if err := write.send(ctx, []string{metav1.DryRunAll}); err != nil {
+			return request{operation: "check " + write.object, namespace: a.Namespace}.explain(err)
+		}
+	}
+	return nil
+}
+
+func (a adoptCommand) printManifests(plan adoption.Plan) error {
+	printer := &printers.YAMLPrinter{}
+	if err := printer.PrintObj(plan.Cluster, a.Out); err != nil {
+		return err
+	}
+	for _, machine := range plan.Machines {
+		if err := printer.PrintObj(machine, a.Out); err != nil {
+			return err
+		}
+	}
+	fmt.Fprintln(a.ErrOut, "The Secrets are not printed. The command creates them when it runs without --dry-run.")
+	return nil
+}
+
+// show prints the plan. It has only public values.
+func (a adoptCommand) show(plan adoption.Plan, machines []adoption.Machine) {
+	spec := plan.Cluster.Spec
+	fmt.Fprintf(a.Out, "TalosCluster %s/%s\n", plan.Cluster.Namespace, plan.Cluster.Name)
+	for _, line := range [][2]string{
+		{"Endpoint", spec.ControlPlaneEndpoint},
+		{"Kubernetes", spec.KubernetesVersion},
+		{"Defaults of", "Talos " + spec.TalosVersion},
+		{"Installer", spec.InstallImage},
+		{"Secrets", a.options.SecretNamespace + "/" + spec.SecretsRef.Name},
+	} {
+		fmt.Fprintf(a.Out, "  %-13s%s\n", line[0]+":", terminal.Clean(line[1]))
+	}
+
+	hostnames := map[string]string{}
+	for _, machine := range machines {
+		hostnames[machine.Identity.UUID] = machine.Hostname
+	}
+	table := &terminal.Table{Header: terminal.Columns("HOST", "ADDRESS", "ROLE", "MACHINE")}
+	for _, machine := range plan.Machines {
+		table.Add(terminal.Cells(hostnames[machine.Name], machine.Spec.Endpoint, string(machine.Spec.Role), machine.Name)...)
+	}
+	fmt.Fprintln(a.Out)
+	a.PrintTable(table, false)
+
+	for _, patch := range spec.ConfigPatches {
+		subject := "all machines"
+		if patch.Role != "" {
+			subject = "the role " + string(patch.Role)
+		}
+		a.showPatch(plan, patch, subject)
+	}
+	for _, machine := range plan.Machines {
+		for _, patch := range machine.Spec.ConfigPatches {
+			a.showPatch(plan, patch, terminal.Clean(hostnames[machine.Name]))
+		}
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprintf(a.Out, "\nNote: %s\n", terminal.Clean(note))
+	}
+}
+
+func (a adoptCommand) showPatch(plan adoption.Plan, patch v1alpha1.ConfigPatch, subject string) {
+	lines := strings.Split(strings.TrimSuffix(patch.Inline, "\n"), "\n")
+	if ref := patch.SecretRef; ref != nil {
+		subject += ", in Secret " + ref.Name + " (values not shown)"
+		settings, _ := setting.List(plan.Patches()[*ref].Text) // The plan was rendered, so its patches are readable.
+		lines = setting.Paths(slices.DeleteFunc(settings, setting.Setting.NamesDocument))
+	}
+	fmt.Fprintf(a.Out, "\nPatch for %s:\n", subject)
+	for _, line := range lines {
+		text := strings.TrimLeft(line, " ")
+		fmt.Fprintf(a.Out, "  %*s%s\n", len(line)-len(text), "", terminal.Clean(text))
+	}
+}

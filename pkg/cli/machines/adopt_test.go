@@ -1,0 +1,224 @@
+package machines
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// adoptionWrites counts two Secrets, the cluster and two machines.
+const adoptionWrites = 5
+
+func adoptArgs(more ...string) []string {
+	return append([]string{"adopt", "factory", "--talosconfig", os.DevNull}, more...)
+}
+
+// adoptionSession returns a session with a running cluster. stored returns the objects on the server; it may change the plan.
+func adoptionSession(t *testing.T, stored func(adoption.Plan) []runtime.Object) *plugintest.Session {
+	t.Helper()
+	s := newSession().WithRunningCluster(t)
+	if stored == nil {
+		return s
+	}
+	plan, err := adoption.NewPlan(s.Running, adoption.Options{Namespace: "site-a", Name: "factory", SecretNamespace: serverNamespace})
+	require.NoError(t, err)
+	for _, object := range stored(plan) {
+		tracker := s.Client.Tracker()
+		if _, ok := object.(*corev1.Secret); ok {
+			tracker = s.Core.Tracker()
+		}
+		require.NoError(t, tracker.Add(object))
+	}
+	return s
+}
+
+func expectNoSecrets(t *testing.T, s *plugintest.Session) {
+	t.Helper()
+	for _, secret := range append(render.BundleMaterial(adoptiontest.Bundle(t)), adoptiontest.Secret) {
+		assert.NotContains(t, s.Out+s.ErrOut, secret)
+	}
+}
+
+func expectAdopted(t *testing.T, s *plugintest.Session) {
+	t.Helper()
+	for _, running := range s.Running {
+		machine, err := s.Client.TalosV1alpha1().TalosMachines("site-a").Get(t.Context(), running.Identity.UUID, metav1.GetOptions{})
+		require.NoError(t, err)
+		assert.True(t, approved(machine))
+		assert.Equal(t, v1alpha1.NoFingerprint, machine.Spec.AcceptedFingerprint)
+		assert.Contains(t, s.Out, "talosmachine/"+machine.Name+" adopted\n")
+	}
+}
+
+// Req: L-05
+func TestAdoptShowsPatchesBeforeItAsks(t *testing.T) {
+	t.Parallel()
+	s := adoptionSession(t, nil)
+	s.Input = "n\n"
+	s.Run(t, adoptArgs()...)
+	assert.Contains(t, s.ErrOut, "nothing was adopted")
+	assert.Empty(t, s.Stores())
+	plugintest.WantContains(t, s.Out,
+		"node-1   192.0.2.31   controlplane",
+		"Patch for all machines:\n  cluster:\n    network:\n      cni:\n        name: none\n",
+		"Patch for all machines, in Secret site-a-factory-patch-all (values not shown):\n  machine.env.TOKEN\n",
+		"Patch for the role controlplane:\n  apiVersion: v1alpha1\n  kind: Layer2VIPConfig\n",
+		"Note: node-2 (192.0.2.32): patches pin machine.kubelet.image",
+	)
+
+	s.Input = "y\n"
+	s.Run(t, adoptArgs()...).WantOK(t)
+	assert.Len(t, s.Stores(), adoptionWrites)
+	expectAdopted(t, s)
+	expectNoSecrets(t, s)
+}
+
+// Req: L-05
+func TestAdoptDryRunRevealsAndStoresNothing(t *testing.T) {
+	t.Parallel()
+	for want, args := range map[string][]string{"would be adopted": {"--dry-run"}, "kind: TalosMachine": {"--dry-run", "-o", "yaml"}} {
+		s := adoptionSession(t, nil).Run(t, adoptArgs(args...)...).WantOK(t)
+		assert.Contains(t, s.Out, want)
+		assert.Empty(t, s.Stores())
+		expectNoSecrets(t, s)
+		for _, write := range s.Writes() {
+			if secret, ok := write.(clienttesting.CreateAction).GetObject().(*corev1.Secret); ok {
+				assert.Empty(t, secret.Data)
+			}
+		}
+	}
+}
+
+// Req: L-05
+func TestAdoptContinuesAfterFailureOfEachWrite(t *testing.T) {
+	for failing := range adoptionWrites {
+		for _, arrives := range []bool{false, true} {
+			t.Run(fmt.Sprint(failing, arrives), func(t *testing.T) {
+				t.Parallel()
+				s := newSession()
+				writes := 0
+				for fake, tracker := range map[*clienttesting.Fake]clienttesting.ObjectTracker{
+					&s.Client.Fake: s.Client.Tracker(), &s.Core.Fake: s.Core.Tracker(),
+				} {
+					fake.PrependReactor("create", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+						writes++
+						if writes != failing+1 {
+							return false, nil, nil
+						}
+						if arrives {
+							_, _, err := clienttesting.ObjectReaction(tracker)(action)
+							require.NoError(t, err)
+						}
+						return true, nil, errors.New("connection reset")
+					})
+				}
+				s.WithRunningCluster(t).Run(t, adoptArgs("--yes")...)
+				require.Contains(t, s.ErrOut, "run the command again")
+				expectAdopted(t, s.Run(t, adoptArgs("--yes")...).WantOK(t))
+				want := adoptionWrites + 1
+				if arrives {
+					want = adoptionWrites
+				}
+				assert.Equal(t, want, writes)
+			})
+		}
+	}
+}
+
+// Req: L-05
+func TestAdoptChecksAllRightsBeforeItWrites(t *testing.T) {
+	for _, missing := range []string{
+		"get on secrets", "create on secrets", "get on talosclusters", "create on talosclusters", "get on talosmachines",
+		"create on talosmachines", "approve on talosmachines/approval", "update on talosmachines/endpoint",
+	} {
+		t.Run(missing, func(t *testing.T) {
+			t.Parallel()
+			s := adoptionSession(t, nil)
+			s.Denied = func(r authorizationv1.ResourceAttributes) bool {
+				name := r.Verb + " on " + r.Resource
+				return name == missing && r.Subresource == "" || name+"/"+r.Subresource == missing
+			}
+			s.Run(t, adoptArgs("--yes")...).WantRefused(t, "you lack rights: "+missing+" in namespace", "Nothing was written")
+		})
+	}
+}
+
+// Req: L-05
+func TestAdoptKeepsObjectsThatAgree(t *testing.T) {
+	t.Parallel()
+	s := adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
+		secrets := plan.Secrets[0]
+		secrets.Data[bundle.Key] = append(secrets.Data[bundle.Key], "# from talosctl gen secrets\n"...)
+		plan.Cluster.Spec.Discovery.Cidrs = []string{"192.0.2.0/24"}
+		pending := plan.Machines[0]
+		pending.Spec = v1alpha1.TalosMachineSpec{ClusterRef: pending.Spec.ClusterRef, Identity: pending.Spec.Identity}
+		return []runtime.Object{secrets, plan.Cluster, pending}
+	})
+	// The cluster declares the addresses.
+	s.Denied = func(r authorizationv1.ResourceAttributes) bool { return r.Subresource == "endpoint" }
+	expectAdopted(t, s.Run(t, adoptArgs("--yes")...).WantOK(t))
+	assert.Len(t, s.Stores(), adoptionWrites-2)
+}
+
+// Req: L-05
+func TestAdoptReplacesNothing(t *testing.T) {
+	for want, edit := range map[string]func(adoption.Plan){
+		"other content":           func(p adoption.Plan) { p.Secrets[0].Data[bundle.Key] = plugintest.BundleForTests(t) },
+		"for another cluster":     func(p adoption.Plan) { p.Secrets[0].Labels[bundle.ClusterLabel] = "site.a-factory" },
+		"exists with another":     func(p adoption.Plan) { p.Cluster.Spec.ConfigPatches = nil },
+		"is paused":               func(p adoption.Plan) { p.Cluster.Spec.Paused = true },
+		"belongs to TalosCluster": func(p adoption.Plan) { p.Machines[1].Spec.ClusterRef.Name = "plant" },
+		"another serial number":   func(p adoption.Plan) { p.Machines[1].Spec.Identity.Serial = "OTHER" },
+		"is rejected":             func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
+		"approved with another":   func(p adoption.Plan) { p.Machines[1].Spec.AcceptedFingerprint = "" },
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
+				edit(plan)
+				return []runtime.Object{plan.Secrets[0], plan.Cluster, plan.Machines[1]}
+			}).Run(t, adoptArgs("--yes")...).WantRefused(t, want, "Nothing was")
+		})
+	}
+}
+
+// Req: L-05
+func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
+	configured := metav1.Condition{Type: v1alpha1.ConditionConfigured, Status: metav1.ConditionTrue}
+	for want, tc := range map[string]struct {
+		conditions []metav1.Condition
+		code       int
+	}{
+		"maintenance mode": {[]metav1.Condition{{Type: v1alpha1.ConditionFingerprintMismatch, Status: "True"}}, terminal.ExitFailed},
+		"changed":          {[]metav1.Condition{configured, {Type: "Drifted", Status: "True", Message: "changed"}}, terminal.ExitFailed},
+		"no answer":        {[]metav1.Condition{{Type: configured.Type, Status: "False", Message: "no answer"}}, terminal.ExitUnfinished},
+		"has not read":     {[]metav1.Condition{configured}, terminal.ExitUnfinished},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			s := adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
+				plan.Machines[1].Status.Conditions = tc.conditions
+				return []runtime.Object{plan.Machines[1]}
+			}).Run(t, adoptArgs("--yes", "--timeout", "2s")...)
+			assert.Equal(t, tc.code, s.Code)
+			plugintest.WantContains(t, s.ErrOut, "is not adopted", want)
+		})
+	}
+}

@@ -1,0 +1,100 @@
+package adoptiontest
+
+import (
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Secret is part of each value in the patches that must stay secret.
+const Secret = "s3cr3t"
+
+// patch is a patch as users write it for talosctl. NUMBER stands for the number of the machine.
+type patch struct {
+	// since and until are the minor versions of the contracts that it suits. 0 is no limit.
+	since, until int
+	controlPlane bool
+	// everywhere is true if all machines of a cluster must agree on it.
+	everywhere bool
+	text       string
+}
+
+// RandomPatches chooses patches for a cluster with the contract v1.minor. The result returns those of one machine.
+func RandomPatches(random *rand.Rand, minor int) func(number int, controlPlane bool) []string {
+	chosen := slices.DeleteFunc(patches(), func(p patch) bool {
+		return minor < p.since || p.until != 0 && minor > p.until || random.IntN(2) == 0
+	})
+	random.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
+	// One machine may lack a patch.
+	lacking := make([]int, len(chosen))
+	for i := range lacking {
+		lacking[i] = random.IntN(12)
+	}
+	return func(number int, controlPlane bool) []string {
+		var texts []string
+		for i, p := range chosen {
+			if (controlPlane || !p.controlPlane) && (p.everywhere || lacking[i] != number) {
+				texts = append(texts, strings.ReplaceAll(p.text, "NUMBER", strconv.Itoa(number)))
+			}
+		}
+		return texts
+	}
+}
+
+func patches() []patch {
+	const document = "apiVersion: v1alpha1\nkind: "
+	return []patch{
+		{everywhere: true, text: `cluster: {network: {cni: {name: none}, podSubnets: [10.200.0.0/16], dnsDomain: plant.local}}`},
+		{everywhere: true, text: `cluster: {network: {serviceSubnets: [10.96.0.0/12, "fd00:96::/112"]}}`},
+		{text: `cluster: {discovery: {registries: {kubernetes: {disabled: false}}}}`},
+		{text: `machine: {certSANs: [talos.example, 192.0.2.5]}`},
+		{text: `machine: {sysctls: {vm.nr_hugepages: "1024"}, kernel: {modules: [{name: can}]}}`},
+		{text: `machine: {env: {https_proxy: "http://user:s3cr3t@proxy.example:3128"}}`},
+		{text: `machine: {files: [{path: /var/etc/plc.conf, op: create, permissions: 0o600, content: "  a\n\tb s3cr3t \n"}]}`},
+		{text: `machine: {kubelet: {extraArgs: {node-status-update-frequency: 4s}, nodeIP: {validSubnets: [192.0.2.0/24]}}}`},
+		{text: `machine: {kubelet: {extraConfig: {maxPods: 250, featureGates: {UserNamespacesSupport: true}}}}`},
+		{text: `machine: {kubelet: {defaultRuntimeSeccompProfileEnabled: false}}`},
+		{text: `machine: {nodeLabels: {topology.kubernetes.io/zone: hall-NUMBER, spare: "", critical: "true"}}`},
+		{text: `machine: {nodeLabels: {node-role.kubernetes.io/worker: ""}}`},
+		{text: `machine: {nodeTaints: {plant.example/line: "mixing:NoSchedule"}}`},
+		{text: `machine: {install: {diskSelector: {size: ">= 50GB"}}}`},
+		{text: `machine: {install: {wipe: true}}`},
+		{text: `machine: {install: {image: "registry.example/installer-NUMBER:v1.12.9"}}`},
+		{text: `machine: {features: {kubePrism: {$patch: delete}}}`},
+		{text: `machine: {features: {diskQuotaSupport: false}}`},
+		{text: `machine: {systemDiskEncryption: {ephemeral: {provider: luks2, keys: [{slot: 0, static: {passphrase: s3cr3t-NUMBER}}]}}}`},
+
+		{controlPlane: true, text: `cluster: {allowSchedulingOnControlPlanes: true, proxy: {disabled: true}}`},
+		{controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], extraArgs: {election-timeout: "5000"}}}`},
+		{controlPlane: true, text: `cluster: {apiServer: {certSANs: [api.example], extraArgs: {oidc-client-id: s3cr3t}}}`},
+		{controlPlane: true, text: `cluster: {apiServer: {auditPolicy: {apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}}}`},
+		{controlPlane: true, text: `cluster: {apiServer: {admissionControl: [{name: PodSecurity, ` +
+			`configuration: {defaults: {enforce: privileged}, exemptions: {namespaces: [plant]}}}]}}`},
+		{controlPlane: true, text: `cluster: {scheduler: {image: "registry.example/kube-scheduler:v1.33.1"}}`},
+		{controlPlane: true, text: `cluster: {inlineManifests: [{name: git, contents: "kind: Secret\nstringData:\n  a: s3cr3t\n---\n"}]}`},
+		{controlPlane: true, text: `machine: {features: {kubernetesTalosAPIAccess: ` +
+			`{enabled: true, allowedRoles: [os:reader], allowedKubernetesNamespaces: [backup]}}}`},
+		{controlPlane: true, since: 8, text: `machine: {nodeLabels: {node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}}`},
+
+		{until: 11, text: `machine: {network: {hostname: node-NUMBER, nameservers: [192.0.2.53]}, time: {servers: [ntp.example]}}`},
+		{until: 11, controlPlane: true, text: `machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 192.0.2.5}}]}}`},
+		{until: 11, text: `machine: {network: {interfaces: [{interface: bond0, addresses: [198.51.100.NUMBER/24], ` +
+			`bond: {mode: 802.3ad, interfaces: [eth1, eth2]}, vlans: [{vlanId: 7, dhcp: true}]}]}}`},
+		{until: 11, text: `machine: {registries: {mirrors: {docker.io: {endpoints: ["https://registry.example"]}}, ` +
+			`config: {registry.example: {auth: {username: plant, password: s3cr3t}}}}}`},
+
+		{since: 12, text: document + "HostnameConfig\nauto: \"off\"\nhostname: node-NUMBER"},
+		{since: 12, controlPlane: true, text: document + "Layer2VIPConfig\nname: 192.0.2.5\nlink: eth0"},
+		{since: 12, text: document + "BondConfig\nname: bond0\nlinks: [eth1, eth2]\nbondMode: active-backup\n" +
+			"addresses: [{address: 198.51.100.NUMBER/24}]"},
+		{since: 12, text: document + "LinkConfig\nname: eth3\nmtu: 9000"},
+		{since: 12, text: document + "LinkConfig\nname: eth4\naddresses: [{address: 203.0.113.NUMBER/24}]"},
+		{since: 12, text: document + "LinkAliasConfig\nname: plc\nselector: {match: 'mac(link.permanent_addr) == \"c4:00:ad:00:00:0NUMBER\"'}"},
+		{since: 12, text: document + "RegistryMirrorConfig\nname: docker.io\nendpoints: [{url: \"https://registry.example\"}]"},
+		{since: 12, text: document + "RegistryAuthConfig\nname: registry.example\nusername: plant\npassword: s3cr3t"},
+		{since: 10, text: document + "UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, maxSize: 10GiB}"},
+		{text: document + "NetworkRuleConfig\nname: kubelet\nportSelector: {ports: [10250], protocol: tcp}\ningress: [{subnet: 192.0.2.0/24}]"},
+		{text: document + "ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=s3cr3t-NUMBER]"},
+	}
+}

@@ -1,0 +1,52 @@
+package adoption
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+var (
+	// ownField matches changes that would be wrong for a new machine, or would overwrite the values of its approval.
+	ownField = regexp.MustCompile(`^(HostnameConfig|machine\.network(\.hostname)?|machine\.install\.disk|machine\.nodeTaints.*)$`)
+	// addressField matches the paths of static addresses.
+	addressField = regexp.MustCompile(`\.(addresses\[\]|cidr$)`)
+	macAddress   = regexp.MustCompile(`(?i)([0-9a-f]{2}:){5}[0-9a-f]{2}`)
+	// versionedImage matches the images that follow spec.kubernetesVersion or spec.installImage.
+	versionedImage = regexp.MustCompile(`^(machine\.(kubelet|install)|cluster\.(apiServer|controllerManager|scheduler|proxy))\.image$`)
+	// generalField matches the changes that the first worker of a cluster needs too.
+	generalField = regexp.MustCompile(`^(cluster\.(network|discovery|clusterName)|machine\.(registries|time|install)|` +
+		`machine\.features\.(hostDNS|kubePrism)|(Registry\w+|TimeSync|Resolver|TrustedRoots)Config)($|\.)`)
+)
+
+// scope is the group of machines that get a patch: all, those of a role, or one.
+type scope struct {
+	role    v1alpha1.MachineRole
+	machine *v1alpha1.TalosMachine
+}
+
+// scopeOf returns the largest group of machines that can share a change of one member.
+func scopeOf(c change, of *member, all []*member, kubernetesVersion string) scope {
+	own := scope{machine: of.object}
+	role := of.object.Spec.Role
+	sameRole := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m.object.Spec.Role != role })
+	lacks := func(m *member) bool {
+		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
+	}
+	has := func(match func(setting.Setting) bool) bool { return slices.ContainsFunc(c.settings, match) }
+	switch {
+	case slices.ContainsFunc(sameRole, lacks),
+		ownField.MatchString(c.name()),
+		has(func(s setting.Setting) bool { return addressField.MatchString(s.Path) }),
+		len(sameRole) == 1 && has(func(s setting.Setting) bool { return macAddress.MatchString(s.Value) }),
+		// New machines must get the versions of the cluster.
+		versionedImage.MatchString(c.name()) && render.ImageVersion(c.settings[0].Value) != kubernetesVersion:
+		return own
+	case slices.ContainsFunc(all, lacks), len(sameRole) == len(all) && !generalField.MatchString(c.name()):
+		return scope{role: role}
+	}
+	return scope{}
+}

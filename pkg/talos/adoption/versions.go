@@ -1,0 +1,114 @@
+package adoption
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// chooseVersions sets the versions and the installer image of the cluster.
+func (p *planner) chooseVersions() error {
+	var talosVersions, kubernetesVersions, installers []string
+	for _, m := range p.members {
+		summary := render.Summarize(m.running)
+		talosVersions = append(talosVersions, m.TalosVersion)
+		installers = append(installers, summary.InstallImage)
+		if m.object.Spec.Role == v1alpha1.RoleControlPlane {
+			kubernetesVersions = append(kubernetesVersions, summary.KubernetesVersion)
+		}
+	}
+	spec := &p.cluster.Spec
+	// With a newer version, the server would begin an upgrade.
+	spec.KubernetesVersion = oldest(kubernetesVersions)
+	if spec.KubernetesVersion == "" {
+		return refuse("Add the version to cluster.apiServer.image as a tag, such as :v1.36.2.", "the Kubernetes version is unknown")
+	}
+	talosVersion := oldest(talosVersions)
+	if talosVersion == "" {
+		return refuse("Wait until the machines have started.", "no machine reports its Talos version")
+	}
+
+	// talosctl upgrade does not change the installer in the configuration, so it can be too old for this Kubernetes.
+	spec.InstallImage = mostCommon(installers)
+	switch tag := render.ImageVersion(spec.InstallImage); {
+	case spec.InstallImage == "":
+		spec.InstallImage = render.DefaultInstaller(talosVersion)
+	case tag != "" && render.ValidateVersions("v1.0", spec.InstallImage, spec.KubernetesVersion) != nil:
+		withoutDigest, _, _ := strings.Cut(spec.InstallImage, "@")
+		spec.InstallImage = withoutDigest[:strings.LastIndex(withoutDigest, ":")+1] + talosVersion
+	}
+	return p.chooseContract(version.MustParseSemantic(talosVersion))
+}
+
+// chooseContract sets the version contract that needs the smallest patches. Of equal ones it takes the newest that all machines know.
+func (p *planner) chooseContract(talosVersion *version.Version) error {
+	// Machines of one role have nearly the same configuration.
+	samples := slices.CompactFunc(slices.Clone(p.members), func(a, b *member) bool { return a.object.Spec.Role == b.object.Spec.Role })
+	var (
+		best     string
+		smallest int
+		firstErr error
+	)
+	const newestTried = 99
+	for minor := int(min(talosVersion.Minor(), newestTried)); minor >= 0; minor-- {
+		contract := fmt.Sprintf("v1.%d", minor)
+		if render.ValidateContract(contract) != nil {
+			continue
+		}
+		p.cluster.Spec.TalosVersion = contract
+		size, err := p.patchSize(samples)
+		firstErr = cmp.Or(firstErr, err)
+		if err == nil && (best == "" || size < smallest) {
+			best = contract
+			smallest = size
+		}
+	}
+	if best == "" {
+		return firstErr
+	}
+	p.cluster.Spec.TalosVersion = best
+	return nil
+}
+
+func (p *planner) patchSize(members []*member) (int, error) {
+	size := 0
+	for _, m := range members {
+		changes, err := p.changesOf(m)
+		if err != nil {
+			return 0, err
+		}
+		for _, c := range changes {
+			size += len(c.text)
+		}
+	}
+	return size, nil
+}
+
+// oldest returns the lowest of the texts that are versions, or "".
+func oldest(texts []string) string {
+	var lowest *version.Version
+	for _, text := range texts {
+		if parsed, err := version.ParseSemantic(text); err == nil && (lowest == nil || parsed.LessThan(lowest)) {
+			lowest = parsed
+		}
+	}
+	if lowest == nil {
+		return ""
+	}
+	return "v" + lowest.String()
+}
+
+// mostCommon returns the first of the most frequent texts.
+func mostCommon(texts []string) string {
+	count := map[string]int{}
+	for _, text := range texts {
+		count[text]++
+	}
+	return slices.MaxFunc(texts, func(a, b string) int { return cmp.Compare(count[a], count[b]) })
+}

@@ -1,0 +1,142 @@
+//go:build extended
+
+package chain
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/interop/talosctl"
+	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+)
+
+// handmade is a cluster that a user makes with talosctl. It has two control planes and a worker.
+type handmade struct {
+	cell
+	folder, talosctl string
+	nodes            []*talosnode.Node
+}
+
+// run runs a command line in the cluster's folder and namespace. It answers questions with --yes.
+func (h handmade) run(t *testing.T, line string) string {
+	t.Helper()
+	line = strings.Replace(line, "talosctl ", "TALOSCONFIG=talosconfig "+h.talosctl+" ", 1)
+	line = strings.Replace(line, " adopt ", " adopt --yes ", 1)
+	return shell(t, fmt.Sprintf(`cd %s; kubectl() { command kubectl "$@" -n %s; }; %s`, h.folder, h.namespace, line))
+}
+
+// newHandmade installs and bootstraps machines at 127.0.third.1 to 3. Their configurations have the contract v1.minor.
+func newHandmade(t *testing.T, third, minor int) handmade {
+	h := handmade{folder: t.TempDir(), talosctl: talosctl.Path(t)}
+	h.namespace = env.Namespace(t)
+	h.clusters = env.Admin(t).TalosV1alpha1().TalosClusters(h.namespace)
+	h.machines = env.Admin(t).TalosV1alpha1().TalosMachines(h.namespace)
+	require.NoError(t, os.WriteFile(filepath.Join(h.folder, "secrets.yaml"), secretsBundle(), 0o600))
+	generated := adoptiontest.RandomPatches(rand.New(rand.NewPCG(uint64(third), 0)), minor)
+	trustd := &talosnode.Trustd{}
+	for number := 1; number <= 3; number++ {
+		node, err := talosnode.Start(talosnode.Options{
+			Name: fmt.Sprint(number), Address: fmt.Sprintf("127.0.%d.%d:50000", third, number), TalosVersion: "v1.12.9",
+			Hardware: uniqueHardware(third<<8 + number), Trustd: trustd,
+		})
+		require.NoError(t, err)
+		t.Cleanup(node.Close)
+		h.nodes = append(h.nodes, node)
+
+		role := "worker"
+		patches := append(generated(number, number < 3), `cluster: {network: {cni: {name: none}, podSubnets: [10.200.0.0/16]}}`)
+		if number < 3 {
+			role = "controlplane"
+			patches = append(patches, `machine: {network: {interfaces: [{interface: eth5, dhcp: true, vip: {ip: 192.0.2.6}}]}}`)
+		}
+		line := fmt.Sprintf("talosctl gen config plant https://192.0.2.6:6443 --force --with-secrets secrets.yaml --talos-version v1.%d "+
+			"--install-disk %s --install-image ghcr.io/siderolabs/installer:v1.12.9 --output-types talosconfig,%s", minor, talosDisk, role)
+		for i, patch := range patches {
+			require.NoError(t, os.WriteFile(filepath.Join(h.folder, fmt.Sprint(i)), []byte(patch), 0o600))
+			line += fmt.Sprintf(" --config-patch @%d", i)
+		}
+		h.run(t, line)
+		h.run(t, fmt.Sprintf("talosctl apply-config --insecure -f %s.yaml -n %s", role, host(node)))
+	}
+	for _, node := range h.nodes {
+		waitForStage(t, node, talosnode.StageRunning)
+	}
+	h.run(t, "talosctl config endpoint "+host(h.nodes[0]))
+	h.run(t, "talosctl bootstrap -n "+host(h.nodes[0]))
+	harness.Within(configureLimit).For(t, "two members of etcd", func() bool { return len(h.nodes[1].EtcdMembers()) == 2 })
+	return h
+}
+
+// Req: L-05
+func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/howto/adopt-a-cluster.md")
+	require.NoError(t, err)
+	commands := regexp.MustCompile(`(?m)^kubectl .*$`).FindAllString(string(page), -1)
+	for third, minor := range map[int]int{181: 12, 182: 9} {
+		t.Run(fmt.Sprint("v1.", minor), func(t *testing.T) {
+			t.Parallel()
+			h := newHandmade(t, third, minor)
+			labelled := h.nodes[1]
+			before, _, err := render.Normalise(labelled.Configuration())
+			require.NoError(t, err)
+
+			for _, command := range commands {
+				for _, node := range h.nodes {
+					require.Len(t, node.Configurations(), 1, "before %s", command)
+				}
+				output := h.run(t, strings.Replace(command, "8a1f6c52-3b1e-4d8f-9a60-0cc47ab01002", labelled.Hardware().UUID, 1))
+				t.Log(command, "\n", output)
+				assert.NotContains(t, output, adoptiontest.Secret)
+				assert.NotContains(t, output, "Warning")
+			}
+			harness.Within(2*time.Minute).For(t, "the label", func() bool { return strings.Contains(string(labelled.Configuration()), "line: mixing") })
+			after, _, err := render.Normalise(labelled.Configuration())
+			require.NoError(t, err)
+			changed, err := setting.ChangedPaths(before, after)
+			require.NoError(t, err)
+			assert.Equal(t, []string{"machine.nodeLabels.line"}, changed)
+			assert.Len(t, h.nodes[0].Configurations(), 1)
+			assert.Len(t, h.nodes[2].Configurations(), 1)
+			assert.NotContains(t, h.run(t, "kubectl get talosclusters,talosmachines,events -o yaml"), adoptiontest.Secret)
+
+			harness.WatchUntil(t, configureLimit, "factory", h.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+				return strings.TrimPrefix(condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped)+".", "True EtcdFound.")
+			})
+			assert.Equal(t, 1, h.nodes[0].Bootstraps()+h.nodes[1].Bootstraps())
+			h.expectWipedMachineWaits(t, h.nodes[2])
+		})
+	}
+}
+
+// expectWipedMachineWaits stores the planned object of a machine that was wiped after it was read.
+func (h handmade) expectWipedMachineWaits(t *testing.T, node *talosnode.Node) {
+	name := node.Hardware().UUID
+	planned, err := h.machines.Get(t.Context(), name, metav1.GetOptions{})
+	require.NoError(t, err)
+	h.run(t, "kubectl fieldplane unapprove machine --yes "+name)
+	h.run(t, "kubectl delete talosmachine "+name)
+	require.NoError(t, node.Wipe())
+	waitForStage(t, node, talosnode.StageMaintenance)
+
+	planned.ObjectMeta = metav1.ObjectMeta{Name: name}
+	_, err = h.machines.Create(t.Context(), planned, metav1.CreateOptions{})
+	require.NoError(t, err)
+	h.waitForConfigured(t, name, "False FingerprintMismatch")
+	assert.Len(t, node.Configurations(), 1)
+}

@@ -48,13 +48,12 @@ func (p *planner) chooseVersions() error {
 
 // chooseContract sets the version contract that needs the smallest patches. Of equal ones it takes the newest that all machines know.
 func (p *planner) chooseContract(talosVersion *version.Version) error {
-	// Machines of one role have nearly the same configuration.
-	samples := slices.CompactFunc(slices.Clone(p.members), func(a, b *member) bool { return a.object.Spec.Role == b.object.Spec.Role })
 	var (
 		best     string
 		smallest int
 		firstErr error
 	)
+	// The version comes from a machine, so it needs a limit.
 	const newestTried = 99
 	for minor := int(min(talosVersion.Minor(), newestTried)); minor >= 0; minor-- {
 		contract := fmt.Sprintf("v1.%d", minor)
@@ -62,7 +61,8 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 			continue
 		}
 		p.cluster.Spec.TalosVersion = contract
-		size, err := p.patchSize(samples)
+		// A control plane has all defaults that depend on the contract.
+		size, err := p.patchSize(p.members[0])
 		firstErr = cmp.Or(firstErr, err)
 		if err == nil && (best == "" || size < smallest) {
 			best = contract
@@ -76,18 +76,13 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 	return nil
 }
 
-func (p *planner) patchSize(members []*member) (int, error) {
+func (p *planner) patchSize(m *member) (int, error) {
+	changes, err := p.changesOf(m)
 	size := 0
-	for _, m := range members {
-		changes, err := p.changesOf(m)
-		if err != nil {
-			return 0, err
-		}
-		for _, c := range changes {
-			size += len(c.text)
-		}
+	for _, c := range changes {
+		size += len(c.text)
 	}
-	return size, nil
+	return size, err
 }
 
 // oldest returns the lowest of the texts that are versions, or "".

@@ -33,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/configuration"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -146,7 +147,11 @@ func New(settings Settings) (*Server, error) {
 	configurations := configuration.NewReader(server.Client.TalosV1alpha1(), server.bundles, settings.DialMachine)
 	catalogue := channels.NewReader(server.HostClient.CoreV1(), server.Client.PhysicalV1alpha1(), settings.Probes)
 	runtimes := tags.NewRuntimes(server.HostClient.CoreV1(), settings.Runtimes)
-	err = InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, catalogue, configurations, runtimes)
+	issuer := &access.Issuer{
+		Client: server.Client.TalosV1alpha1(), Bundles: server.bundles, Events: server.HostClient.CoreV1(), EventSource: EventSource,
+		Clock: settings.Clock,
+	}
+	err = InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, catalogue, configurations, runtimes, issuer)
 	if err != nil {
 		return nil, err
 	}

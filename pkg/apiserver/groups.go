@@ -28,10 +28,10 @@ import (
 type installKind func(object.Group) error
 
 // InstallGroups opens the stores and serves both API groups. catalogue provides the data of iomodules/channels,
-// configurations that of talosmachines/config, and runtimes that of units/tags.
+// configurations that of talosmachines/config, and runtimes that of units/tags. issuer signs the certificates of users.
 func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Scheme, codecs serializer.CodecFactory,
 	options generic.RESTOptionsGetter, clock clock.WithTicker, catalogue iomodule.Catalogue, configurations talosmachine.Configurations,
-	runtimes unit.Runtimes,
+	runtimes unit.Runtimes, issuer taloscluster.Issuer,
 ) error {
 	parameters := runtime.NewParameterCodec(scheme)
 	groups := []struct {
@@ -45,7 +45,7 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 			func(g object.Group) error { return unit.Install(g, unit.PlantOf(g), runtimes) },
 		}},
 		{talos.GroupName, talosv1alpha1.SchemeGroupVersion.Version, []installKind{
-			taloscluster.Install,
+			func(g object.Group) error { return taloscluster.Install(g, issuer) },
 			func(g object.Group) error { return talosmachine.Install(g, configurations) },
 		}},
 	}

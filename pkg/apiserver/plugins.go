@@ -9,6 +9,7 @@ import (
 	mutatingwebhook "k8s.io/apiserver/pkg/admission/plugin/webhook/mutating"
 	validatingwebhook "k8s.io/apiserver/pkg/admission/plugin/webhook/validating"
 
+	"github.com/fieldplane/fieldplane/pkg/admission/accesspermission"
 	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/discoveryranges"
 	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
@@ -43,6 +44,7 @@ func OwnAdmissionPlugins() []string {
 		iomodulerules.PluginName,
 		discoveryranges.PluginName,
 		scanpermission.PluginName,
+		accesspermission.PluginName,
 		machineapproval.PluginName,
 		machineendpoint.PluginName,
 		machineconfig.PluginName,
@@ -59,6 +61,7 @@ func RegisterAdmissionPlugins(plugins *admission.Plugins) {
 	iomodulerules.Register(plugins)
 	discoveryranges.Register(plugins)
 	scanpermission.Register(plugins)
+	accesspermission.Register(plugins)
 	machineapproval.Register(plugins)
 	machineendpoint.Register(plugins)
 	machineconfig.Register(plugins)

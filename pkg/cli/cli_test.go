@@ -59,9 +59,9 @@ func TestHelpShowsExamples(t *testing.T) {
 	}
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
 		"The commands are: abort, accept, add, approve, channels, client-certificate, "+
-			"config, console, discover, doctor, export, gen-secrets, hold, import, "+
+			"config, console, discover, doctor, export, gen-secrets, hold, import, kubeconfig, "+
 			"mode, pause, pending, profiles, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, "+
-			"stop, tags, trust, unapprove, uninstall, unreject, write. See")
+			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, write. See")
 }
 
 func TestHelpShowsEveryCommandInAGroup(t *testing.T) {

@@ -27,7 +27,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	texts := map[string]string{"help": root.Example}
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
-		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
+		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/access-clusters.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
 		require.NoError(t, err)
@@ -49,6 +49,8 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					switch arg {
 					case "secrets.yaml":
 						args[i] = plugintest.BundleFile(t, plugintest.BundleForTests(t))
+					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig":
+						args[i] = filepath.Join(t.TempDir(), arg)
 					case "meter.csv", "meter.xlsx":
 						args[i] = filepath.Join(t.TempDir(), arg)
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))

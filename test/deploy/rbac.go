@@ -30,7 +30,7 @@ func readSecrets() right {
 // include them, because users get these roles for other purposes.
 func neverAggregated() []right {
 	write := []string{"create", "update", "patch", "delete"}
-	all := append([]string{"get", "list", "watch", "approve", "override"}, write...)
+	all := append([]string{"get", "list", "watch", "approve", "override", "escalate"}, write...)
 	return []right{
 		{group: talosGroup, resource: "talosmachines", verbs: []string{"approve"}},
 		{group: talosGroup, resource: "talosmachines/approval", verbs: append([]string{"approve"}, write...)},
@@ -38,6 +38,8 @@ func neverAggregated() []right {
 		{group: talosGroup, resource: "talosmachines/config", verbs: all},
 		{group: talosGroup, resource: "talosmachines/reboot", verbs: all},
 		{group: talosGroup, resource: "talosclusters/discover", verbs: all},
+		{group: talosGroup, resource: "talosclusters/kubeconfig", verbs: all},
+		{group: talosGroup, resource: "talosclusters/talosconfig", verbs: all},
 		{group: physicalGroup, resource: "devicescans", verbs: []string{"scan"}},
 		{group: physicalGroup, resource: "units", verbs: []string{"override"}},
 		{group: physicalGroup, resource: "units/command", verbs: all},

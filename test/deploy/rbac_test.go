@@ -66,6 +66,9 @@ func TestRightsOfMachineRoles(t *testing.T) {
 			"talosmachines/reboot":   "create",
 			"talosmachines/config":   "get",
 		},
+		"fieldplane-kubeconfig":      {"talosclusters/kubeconfig": "create"},
+		"fieldplane-talosconfig":     {"talosclusters/talosconfig": "create"},
+		"fieldplane-access-escalate": {"talosclusters/kubeconfig": "escalate", "talosclusters/talosconfig": "escalate"},
 	} {
 		have := granted{}
 		for _, rule := range find[rbacv1.ClusterRole](t, objects, role).Rules {

@@ -46,7 +46,7 @@ func bindClusterRole(t testing.TB, namespace, user, clusterRole, verb, resource 
 	return env.As(t, user)
 }
 
-// Req: A-10, P-16a, P-16c, T-13, T-14, T-18a
+// Req: A-10, L-04, P-16a, P-16c, T-13, T-14, T-18a
 func TestShippedRolesGrantExpectedRights(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
@@ -60,6 +60,10 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"get", "talosmachines/config"},
 		{"create", "talosmachines/reboot"},
 		{"create", "talosclusters/discover"},
+		{"create", "talosclusters/kubeconfig"},
+		{"create", "talosclusters/talosconfig"},
+		{"escalate", "talosclusters/kubeconfig"},
+		{"escalate", "talosclusters/talosconfig"},
 		{"patch", "talosclusters/status"},
 		{"scan", "devicescans"},
 		{"create", "units"},
@@ -77,9 +81,12 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"fieldplane-approver": "list talosmachines, approve talosmachines/approval, update talosmachines/approval",
 		"fieldplane-talos-operator": "list talosmachines, get talosmachines/config, create talosmachines/reboot, " +
 			"create talosclusters/discover",
-		"fieldplane-unit-operator":  "create units/command, get units/tags, watch units/tags, update units/tags",
-		"fieldplane-unit-override":  "override units/command",
-		"fieldplane-device-scanner": "scan devicescans",
+		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",
+		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
+		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",
+		"fieldplane-unit-operator":   "create units/command, get units/tags, watch units/tags, update units/tags",
+		"fieldplane-unit-override":   "override units/command",
+		"fieldplane-device-scanner":  "scan devicescans",
 	} {
 		user := role + "." + namespace
 		first, resource, _ := strings.Cut(strings.Split(granted, ", ")[0], " ")

@@ -471,6 +471,8 @@ func TestDiscoveryListsVerbsAndSubresources(t *testing.T) {
 			want[k.resource+"/reboot"] = "[create]"
 		case "TalosCluster":
 			want[k.resource+"/discover"] = "[create]"
+			want[k.resource+"/kubeconfig"] = "[create]"
+			want[k.resource+"/talosconfig"] = "[create]"
 		case "IOModule":
 			want[k.resource+"/channels"] = "[get]"
 		case "Unit":

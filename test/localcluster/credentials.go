@@ -23,6 +23,11 @@ func (c *Cluster) AdminConfig() *rest.Config {
 	return rest.CopyConfig(c.admin)
 }
 
+// CAFiles returns the paths of the certificate and the key of the cluster's CA.
+func (c *Cluster) CAFiles() (certificate, key string) {
+	return c.pki.path("ca.crt"), c.pki.path("ca.key")
+}
+
 // UserConfig returns a client configuration with a client certificate for user and
 // groups, without client-side rate limiting.
 func (c *Cluster) UserConfig(user string, groups ...string) (*rest.Config, error) {

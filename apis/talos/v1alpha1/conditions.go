@@ -28,6 +28,8 @@ const (
 	ConditionDrifted = "Drifted"
 	// ConditionRebootRequired is True when a change takes effect only after a reboot that a user has to request.
 	ConditionRebootRequired = "RebootRequired"
+	// ConditionTaintsApplied is True when the Node of a worker has spec.nodeTaints. Only workers with taints have this condition.
+	ConditionTaintsApplied = "TaintsApplied"
 )
 
 // Condition types that a TalosMachine has, with status True, only while the problem exists.

@@ -51,6 +51,7 @@ const (
 	ReasonIdentityClaimed     = "IdentityClaimed"
 	ReasonSharesHardware      = "SharesHardware"
 	ReasonSeveralEtcdClusters = "SeveralEtcdClusters"
+	ReasonCertificateIssued   = "CertificateIssued"
 )
 
 // Reasons of Rendered and Configured of a TalosMachine.
@@ -116,6 +117,12 @@ const (
 	ReasonChangedOnTheMachine = "ChangedOnTheMachine"
 	ReasonUnreadable          = "Unreadable"
 	ReasonNotRequired         = "NotRequired"
+)
+
+// Reasons of TaintsApplied of a TalosMachine.
+const (
+	ReasonNodeNotFound  = "NodeNotFound"
+	ReasonTaintConflict = "TaintConflict"
 )
 
 // Reasons of BackInMaintenance, NodeAmbiguous and ApprovalLapsed of a TalosMachine.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 )
@@ -25,6 +26,10 @@ type Permission struct {
 	Name string
 	// Object is the name of the object that the request writes, if it is not Name.
 	Object string
+	// AllNamespaces requires the permission from a ClusterRoleBinding. A RoleBinding does not count.
+	AllNamespaces bool
+	// Cause, if set, is in the details of the refusal.
+	Cause metav1.CauseType
 	// To is the end of the sentence "… needs the verb … to …".
 	To string
 }
@@ -36,10 +41,16 @@ func Require(ctx context.Context, authz authorizer.UnconditionalAuthorizer, a ad
 	if p.Resource != "" {
 		resource.Resource = p.Resource
 	}
+	namespace := a.GetNamespace()
+	scope := fmt.Sprintf("in the namespace %q", namespace)
+	if p.AllNamespaces {
+		namespace = metav1.NamespaceAll
+		scope = "at the cluster scope"
+	}
 	decision, reason, err := authz.Authorize(ctx, authorizer.AttributesRecord{
 		User:            a.GetUserInfo(),
 		Verb:            p.Verb,
-		Namespace:       a.GetNamespace(),
+		Namespace:       namespace,
 		APIGroup:        resource.Group,
 		APIVersion:      a.GetResource().Version,
 		Resource:        resource.Resource,
@@ -60,11 +71,15 @@ func Require(ctx context.Context, authz authorizer.UnconditionalAuthorizer, a ad
 	if u := a.GetUserInfo(); u != nil {
 		userName = u.GetName()
 	}
-	refusal := fmt.Errorf("user %q needs the verb %q on resource %q in API group %q in the namespace %q to %s",
-		userName, p.Verb, checked, resource.Group, a.GetNamespace(), p.To)
+	refusal := fmt.Errorf("user %q needs the verb %q on resource %q in API group %q %s to %s",
+		userName, p.Verb, checked, resource.Group, scope, p.To)
 	if reason != "" {
 		refusal = fmt.Errorf("%w: %s", refusal, reason)
 	}
 	name := cmp.Or(p.Object, p.Name, a.GetName())
-	return apierrors.NewForbidden(a.GetResource().GroupResource(), name, refusal)
+	forbidden := apierrors.NewForbidden(a.GetResource().GroupResource(), name, refusal)
+	if p.Cause != "" {
+		forbidden.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: p.Cause}}
+	}
+	return forbidden
 }

@@ -62,5 +62,6 @@ func Commands(env connection.Environment) []*cobra.Command {
 		acceptAnyName(env, newApproveCommand(env)), acceptAnyName(env, newUnapproveCommand(env)),
 		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
 		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newRebootCommand(env)),
+		newKubeconfigCommand(env), newTalosconfigCommand(env),
 	}
 }

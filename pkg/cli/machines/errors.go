@@ -16,6 +16,8 @@ type permission struct {
 	verb, resource, subresource string
 	// role is a ClusterRole with this permission.
 	role string
+	// allNamespaces is true if only a ClusterRoleBinding grants the permission.
+	allNamespaces bool
 }
 
 func operatorRight(verb, resource, subresource string) permission {
@@ -113,8 +115,14 @@ func (a request) getArguments() string {
 }
 
 func (a request) explainRight() string {
-	return fmt.Sprintf("You need the verb %s on %s/%s, as in the ClusterRole %s. Ask for a RoleBinding in namespace %s, and check with: "+
-		"kubectl auth can-i %s %s.%s/%s --subresource=%s -n %s",
-		a.permission.verb, a.permission.resource, a.permission.subresource, a.permission.role, a.namespace,
-		a.permission.verb, a.permission.resource, v1alpha1.GroupName, a.machine+a.cluster, a.permission.subresource, a.namespace)
+	binding := "a RoleBinding in namespace " + a.namespace
+	scope := "-n " + a.namespace
+	if a.permission.allNamespaces {
+		binding = "a ClusterRoleBinding"
+		scope = "-A"
+	}
+	return fmt.Sprintf("You need the verb %s on %s/%s, as in the ClusterRole %s. Ask for %s, and check with: "+
+		"kubectl auth can-i %s %s.%s/%s --subresource=%s %s",
+		a.permission.verb, a.permission.resource, a.permission.subresource, a.permission.role, binding,
+		a.permission.verb, a.permission.resource, v1alpha1.GroupName, a.machine+a.cluster, a.permission.subresource, scope)
 }

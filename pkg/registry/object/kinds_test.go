@@ -80,7 +80,8 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 	t.Helper()
 	var all []kind
 	for _, install := range []func(object.Group) error{
-		controller.Install, controlmodule.Install, deviceprofile.Install, devicescan.Install, taloscluster.Install,
+		controller.Install, controlmodule.Install, deviceprofile.Install, devicescan.Install,
+		func(g object.Group) error { return taloscluster.Install(g, nil) },
 		func(g object.Group) error { return unit.Install(g, unit.Plant{}, nil) },
 		func(g object.Group) error { return iomodule.Install(g, nil) },
 		func(g object.Group) error { return talosmachine.Install(g, nil) },
@@ -95,7 +96,8 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			case *object.Subresource:
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
-			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *talosmachine.Reboot, *talosmachine.Config:
+			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *taloscluster.Access,
+				*talosmachine.Reboot, *talosmachine.Config:
 				// These do not write objects by PUT, PATCH or apply.
 			default:
 				t.Fatalf("%s is served by a %T, which no test covers", path, storage)

@@ -4,11 +4,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // Install adds the resource talosclusters and its subresources to a group.
-func Install(group object.Group) error {
+func Install(group object.Group, issuer Issuer) error {
 	err := object.Install(group, object.Kind{
 		Resource:   talos.Resource("talosclusters"),
 		Singular:   talos.Resource("taloscluster"),
@@ -23,6 +24,9 @@ func Install(group object.Group) error {
 	}
 	group.Served["talosclusters/discover"] = &Discover{
 		status: group.Served["talosclusters/status"].(*object.Subresource), clock: group.Clock,
+	}
+	for _, subresource := range []string{v1alpha1.SubresourceKubeconfig, v1alpha1.SubresourceTalosconfig} {
+		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer}
 	}
 	return nil
 }

@@ -1,7 +1,7 @@
 # Generated from artifacts/deploy/base/rbac-users.yaml by make codegen.
 # Roles for users. The first two are part of the cluster's own roles view, edit and admin. Rights that start machines, move equipment or
-# reach undeclared devices (approve, override, command, endpoint, discover, reboot, config, scan) are not: bind them by name to the users
-# who are responsible.
+# reach undeclared devices or other clusters (approve, override, command, endpoint, discover, reboot, config, scan, kubeconfig, talosconfig,
+# escalate) are not: bind them by name to the users who are responsible.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -95,6 +95,47 @@ rules:
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosmachines/config]
   verbs: [get]
+---
+# For users of the clusters of a namespace. They get a kubeconfig in their own name. RBAC in that cluster decides what it allows.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-kubeconfig
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters/kubeconfig]
+  verbs: [create]
+---
+# For users who examine machines with talosctl, with the role os:reader. They read the logs of all pods, and the token with which Nodes
+# join. It has an effect only in a ClusterRoleBinding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-talosconfig
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters/talosconfig]
+  verbs: [create]
+---
+# For administrators of all TalosClusters. They get any group and any Talos role, such as system:masters and os:admin. Bind it beside one of
+# the two roles above. It has an effect only in a ClusterRoleBinding.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-access-escalate
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters/kubeconfig, talosclusters/talosconfig]
+  verbs: [escalate]
 ---
 # For users who operate Units. They send commands, see tags and write values. They cannot ignore the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1

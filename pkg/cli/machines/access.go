@@ -1,0 +1,213 @@
+package machines
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/access"
+)
+
+const kubeconfigLong = `Get a short-lived kubeconfig for the Kubernetes API of a TalosCluster. Its certificate has your user name, and
+cannot be revoked. The private key is created on this computer.
+
+Without --group it has no rights until a RoleBinding in that cluster names you. --group needs the verb escalate.`
+
+const kubeconfigExample = `  # Write a kubeconfig for one hour into a new file
+  kubectl fieldplane kubeconfig plant --file plant.kubeconfig
+
+  # Print a kubeconfig for the first administrator of a new cluster
+  kubectl fieldplane kubeconfig plant --group system:masters --ttl 10m`
+
+const talosconfigLong = `Get a short-lived talosconfig for the machines of a TalosCluster. Its certificate has your user name, and
+cannot be revoked. The private key is created on this computer.
+
+It has the role os:reader. Other roles need the verb escalate. With os:admin you can read the keys of the cluster.`
+
+const talosconfigExample = `  # Write a talosconfig for one hour into a new file
+  kubectl fieldplane talosconfig plant --file plant.talosconfig
+
+  # Print a talosconfig that can restart services
+  kubectl fieldplane talosconfig plant --role os:operator --ttl 10m`
+
+const (
+	minTTL = v1alpha1.MinAccessSeconds * time.Second
+	maxTTL = v1alpha1.MaxAccessSeconds * time.Second
+)
+
+// accessCommand is one run of the command kubeconfig or talosconfig.
+type accessCommand struct {
+	connection.Environment
+	connection.Target
+
+	// subresource is also the name of the command.
+	subresource string
+	cluster     string
+	file        string
+	ttl         time.Duration
+	groups      []string
+}
+
+func newKubeconfigCommand(env connection.Environment) *cobra.Command {
+	command := &accessCommand{Environment: env, subresource: v1alpha1.SubresourceKubeconfig}
+	cmd := command.build("Get a short-lived kubeconfig for a cluster", kubeconfigLong, kubeconfigExample)
+	cmd.Flags().StringArrayVar(&command.groups, "group", nil, "Group in that cluster, such as system:masters; may be repeated")
+	connection.CompleteFlag(cmd, "group", "system:masters")
+	return cmd
+}
+
+func newTalosconfigCommand(env connection.Environment) *cobra.Command {
+	command := &accessCommand{Environment: env, subresource: v1alpha1.SubresourceTalosconfig}
+	cmd := command.build("Get a short-lived talosconfig for a cluster", talosconfigLong, talosconfigExample)
+	cmd.Flags().StringArrayVar(&command.groups, "role", nil, "Role in Talos instead of os:reader, such as os:operator; may be repeated")
+	connection.CompleteFlag(cmd, "role", "os:reader", "os:operator", "os:etcd:backup", "os:admin")
+	return cmd
+}
+
+func (a *accessCommand) build(short, long, example string) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:                   a.subresource + " CLUSTER",
+		Short:                 short,
+		Long:                  long,
+		Example:               example,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeClusters(a.Environment),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if a.cluster, err = parseCluster(a.subresource, args); err != nil {
+				return err
+			}
+			if a.ttl < minTTL || a.ttl > maxTTL {
+				return terminal.NewError(fmt.Sprintf("--ttl %s is not between 1m and 8h", a.ttl),
+					"Use a shorter or longer time, and run the command again when it has ended.")
+			}
+			if a.Target, err = a.Connect(); err != nil {
+				return err
+			}
+			return a.run(cmd.Context())
+		},
+	}
+	set := cmd.Flags()
+	set.SortFlags = false
+	set.StringVar(&a.file, "file", "", "Write into this new file, which only you can read. The default is standard output")
+	set.DurationVar(&a.ttl, "ttl", v1alpha1.DefaultAccessSeconds*time.Second, "Lifetime of the certificate, from 1m to 8h")
+	connection.CompleteFlag(cmd, "ttl", "10m", "1h", "8h")
+	return cmd
+}
+
+func (a *accessCommand) run(ctx context.Context) (err error) {
+	out := a.Out
+	if a.file != "" {
+		// Create the file first, so that no certificate is issued in vain.
+		file, openErr := os.OpenFile(a.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if openErr != nil {
+			return terminal.NewError("cannot create --file: "+terminal.Clean(openErr.Error()),
+				"The command never replaces a file. Remove it, or choose another path.")
+		}
+		defer func() {
+			if closeErr := file.Close(); err == nil {
+				err = closeErr
+			}
+			if err != nil {
+				_ = os.Remove(a.file) // the first error is the one to report
+			}
+		}()
+		out = file
+	}
+
+	key, err := access.NewKey()
+	if err != nil {
+		return err
+	}
+	status, err := a.request(ctx, key)
+	if err != nil {
+		return err
+	}
+	credentials := access.Credentials{CA: []byte(status.CertificateAuthority), Certificate: []byte(status.Certificate), Key: key.PrivatePEM}
+	pair, err := tls.X509KeyPair(credentials.Certificate, credentials.Key)
+	if err != nil {
+		return terminal.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
+	}
+	text, err := a.render(credentials, pair.Leaf.Subject.CommonName, status.Endpoints)
+	if err != nil {
+		return err
+	}
+	if _, err := out.Write(text); err != nil {
+		return fmt.Errorf("cannot write the %s: %w", a.subresource, err)
+	}
+	a.report(pair.Leaf, status.Endpoints)
+	return nil
+}
+
+func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.AccessRequestStatus, error) {
+	clusters := a.Client.TalosV1alpha1().TalosClusters(a.Namespace)
+	send := clusters.RequestKubeconfig
+	if a.subresource == v1alpha1.SubresourceTalosconfig {
+		send = clusters.RequestTalosconfig
+	}
+	seconds := int32(a.ttl.Seconds())
+	spec := v1alpha1.AccessRequestSpec{PublicKey: string(key.PublicPEM), ExpirationSeconds: &seconds, Groups: a.groups}
+	response, err := send(ctx, a.cluster, &v1alpha1.AccessRequest{Spec: spec}, metav1.CreateOptions{})
+	if err != nil {
+		return nil, a.explain(err)
+	}
+	return &response.Status, nil
+}
+
+func (a *accessCommand) explain(err error) error {
+	if apierrors.HasStatusCause(err, v1alpha1.CauseUserRefused) {
+		return terminal.NewError("the server refuses: "+terminal.Clean(err.Error()), "Check your user name: kubectl auth whoami")
+	}
+	right := permission{
+		verb: "create", resource: "talosclusters", subresource: a.subresource, role: "fieldplane-" + a.subresource,
+		allNamespaces: a.subresource == v1alpha1.SubresourceTalosconfig,
+	}
+	if apierrors.HasStatusCause(err, v1alpha1.CauseEscalationRefused) {
+		right.verb = "escalate"
+		right.role = "fieldplane-access-escalate"
+		right.allNamespaces = true
+	}
+	return request{operation: "get a " + a.subresource, namespace: a.Namespace, cluster: a.cluster, permission: right}.explain(err)
+}
+
+func (a *accessCommand) render(credentials access.Credentials, user string, endpoints []string) ([]byte, error) {
+	if a.subresource == v1alpha1.SubresourceTalosconfig {
+		return credentials.Talosconfig(a.cluster, endpoints)
+	}
+	if len(endpoints) == 0 {
+		return nil, terminal.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
+	}
+	return credentials.Kubeconfig(a.cluster, user, endpoints[0])
+}
+
+// report shows for whom the certificate is, until when, and what it allows.
+func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string) {
+	user := terminal.Clean(certificate.Subject.CommonName)
+	groups := terminal.Clean(strings.Join(certificate.Subject.Organization, ", "))
+	owner := user
+	if groups != "" {
+		owner += " (" + groups + ")"
+	}
+	fmt.Fprintf(a.ErrOut, "This %s is for %s until %s. It cannot be revoked.\n",
+		a.subresource, owner, certificate.NotAfter.UTC().Format(time.RFC3339))
+	switch forTalos := a.subresource == v1alpha1.SubresourceTalosconfig; {
+	case forTalos && len(endpoints) == 0:
+		fmt.Fprintln(a.ErrOut, "The cluster has no configured control plane. Give talosctl an address with --endpoints and --nodes.")
+	case forTalos:
+		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", terminal.Clean(endpoints[0]))
+	case groups == "":
+		fmt.Fprintf(a.ErrOut, "It has no rights until a RoleBinding or ClusterRoleBinding in that cluster names the user %s.\n", user)
+		fmt.Fprintln(a.ErrOut, "The first administrator creates it with a kubeconfig from --group system:masters.")
+	}
+}

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
 )
 
 // Controller runs until its context ends. Run returns after all goroutines that it started have stopped.
@@ -61,6 +62,7 @@ func list() []entry {
 		{machinestate.Name, Optional, newMachineState},
 		{networkprobe.Name, Supervisor, newNetworkProbe},
 		{nodebinding.Name, Optional, newNodeBinding},
+		{nodetaints.Name, Optional, newNodeTaints},
 		{runtimelink.Name, Supervisor, func(w *wiring) Controller { return w.runtimeLink }},
 		{unit.Name, Supervisor, newUnit},
 		{unitruntime.Name, Supervisor, newUnitRuntime},

@@ -27,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -215,4 +216,8 @@ func newNodeBinding(w *wiring) Controller {
 		Client: w.Client, Recorder: w.Recorder, Clock: w.Clock,
 		Machines: w.talos().Machines, Controllers: w.controllers, Nodes: w.nodes,
 	})
+}
+
+func newNodeTaints(w *wiring) Controller {
+	return nodetaints.New(nodetaints.Options{Dependencies: w.talos(), Bundles: w.Bundles, Connect: nodetaints.Connect})
 }

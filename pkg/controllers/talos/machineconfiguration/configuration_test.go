@@ -101,6 +101,33 @@ func TestApprovedMachineIsConfiguredOnce(t *testing.T) {
 	}
 }
 
+func TestFirstConfigurationRecordsTaintsOfWorkers(t *testing.T) {
+	data := bundleYAML(t)
+	for name, test := range map[string]struct {
+		role       v1alpha1.MachineRole
+		conditions []metav1.Condition
+		want       []string
+	}{
+		"worker":        {role: v1alpha1.RoleWorker, want: []string{"line"}},
+		"control plane": {role: v1alpha1.RoleControlPlane},
+		"wiped worker":  {role: v1alpha1.RoleWorker, conditions: []metav1.Condition{{Type: v1alpha1.ConditionTaintsApplied}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := start(t, newNode(), cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
+					m.Spec.Role = test.role
+					m.Spec.AcceptedFingerprint = print
+					m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "line", Effect: v1alpha1.TaintNoSchedule}}
+					m.Status.Conditions = test.conditions
+				}))
+				w.pass(time.Minute)
+				w.expectSends(1)
+				assert.Equal(t, test.want, w.machine().Status.ManagedTaints)
+			})
+		})
+	}
+}
+
 // Req: T-11
 func TestMissingRoleCausesRenderFailed(t *testing.T) {
 	data := bundleYAML(t)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
@@ -138,6 +139,11 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosMach
 	desired.Status.Configuration = a.intent.DeepCopy()
 	desired.Status.Configuration.IntendedAt = &now
 	desired.Status.Phase = v1alpha1.MachineConfiguring
+	// Package nodetaints may first see the Node when it has these taints already. After a wipe it follows the old Node and decides itself.
+	followed := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
+	if desired.Spec.Role == v1alpha1.RoleWorker && !followed {
+		desired.Status.ManagedTaints = machines.TaintsOfNewNode(desired)
+	}
 	recorded, err := c.Client.TalosV1alpha1().TalosMachines(desired.Namespace).
 		UpdateStatus(ctx, desired, metav1.UpdateOptions{FieldManager: fieldManager})
 	switch {

@@ -11,11 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
-
-// maxNamedNodes is the number of Nodes that a message names.
-const maxNamedNodes = 4
 
 // writeMachine updates the status of a machine. It does not change a machine that is not approved.
 func (c *Controller) writeMachine(ctx context.Context, machine *v1alpha1.TalosMachine, found bindings) error {
@@ -30,7 +26,7 @@ func (c *Controller) writeMachine(ctx context.Context, machine *v1alpha1.TalosMa
 			Type:               v1alpha1.ConditionNodeAmbiguous,
 			Status:             metav1.ConditionTrue,
 			Reason:             v1alpha1.ReasonSeveralNodes,
-			Message:            ambiguous(names),
+			Message:            machines.ExplainSeveralNodes(names),
 			ObservedGeneration: machine.Generation,
 			LastTransitionTime: metav1.NewTime(c.Clock.Now()),
 		})
@@ -51,11 +47,7 @@ func (c *Controller) writeMachine(ctx context.Context, machine *v1alpha1.TalosMa
 
 	if len(names) > 1 && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionNodeAmbiguous) {
 		c.Recorder.Event(machines.Reference("TalosMachine", machine), corev1.EventTypeWarning, v1alpha1.ReasonSeveralNodes,
-			ambiguous(names))
+			machines.ExplainSeveralNodes(names))
 	}
 	return nil
-}
-
-func ambiguous(names []string) string {
-	return "the Nodes " + shortlist.Join(names, maxNamedNodes) + " have this machine's UUID. Delete the Nodes that do not belong to it"
 }

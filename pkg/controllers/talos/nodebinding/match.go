@@ -1,16 +1,12 @@
 package nodebinding
 
 import (
-	"slices"
-	"strings"
-
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
 // bindings maps machines to Nodes.
@@ -21,52 +17,24 @@ type bindings struct {
 	nodeNames map[types.NamespacedName][]string
 }
 
-// bind finds the Nodes of all machines by UUID. Some firmware makes the kubelet report the first three fields of the UUID in the other byte
-// order. Such a match counts only if neither the Node nor the machine has an exact match.
+// bind finds the Nodes of all machines by UUID.
 func bind(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) bindings {
 	out := bindings{
-		nodes:     make(map[string]*corev1.Node, len(nodes)),
-		machines:  make(map[types.NamespacedName]*v1alpha1.TalosMachine, len(all)),
-		nodeNames: make(map[types.NamespacedName][]string),
+		nodes:    make(map[string]*corev1.Node, len(nodes)),
+		machines: make(map[types.NamespacedName]*v1alpha1.TalosMachine, len(all)),
 	}
-	byUUID := make(map[string][]string, len(nodes))
-	claimed := make(map[string]bool, len(all))
 	for _, node := range nodes {
 		out.nodes[node.Name] = node
-		// Many machines have the same placeholder.
-		if uuid := identity.UUID(node.Status.NodeInfo.SystemUUID); uuid != "" {
-			byUUID[uuid] = append(byUUID[uuid], node.Name)
-		}
 	}
-
-	for _, names := range byUUID {
-		slices.Sort(names)
-	}
+	var candidates []*v1alpha1.TalosMachine
 	for _, machine := range all {
 		out.machines[work.Key(machine)] = machine
 		if mayHaveNode(machine) {
-			claimed[uuidOf(machine)] = true
+			candidates = append(candidates, machine)
 		}
 	}
-
-	for key, machine := range out.machines {
-		if !mayHaveNode(machine) {
-			continue
-		}
-		uuid := uuidOf(machine)
-		names := byUUID[uuid]
-		if swapped := identity.SwappedUUID(uuid); len(names) == 0 && !claimed[swapped] {
-			names = byUUID[swapped]
-		}
-		if len(names) > 0 {
-			out.nodeNames[key] = names
-		}
-	}
+	out.nodeNames = machines.NodeNames(candidates, nodes)
 	return out
-}
-
-func uuidOf(machine *v1alpha1.TalosMachine) string {
-	return strings.ToLower(strings.TrimSpace(machine.Spec.Identity.UUID))
 }
 
 // bindable reports whether a machine gets a Node: it is approved and configured.

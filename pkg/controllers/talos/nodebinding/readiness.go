@@ -83,7 +83,7 @@ func (b bindings) explainNoNode(machine *v1alpha1.TalosMachine) string {
 	case !bindable(machine):
 		return "has not been configured yet"
 	case len(b.nodeNames[work.Key(machine)]) > 1:
-		return "has several: " + ambiguous(b.nodeNames[work.Key(machine)])
+		return "has several: " + machines.ExplainSeveralNodes(b.nodeNames[work.Key(machine)])
 	default:
 		return "has no Node in this cluster yet"
 	}

@@ -93,6 +93,7 @@ func removeWatchedConditions(status *talos.TalosMachineStatus) {
 	status.Drift = ""
 	for _, condition := range []string{
 		v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted, v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
+		v1alpha1.ConditionTaintsApplied,
 	} {
 		meta.RemoveStatusCondition(&status.Conditions, condition)
 	}

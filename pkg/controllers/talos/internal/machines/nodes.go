@@ -1,0 +1,74 @@
+package machines
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+)
+
+const (
+	// maxNamedNodes is the number of Nodes that a message names.
+	maxNamedNodes = 4
+	// maxManagedTaints limits status.managedTaints, which only grows while a machine has no Node.
+	maxManagedTaints = 128
+)
+
+// NodeNames returns the sorted names of the Nodes with the UUID of each machine. Some firmware makes the kubelet report the first three
+// fields of the UUID in the other byte order. Such a match counts only if neither the Node nor the machine has an exact match.
+func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.NamespacedName][]string {
+	byUUID := make(map[string][]string, len(nodes))
+	for _, node := range nodes {
+		// Many machines have the same placeholder.
+		if uuid := identity.UUID(node.Status.NodeInfo.SystemUUID); uuid != "" {
+			byUUID[uuid] = append(byUUID[uuid], node.Name)
+		}
+	}
+	for _, names := range byUUID {
+		slices.Sort(names)
+	}
+	claimed := make(map[string]bool, len(all))
+	for _, machine := range all {
+		claimed[uuidOf(machine)] = true
+	}
+
+	out := make(map[types.NamespacedName][]string)
+	for _, machine := range all {
+		uuid := uuidOf(machine)
+		names := byUUID[uuid]
+		if swapped := identity.SwappedUUID(uuid); len(names) == 0 && !claimed[swapped] {
+			names = byUUID[swapped]
+		}
+		if len(names) > 0 {
+			out[work.Key(machine)] = names
+		}
+	}
+	return out
+}
+
+func uuidOf(machine *v1alpha1.TalosMachine) string {
+	return strings.ToLower(strings.TrimSpace(machine.Spec.Identity.UUID))
+}
+
+// ExplainSeveralNodes returns the message for a machine whose UUID several Nodes have.
+func ExplainSeveralNodes(names []string) string {
+	return "the Nodes " + shortlist.Join(names, maxNamedNodes) + " have this machine's UUID. Delete the Nodes that do not belong to it"
+}
+
+// TaintsOfNewNode returns status.managedTaints for a worker without a Node. Its kubelet may create the Node with the taints of the spec,
+// or with those of an earlier configuration. If there are too many keys, the oldest ones are dropped.
+func TaintsOfNewNode(machine *v1alpha1.TalosMachine) []string {
+	var current []string
+	for _, taint := range machine.Spec.NodeTaints {
+		current = append(current, taint.Key)
+	}
+	former := slices.DeleteFunc(slices.Clone(machine.Status.ManagedTaints), func(key string) bool { return slices.Contains(current, key) })
+	keys := slices.Concat(former, current)
+	return keys[max(0, len(keys)-maxManagedTaints):]
+}

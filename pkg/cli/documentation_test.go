@@ -27,7 +27,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	texts := map[string]string{"help": root.Example}
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
-		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md",
+		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
 		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
@@ -54,6 +54,8 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 						if args[0] == "adopt" {
 							args[i] = os.DevNull
 						}
+					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig":
+						args[i] = filepath.Join(t.TempDir(), arg)
 					case "meter.csv", "meter.xlsx":
 						args[i] = filepath.Join(t.TempDir(), arg)
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))

@@ -64,5 +64,6 @@ func Commands(env connection.Environment) []*cobra.Command {
 		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
 		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newAcceptDriftCommand(env)),
 		acceptAnyName(env, newRebootCommand(env)),
+		newKubeconfigCommand(env), newTalosconfigCommand(env),
 	}
 }

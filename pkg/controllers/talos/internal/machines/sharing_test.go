@@ -15,6 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+const uuid = "6f7a1c52-3b1e-4d8f-9a60-0cc47ab01056"
+
 const (
 	swappedUUID = "521c7a6f-1e3b-8f4d-9a60-0cc47ab01056" // uuid in the other byte order
 	otherUUID   = "0c1d2e3f-8899-4aab-bccd-ddeeff001122"

@@ -58,10 +58,10 @@ func TestHelpShowsExamples(t *testing.T) {
 		})
 	}
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
-		"The commands are: abort, accept, accept-drift, add, approve, channels, client-certificate, "+
-			"config, console, discover, doctor, export, gen-secrets, hold, import, "+
+		"The commands are: abort, accept, accept-drift, add, adopt, approve, channels, client-certificate, "+
+			"config, console, discover, doctor, export, gen-secrets, hold, import, init, kubeconfig, "+
 			"mode, pause, pending, profiles, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, "+
-			"stop, tags, trust, unapprove, uninstall, unreject, write. See")
+			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, write. See")
 }
 
 func TestHelpShowsEveryCommandInAGroup(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 )
 
+// installer is the default of spec.installImage: Talos without extensions.
+const installer = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+
 // machineImages lists the images that Talos machines pull, for the default versions of Talos and Kubernetes.
 func machineImages() []byte {
 	kubernetes := "v" + constants.DefaultKubernetesVersion
@@ -15,7 +18,7 @@ func machineImages() []byte {
 # For another Kubernetes version, change the tags that are %[2]s. For another Talos version, run
 # `+"`talosctl image k8s-bundle`"+` of that version, and change the tag of the installer.
 `, gendata.VersionTag, kubernetes) + strings.Join([]string{
-		gendata.ImagesRegistry + "/" + gendata.ImagesUsername + "/installer:" + gendata.VersionTag,
+		installer + ":" + gendata.VersionTag,
 		constants.KubeletImage + ":" + kubernetes,
 		constants.KubernetesAPIServerImage + ":" + kubernetes,
 		constants.KubernetesControllerManagerImage + ":" + kubernetes,

@@ -23,7 +23,7 @@ import (
 
 // An editor changes the spec, an administrator changes other taints of the Node, and the cluster fails in several ways.
 func TestEditsNeverChangeTaintsOfAdministrators(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(25) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runEdits(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

@@ -27,7 +27,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	texts := map[string]string{"help": root.Example}
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
-		"docs/howto/configure-machines.md", "docs/howto/access-clusters.md",
+		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
 		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
@@ -50,6 +50,10 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					switch arg {
 					case "secrets.yaml":
 						args[i] = plugintest.BundleFile(t, plugintest.BundleForTests(t))
+					case "talosconfig":
+						if args[0] == "adopt" {
+							args[i] = os.DevNull
+						}
 					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig":
 						args[i] = filepath.Join(t.TempDir(), arg)
 					case "meter.csv", "meter.xlsx":
@@ -58,6 +62,11 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					}
 				}
 				s := newSession(siteFor(args)...)
+				if slices.Contains(args, "init") && !slices.Contains(args, "--list-images") {
+					// test/e2e/baremachine has a machine for it. Here it ends after the check of its flags.
+					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t, "cannot write to --dir", "Choose a directory")
+					return
+				}
 				s.Channels = func(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 					return &physical.IOModuleChannels{
 						Items: []physical.ModuleChannel{
@@ -73,7 +82,10 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s.ThenMachine(t, plugintest.RebootAsked(func(r *v1alpha1.MachineRebootStatus) { r.CompletedAt = r.RequestedAt }))
 				rebooted := s.Steps
 				s.Steps = nil
-				s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+				s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+					if action.GetSubresource() != "reboot" {
+						return false, nil, nil
+					}
 					rebooted[0]()
 					return true, &v1alpha1.RebootRequest{}, nil
 				})
@@ -81,6 +93,9 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s.AnswerUnits(func(command *physical.UnitCommand) (*physical.UnitCommand, error) {
 					return plugintest.Done(destinations[command.Spec.Command])(command)
 				}, quickstartTags(), nil)
+				if args[0] == "adopt" {
+					s.WithRunningCluster(t)
+				}
 				s.Interrupted = slices.Contains(args, "-w") || args[0] == "console"
 				s.Run(t, args...).WantOK(t)
 			})

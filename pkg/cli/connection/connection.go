@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
 const (
@@ -39,6 +40,8 @@ type Environment struct {
 	ConnectTo func(context string) (Target, error)
 	// GenerateSecrets creates the secrets of a new cluster for a Talos version.
 	GenerateSecrets func(talosVersion string) ([]byte, error)
+	// ReadTalosCluster reads the machines of a running cluster.
+	ReadTalosCluster func(context.Context, adoption.Source) ([]adoption.Machine, error)
 	// NewID returns a new id for a command to a Unit.
 	NewID func() string
 }
@@ -49,13 +52,13 @@ type Target struct {
 	ReadConfiguration ConfigurationReader
 	ReadChannels      ChannelsReader
 	WatchTags         TagsWatcher
-	// Secrets are those of the cluster in which fieldplane runs. Only gen-secrets uses them.
+	// Secrets are those of the cluster in which fieldplane runs.
 	Secrets corev1client.SecretsGetter
 	// ConfigMaps, Objects and ServerNamespace are of the same cluster. Objects reads and deletes all kinds.
 	ConfigMaps      corev1client.ConfigMapsGetter
 	Objects         metadata.Interface
 	ServerNamespace ServerNamespaceReader
-	// Live is for a long connection. Only console uses it.
+	// Live is for a long connection, and for questions about rights.
 	Live      Live
 	Namespace string
 }

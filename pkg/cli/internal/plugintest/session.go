@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
@@ -32,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
 // Session runs the plugin against a fake server without admission and resource versions.
@@ -55,6 +57,8 @@ type Session struct {
 	Channels func(physical.ChannelListOptions) (*physical.IOModuleChannels, error)
 	// GenerateSecrets returns the same secrets each time by default, because new ones take a second.
 	GenerateSecrets func(talosVersion string) ([]byte, error)
+	// Running has the machines that adopt finds.
+	Running []adoption.Machine
 	// Steps run one after another, one at each pause of the plugin.
 	Steps []func()
 	// Display describes Out. The default is no terminal.
@@ -70,6 +74,8 @@ type Session struct {
 
 	Out, ErrOut string
 	Code        int
+	// Denied reports whether the user lacks a right. By default the user has all rights.
+	Denied func(authorizationv1.ResourceAttributes) bool
 	// Unregistered means that the cluster has no APIService of fieldplane.
 	Unregistered bool
 }
@@ -193,9 +199,10 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 			},
 			Ticks: func(time.Duration) (<-chan time.Time, func()) { return s.Ticks, func() {} },
 		},
-		Connect:         func() (connection.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
-		GenerateSecrets: s.GenerateSecrets,
-		NewID:           func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
+		Connect:          func() (connection.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
+		GenerateSecrets:  s.GenerateSecrets,
+		ReadTalosCluster: func(context.Context, adoption.Source) ([]adoption.Machine, error) { return s.Running, nil },
+		NewID:            func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
 	})
 	flags.Add(cmd.PersistentFlags())
 	cmd.SetArgs(args)
@@ -206,6 +213,9 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 func (s *Session) connect(namespace string) connection.Target {
 	return connection.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
+		Live: connection.Live{Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
+			return s.Denied == nil || !s.Denied(right), nil
+		}},
 		ServerNamespace: func(context.Context) (string, error) {
 			if s.Unregistered {
 				return "", nil

@@ -58,7 +58,10 @@ func TestRightsOfMachineRoles(t *testing.T) {
 	type granted map[string]string
 	reads := "get list watch"
 	for role, want := range map[string]granted{
-		"fieldplane-approver": {"talosclusters": reads, "talosmachines": reads, "talosmachines/approval": "get update patch approve"},
+		"fieldplane-approver": {
+			"talosclusters": reads, "talosmachines": reads, "talosmachines/approval": "get update patch approve",
+			"talosmachines/config": "get",
+		},
 		"fieldplane-talos-operator": {
 			"talosclusters":          reads,
 			"talosmachines":          reads,

@@ -108,6 +108,7 @@ func TestAdoptDryRunRevealsAndStoresNothing(t *testing.T) {
 
 // Req: L-05
 func TestAdoptContinuesAfterFailureOfEachWrite(t *testing.T) {
+	t.Parallel()
 	for failing := range adoptionWrites {
 		for _, arrives := range []bool{false, true} {
 			t.Run(fmt.Sprint(failing, arrives), func(t *testing.T) {

@@ -117,7 +117,7 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 		return request{operation: "read " + object, namespace: secret.Namespace}.explain(err)
 	case !sameSecret(stored, secret):
 		return terminal.NewError(
-			fmt.Sprintf("Secret %s/%s exists with other content or for another cluster, and is never replaced", secret.Namespace, secret.Name),
+			fmt.Sprintf("Secret %s/%s has other content or is for another cluster. It is never replaced", secret.Namespace, secret.Name),
 			"Nothing was written. Use another name for the cluster, or delete the Secret if no cluster needs it.")
 	}
 	return nil

@@ -100,7 +100,8 @@ func NewPlan(machines []Machine, options Options) (Plan, error) {
 	plan, err := p.assemble(func(c change, m *member) scope { return scopeOf(c, m, p.members, p.cluster.Spec.KubernetesVersion) })
 	if err == nil && !suitsNewMachines(plan) {
 		plan, err = p.assemble(func(_ change, m *member) scope { return scope{machine: m.object} })
-		plan.Notes = append(plan.Notes, "The shared settings are not valid by themselves. Each machine has a copy, and new machines get none.")
+		plan.Notes = append(plan.Notes,
+			"The shared settings are not valid by themselves. Each machine has a copy, and new machines get none.")
 	}
 	if err != nil {
 		return Plan{}, err

@@ -143,22 +143,24 @@ func TestPatchesGoToLargestGroup(t *testing.T) {
 	const (
 		all     = "machine:\n  sysctls:\n    vm.swappiness: \"1\"\n"
 		control = "cluster:\n  allowSchedulingOnControlPlanes: true\n"
+		token   = `machine: {env: {TOKEN: shared-s3cr3t}}`
 		own     = "machine:\n  install:\n    disk: /dev/sda\n"
 	)
 	machines := []adoption.Machine{
-		adoptiontest.Machine(t, 13, 1, true, all, control, `machine: {install: {diskSelector: {serial: S1}}}`),
-		adoptiontest.Machine(t, 13, 2, true, all, control),
+		adoptiontest.Machine(t, 13, 1, true, all, control, token, `machine: {install: {diskSelector: {serial: S1}}}`),
+		adoptiontest.Machine(t, 13, 2, true, all, control, token),
 		adoptiontest.Machine(t, 13, 3, false, all, `machine: {nodeLabels: {line: mixing}, env: {TOKEN: s3cr3t}}`),
 	}
 	plan := planOf(t, machines...)
 	assert.Equal(t, []v1alpha1.ConfigPatch{
 		{Inline: all},
 		{Inline: control, Role: v1alpha1.RoleControlPlane},
-		{SecretRef: &v1alpha1.SecretKeyReference{Name: "site-a-factory-patch-worker", Key: "patch"}, Role: v1alpha1.RoleWorker},
+		{SecretRef: &v1alpha1.SecretKeyReference{Name: "site-a-factory-patch-controlplane", Key: "patch"}, Role: v1alpha1.RoleControlPlane},
 	}, plan.Cluster.Spec.ConfigPatches)
 	assert.Equal(t, []v1alpha1.ConfigPatch{{Inline: own}}, plan.Machines[0].Spec.ConfigPatches)
 	assert.Equal(t, &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Serial: "S1"}}, plan.Machines[0].Spec.Install)
 	assert.Equal(t, map[string]string{"line": "mixing"}, plan.Machines[2].Spec.NodeLabels)
+	assert.Len(t, plan.Machines[2].Spec.ConfigPatches, 1, "the token of the only worker is its own")
 
 	slices.Reverse(machines)
 	assert.Equal(t, plan, planOf(t, machines...), "in another order")
@@ -217,6 +219,7 @@ func TestRefusalsNameMachineAndField(t *testing.T) {
 		return func(m *adoption.Machine) { m.Config = bytes.Replace(m.Config, []byte(old), []byte(text), 1) }
 	}
 	const node = "machine node-2 (192.0.2.32)"
+	first := adoptiontest.Machine(t, 13, 1, true)
 	large := strings.Repeat(adoptiontest.Secret, 100_000)
 	for want, edit := range map[string]func(*adoption.Machine){
 		"machine.token of " + node:                 patched(`machine: {token: s3cr3t.0123456789abcdef}`),
@@ -226,7 +229,7 @@ func TestRefusalsNameMachineAndField(t *testing.T) {
 		node + " has no install disk":              patched(`machine: {install: {$patch: delete}}`),
 		"cluster.inlineManifests is too large":     patched(`cluster: {inlineManifests: [{name: a, contents: ` + large + `}]}`),
 		node + " has no SMBIOS UUID":               func(m *adoption.Machine) { m.Identity.UUID = "" },
-		"have the same UUID":                       func(m *adoption.Machine) { m.Identity = adoptiontest.Machine(t, 13, 1, true).Identity },
+		"have the same UUID":                       func(m *adoption.Machine) { m.Identity = first.Identity },
 		node + " has documents of a newer Talos: KubeFutureConfig": func(m *adoption.Machine) {
 			m.Config = append(m.Config, "---\napiVersion: v1alpha1\nkind: KubeFutureConfig\nkey: s3cr3t\n"...)
 		},
@@ -238,7 +241,7 @@ func TestRefusalsNameMachineAndField(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			second := adoptiontest.Machine(t, 13, 2, true)
 			edit(&second)
-			_, err := adoption.NewPlan([]adoption.Machine{adoptiontest.Machine(t, 13, 1, true), second}, options("factory"))
+			_, err := adoption.NewPlan([]adoption.Machine{first, second}, options("factory"))
 			var refusal *adoption.Refusal
 			require.ErrorAs(t, err, &refusal)
 			assert.Contains(t, refusal.Problem, want)

@@ -3,6 +3,7 @@ package adoption
 import (
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -11,7 +12,8 @@ import (
 
 var (
 	// ownField matches changes that would be wrong for a new machine, or would overwrite the values of its approval.
-	ownField = regexp.MustCompile(`^(HostnameConfig|machine\.network(\.hostname)?|machine\.install\.disk|machine\.nodeTaints.*)$`)
+	ownField = regexp.MustCompile(`^(HostnameConfig|machine\.network(\.hostname)?|machine\.install\.disk|` +
+		`machine\.nodeTaints.*|machine\.nodeLabels\.node-(role|restriction)\..*)$`)
 	// addressField matches the paths of static addresses.
 	addressField = regexp.MustCompile(`\.(addresses\[\]|cidr$)`)
 	macAddress   = regexp.MustCompile(`(?i)([0-9a-f]{2}:){5}[0-9a-f]{2}`)
@@ -37,11 +39,16 @@ func scopeOf(c change, of *member, all []*member, kubernetesVersion string) scop
 		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
 	}
 	has := func(match func(setting.Setting) bool) bool { return slices.ContainsFunc(c.settings, match) }
+	// If no other machine has a change, only its content shows whether it suits others.
+	unique := !slices.ContainsFunc(all, func(m *member) bool { return m != of && !lacks(m) })
+	forCluster := strings.HasPrefix(c.name(), "cluster.") || generalField.MatchString(c.name())
 	switch {
 	case slices.ContainsFunc(sameRole, lacks),
 		ownField.MatchString(c.name()),
 		has(func(s setting.Setting) bool { return addressField.MatchString(s.Path) }),
-		len(sameRole) == 1 && has(func(s setting.Setting) bool { return macAddress.MatchString(s.Value) }),
+		unique && has(func(s setting.Setting) bool { return macAddress.MatchString(s.Value) }),
+		// It may be a key of this machine.
+		unique && !c.public() && !forCluster,
 		// New machines must get the versions of the cluster.
 		versionedImage.MatchString(c.name()) && render.ImageVersion(c.settings[0].Value) != kubernetesVersion:
 		return own

@@ -101,11 +101,12 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 					require.Len(t, node.Configurations(), 1, "before %s", command)
 				}
 				output := h.run(t, strings.Replace(command, "8a1f6c52-3b1e-4d8f-9a60-0cc47ab01002", labelled.Hardware().UUID, 1))
-				t.Log(command, "\n", output)
 				assert.NotContains(t, output, adoptiontest.Secret)
 				assert.NotContains(t, output, "Warning")
 			}
-			harness.Within(2*time.Minute).For(t, "the label", func() bool { return strings.Contains(string(labelled.Configuration()), "line: mixing") })
+			harness.Within(2*time.Minute).For(t, "the label", func() bool {
+				return strings.Contains(string(labelled.Configuration()), " line: mixing\n")
+			})
 			after, _, err := render.Normalise(labelled.Configuration())
 			require.NoError(t, err)
 			changed, err := setting.ChangedPaths(before, after)
@@ -116,7 +117,10 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			assert.NotContains(t, h.run(t, "kubectl get talosclusters,talosmachines,events -o yaml"), adoptiontest.Secret)
 
 			harness.WatchUntil(t, configureLimit, "factory", h.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
-				return strings.TrimPrefix(condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped)+".", "True EtcdFound.")
+				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped); have != "True EtcdFound" {
+					return fmt.Sprintf("Bootstrapped is %q", have)
+				}
+				return ""
 			})
 			assert.Equal(t, 1, h.nodes[0].Bootstraps()+h.nodes[1].Bootstraps())
 			h.expectWipedMachineWaits(t, h.nodes[2])

@@ -45,7 +45,8 @@ func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHas
 	}
 	if found := filter(reports, func(report etcdReport) bool { return report.adopted }); len(found) > 0 {
 		return wait(v1alpha1.ReasonEtcdUnknown,
-			"control plane %s was adopted from a running cluster, so the server does not bootstrap. No machine reports its etcd yet", names(found))
+			"control plane %s was adopted from a running cluster, so the server does not bootstrap. No machine reports its etcd yet",
+			names(found))
 	}
 	eligible := filter(reports, func(report etcdReport) bool { return report.eligible() && report.state == noEtcd })
 	if intended(recorded) {

@@ -68,14 +68,16 @@ func patches() []patch {
 		{controlPlane: true, text: `cluster: {allowSchedulingOnControlPlanes: true, proxy: {disabled: true}}`},
 		{controlPlane: true, text: `cluster: {etcd: {advertisedSubnets: [192.0.2.0/24], extraArgs: {election-timeout: "5000"}}}`},
 		{controlPlane: true, text: `cluster: {apiServer: {certSANs: [api.example], extraArgs: {oidc-client-id: s3cr3t}}}`},
-		{controlPlane: true, text: `cluster: {apiServer: {auditPolicy: {apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}}}`},
+		{controlPlane: true, text: `cluster: {apiServer: {auditPolicy: ` +
+			`{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}}}`},
 		{controlPlane: true, text: `cluster: {apiServer: {admissionControl: [{name: PodSecurity, ` +
 			`configuration: {defaults: {enforce: privileged}, exemptions: {namespaces: [plant]}}}]}}`},
 		{controlPlane: true, text: `cluster: {scheduler: {image: "registry.example/kube-scheduler:v1.33.1"}}`},
 		{controlPlane: true, text: `cluster: {inlineManifests: [{name: git, contents: "kind: Secret\nstringData:\n  a: s3cr3t\n---\n"}]}`},
 		{controlPlane: true, text: `machine: {features: {kubernetesTalosAPIAccess: ` +
 			`{enabled: true, allowedRoles: [os:reader], allowedKubernetesNamespaces: [backup]}}}`},
-		{controlPlane: true, since: 8, text: `machine: {nodeLabels: {node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}}`},
+		{controlPlane: true, since: 8, text: `machine: {nodeLabels: ` +
+			`{node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}}`},
 
 		{until: 11, text: `machine: {network: {hostname: node-NUMBER, nameservers: [192.0.2.53]}, time: {servers: [ntp.example]}}`},
 		{until: 11, controlPlane: true, text: `machine: {network: {interfaces: [{interface: eth0, dhcp: true, vip: {ip: 192.0.2.5}}]}}`},
@@ -90,11 +92,13 @@ func patches() []patch {
 			"addresses: [{address: 198.51.100.NUMBER/24}]"},
 		{since: 12, text: document + "LinkConfig\nname: eth3\nmtu: 9000"},
 		{since: 12, text: document + "LinkConfig\nname: eth4\naddresses: [{address: 203.0.113.NUMBER/24}]"},
-		{since: 12, text: document + "LinkAliasConfig\nname: plc\nselector: {match: 'mac(link.permanent_addr) == \"c4:00:ad:00:00:0NUMBER\"'}"},
+		{since: 12, text: document + "LinkAliasConfig\nname: plc\n" +
+			"selector: {match: 'mac(link.permanent_addr) == \"c4:00:ad:00:00:0NUMBER\"'}"},
 		{since: 12, text: document + "RegistryMirrorConfig\nname: docker.io\nendpoints: [{url: \"https://registry.example\"}]"},
 		{since: 12, text: document + "RegistryAuthConfig\nname: registry.example\nusername: plant\npassword: s3cr3t"},
 		{since: 10, text: document + "UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, maxSize: 10GiB}"},
-		{text: document + "NetworkRuleConfig\nname: kubelet\nportSelector: {ports: [10250], protocol: tcp}\ningress: [{subnet: 192.0.2.0/24}]"},
+		{text: document + "NetworkRuleConfig\nname: kubelet\nportSelector: {ports: [10250], protocol: tcp}\n" +
+			"ingress: [{subnet: 192.0.2.0/24}]"},
 		{text: document + "ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=s3cr3t-NUMBER]"},
 	}
 }

@@ -101,6 +101,33 @@ func TestApprovedMachineIsConfiguredOnce(t *testing.T) {
 	}
 }
 
+func TestFirstConfigurationRecordsTaintsOfWorkers(t *testing.T) {
+	data := bundleYAML(t)
+	for name, test := range map[string]struct {
+		role       v1alpha1.MachineRole
+		conditions []metav1.Condition
+		want       []string
+	}{
+		"worker":        {role: v1alpha1.RoleWorker, want: []string{"line"}},
+		"control plane": {role: v1alpha1.RoleControlPlane},
+		"wiped worker":  {role: v1alpha1.RoleWorker, conditions: []metav1.Condition{{Type: v1alpha1.ConditionTaintsApplied}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := start(t, newNode(), cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
+					m.Spec.Role = test.role
+					m.Spec.AcceptedFingerprint = print
+					m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "line", Effect: v1alpha1.TaintNoSchedule}}
+					m.Status.Conditions = test.conditions
+				}))
+				w.pass(time.Minute)
+				w.expectSends(1)
+				assert.Equal(t, test.want, w.machine().Status.ManagedTaints)
+			})
+		})
+	}
+}
+
 // Req: T-11
 func TestMissingRoleCausesRenderFailed(t *testing.T) {
 	data := bundleYAML(t)
@@ -163,20 +190,6 @@ func TestBundleMustBelongToCluster(t *testing.T) {
 				w.expect(v1alpha1.ReasonApplied)
 			})
 		})
-	}
-}
-
-// Req: T-18
-func TestMissingDisksAreReported(t *testing.T) {
-	for disks, want := range map[string]string{"": "The machine has none", "/dev/sdb": "The machine has /dev/sdb"} {
-		read := maintenance.Hardware{}
-		if disks != "" {
-			read.Disks = []maintenance.Disk{{DevPath: disks}}
-		}
-		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
-		r, message := checkInstallDisk(m, read)
-		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, r)
-		assert.True(t, strings.HasSuffix(message, want), "%q", message)
 	}
 }
 

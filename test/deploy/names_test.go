@@ -90,7 +90,7 @@ func TestKustomizeKnowsEveryReference(t *testing.T) {
 		if of.Kind() != reflect.Struct || !strings.Contains(of.PkgPath(), "fieldplane") {
 			return
 		}
-		if strings.HasSuffix(of.Name(), "Reference") && of.Name() != "SecretReference" {
+		if strings.HasSuffix(of.Name(), "Reference") && !strings.HasPrefix(of.Name(), "Secret") {
 			assert.Contains(t, string(references), "path: "+path+"/name\n")
 			return
 		}

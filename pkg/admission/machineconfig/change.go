@@ -35,7 +35,7 @@ func newChange(former, in render.Input) change {
 // checkRendering refuses a configuration that cannot be rendered, unless that was so before: a repair can take several writes.
 func (c change) checkRendering(ctx context.Context) *field.Error {
 	if c.beforeErr == nil {
-		return invalidPatches(describe(c.afterErr))
+		return notRendered(c.afterErr)
 	}
 	warning.AddWarning(ctx, "", "the configuration still cannot be rendered: "+describe(c.afterErr))
 	return nil
@@ -129,6 +129,11 @@ func (c change) checkTaints() *field.Error {
 		return invalidPatches("a worker cannot apply machine.nodeTaints, and then gets no labels either. Use spec.nodeTaints")
 	}
 	return nil
+}
+
+// notRendered returns the error for a configuration that cannot be rendered. Any field can be the cause.
+func notRendered(err error) *field.Error {
+	return field.Invalid(field.NewPath("spec"), field.OmitValueType{}, describe(err))
 }
 
 func describe(err error) string { return strings.TrimPrefix(err.Error(), "render: ") }

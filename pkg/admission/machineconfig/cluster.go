@@ -60,7 +60,8 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 			check = change.checkExample
 		}
 		if invalid := check(ctx); invalid != nil {
-			return field.ErrorList{invalidPatches(fmt.Sprintf("for %s: %s", subject, invalid.Detail))}, nil
+			detail := fmt.Sprintf("for %s: %s", subject, invalid.Detail)
+			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}, nil
 		}
 	}
 	return nil, nil

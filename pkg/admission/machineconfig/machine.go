@@ -80,7 +80,7 @@ func checkPending(in render.Input) *field.Error {
 			return nil
 		}
 	}
-	return invalidPatches(describe(err))
+	return notRendered(err)
 }
 
 // checkLinks checks that a machine has the links that its own settings newly select. A patch of the cluster may list the links of several

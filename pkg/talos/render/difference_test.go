@@ -126,6 +126,14 @@ func TestWorkersRegisterWithTheirTaints(t *testing.T) {
 	assert.EqualValues(t, map[string]string{"startup": "mixing:NoSchedule"}, mustRender(t, in).Machine().NodeTaints())
 }
 
+// Req: T-15
+func TestDiskRoleNeedsNoSize(t *testing.T) {
+	config := renderedBytes(t, newBundle(t), func(_ *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
+		m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Model: "X"}}}
+	})
+	assert.Contains(t, string(config), "grow: true")
+}
+
 // withSecret returns a control plane with a patch from a Secret.
 func withSecret(bundle *secrets.Bundle, patch string) Input {
 	ref := v1alpha1.SecretKeyReference{Name: "plant-patches", Key: "a"}

@@ -272,8 +272,11 @@ func volumeDocuments(roles []v1alpha1.DiskRole, contract *config.VersionContract
 			return nil, fmt.Errorf("machine spec.diskRoles[%d].diskSelector: %w", i, err)
 		}
 		provisioning := document{"diskSelector": document{"match": match}}
-		if role.MinSize != "" {
+		switch {
+		case role.MinSize != "":
 			provisioning["minSize"] = role.MinSize
+		case role.MaxSize == "":
+			provisioning["minSize"] = "100MiB" // Talos needs one of the sizes.
 		}
 		if role.MaxSize != "" {
 			provisioning["maxSize"] = role.MaxSize

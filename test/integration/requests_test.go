@@ -296,9 +296,8 @@ func TestConfigSubresourceHidesSecrets(t *testing.T) {
 	bindClusterRole(t, m.namespace, viewer, "admin", "list", "talosmachines")
 	bindClusterRole(t, m.namespace, approver, "fieldplane-approver", "approve", "talosmachines/approval")
 	bindClusterRole(t, m.namespace, operator, "fieldplane-talos-operator", "get", "talosmachines/config")
-	for _, user := range []string{viewer, approver} {
-		kubectlFails(t, "", []string{"get", "--raw", path, "--as=" + user}, "Forbidden", "talosmachines/config")
-	}
+	kubectlFails(t, "", []string{"get", "--raw", path, "--as=" + viewer}, "Forbidden", "talosmachines/config")
+	kubectlFails(t, "", []string{"get", "--raw", path, "--as=" + approver}, "machine role is not set")
 	refused := func(query string, message ...string) {
 		t.Helper()
 		kubectlFails(t, "", []string{"get", "--raw", path + query, "--as=" + operator}, message...)

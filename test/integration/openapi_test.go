@@ -5,13 +5,17 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientrest "k8s.io/client-go/rest"
 	"k8s.io/kube-openapi/pkg/spec3"
 	"k8s.io/kube-openapi/pkg/validation/spec"
+
+	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // Req: A-07
@@ -23,6 +27,16 @@ func TestOpenAPIDocumentsAreValid(t *testing.T) {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
 			read := reader(t, config)
+			// The aggregator downloads the documents some time after the API is available.
+			harness.Within(time.Minute).Until(t, func() string {
+				for _, path := range []string{"/openapi/v2", "/openapi/v3"} {
+					text := string(read(path))
+					if !strings.Contains(text, "apis/physical.fieldplane.dev") || !strings.Contains(text, "apis/talos.fieldplane.dev") {
+						return path + " lacks a group"
+					}
+				}
+				return ""
+			})
 
 			two := read("/openapi/v2")
 			var swagger spec.Swagger

@@ -100,7 +100,7 @@ func written(k kind, subresource string) func(member string) bool {
 	case "approval":
 		return in("spec.approved", "spec.rejected", "spec.role", "spec.nodeLabels", "spec.nodeTaints", "spec.install",
 			"spec.diskRoles", "spec.network", "spec.acceptedFingerprint", "spec.acceptUnverifiedFingerprint",
-			"spec.acceptSharedHardware")
+			"spec.acceptSharedHardware", "spec.acceptedDrift")
 	}
 	panic(fmt.Sprintf("%s/%s has no rule in this test", k.resource, subresource))
 }
@@ -112,7 +112,9 @@ func derived(k kind, subresource, member string) bool {
 		return true
 	case k.gvk.Kind == "TalosMachine" && subresource != "status":
 		// No controller processes a machine that is not approved, so each write updates its status.
-		return slices.Contains([]string{"status.approval", "status.phase", "status.observedGeneration", "status.conditions"}, member)
+		return slices.Contains([]string{
+			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift",
+		}, member)
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.
 		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)

@@ -7,8 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Served returns a machine in the served version, or nil for nil. The result shares memory with the argument.
-func Served(machine *talos.TalosMachine) *v1alpha1.TalosMachine {
+// ServedMachine returns a machine in the served version, or nil for nil. The result shares memory with the argument.
+func ServedMachine(machine *talos.TalosMachine) *v1alpha1.TalosMachine {
 	if machine == nil {
 		return nil
 	}
@@ -18,7 +18,7 @@ func Served(machine *talos.TalosMachine) *v1alpha1.TalosMachine {
 	return out
 }
 
-// ServedCluster is like Served, for a cluster.
+// ServedCluster is like ServedMachine, for a cluster.
 func ServedCluster(cluster *talos.TalosCluster) *v1alpha1.TalosCluster {
 	if cluster == nil {
 		return nil

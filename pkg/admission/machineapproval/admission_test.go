@@ -165,7 +165,8 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), altering("spec.network")},
 		{"network taken from an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Network = nil }),
 			altering("spec.network")},
-		{"patches of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
+		{"patches of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
 			altering("spec.configPatches")},
 		{
 			"order of the patches of an approved machine",

@@ -29,8 +29,8 @@ func (p *Approval) selectsOtherPatches(ctx context.Context, stored, machine *tal
 		return false, apierrors.NewServiceUnavailable(
 			fmt.Sprintf("could not read TalosCluster %s to check the labels, try again: %v", machine.Spec.ClusterRef.Name, err))
 	}
-	before := render.PatchesOf(cluster, approvedmachines.Served(stored))
-	after := render.PatchesOf(cluster, approvedmachines.Served(machine))
+	before := render.PatchesOf(cluster, approvedmachines.ServedMachine(stored))
+	after := render.PatchesOf(cluster, approvedmachines.ServedMachine(machine))
 	return !slices.EqualFunc(before, after, func(a, b render.Patch) bool { return a.Field == b.Field }), nil
 }
 

@@ -73,7 +73,7 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 	case *talos.TalosMachine:
 		stored, _ := a.GetOldObject().(*talos.TalosMachine)
 		name = object.Name
-		errs, err = p.validateMachine(ctx, approvedmachines.Served(stored), approvedmachines.Served(object))
+		errs, err = p.validateMachine(ctx, approvedmachines.ServedMachine(stored), approvedmachines.ServedMachine(object))
 	}
 	switch {
 	case err != nil:

@@ -124,7 +124,8 @@ func (p *plant) write(t *testing.T, stored, object runtime.Object) error {
 	plugin.SetClusterSecrets(store)
 	require.NoError(t, plugin.ValidateInitialization())
 	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(internal(object),
-		internal(stored), schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "", admission.Update, nil, false, nil), nil)
+		internal(stored), schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
+		admission.Update, nil, false, nil), nil)
 }
 
 func (p *plant) editCluster(t *testing.T, edit func(*v1alpha1.TalosClusterSpec)) error {
@@ -179,7 +180,8 @@ func TestResultIsCheckedOnEveryPath(t *testing.T) {
 		{"patch from a Secret", fromSecret("own", "good"), ""},
 		{"JSON patch", inline(`[{"op": "remove", "path": "/machine"}]`), "spec.configPatches[0].inline: Invalid value: must not be a JSON"},
 		{"document of Talos 1.14", inline("{apiVersion: v1alpha1, kind: SysctlConfig}"), `kind "SysctlConfig" is unknown`},
-		{"password", inline("machine: {registries: {config: {r: {auth: {password: hunter2}}}}}"), "machine.registries.config.r.auth.password"},
+		{"password", inline("machine: {registries: {config: {r: {auth: {password: hunter2}}}}}"),
+			"machine.registries.config.r.auth.password"},
 		{"deletion of nothing", inline(broken), "no such document: KmsgLogConfig/x"},
 		{"invalid patch in a Secret", fromSecret("own", "bad"), "key bad of Secret own is not a valid patch"},
 		{"etcd on a worker", inline(etcd), "etcd config is only allowed on control plane"},
@@ -342,7 +344,9 @@ func TestSecretsOfOtherClustersAreNotRead(t *testing.T) {
 	}
 
 	p := newPlant()
-	p.host.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, errors.New("down") })
+	p.host.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, errors.New("down")
+	})
 	assert.True(t, apierrors.IsServiceUnavailable(p.patchCluster(t, fromSecret("own", "good"))))
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -18,7 +17,7 @@ import (
 type change struct {
 	in render.Input
 	// before is empty if the machine had no configuration.
-	before, after       render.Summary
+	before, after       render.PreviewResult
 	beforeErr, afterErr error
 }
 
@@ -32,12 +31,13 @@ func newChange(former, in render.Input) change {
 	return c
 }
 
-// checkRendering refuses a configuration that cannot be rendered, unless that was so before: a repair can take several writes.
+// checkRendering refuses a configuration that cannot be rendered. It only warns if the former one failed too, because a repair can take
+// several writes.
 func (c change) checkRendering(ctx context.Context) *field.Error {
 	if c.beforeErr == nil {
 		return notRendered(c.afterErr)
 	}
-	warning.AddWarning(ctx, "", "the configuration still cannot be rendered: "+describe(c.afterErr))
+	warning.AddWarning(ctx, "", "the configuration still cannot be rendered: "+render.Explain(c.afterErr))
 	return nil
 }
 
@@ -133,10 +133,8 @@ func (c change) checkTaints() *field.Error {
 
 // notRendered returns the error for a configuration that cannot be rendered. Any field can be the cause.
 func notRendered(err error) *field.Error {
-	return field.Invalid(field.NewPath("spec"), field.OmitValueType{}, describe(err))
+	return field.Invalid(field.NewPath("spec"), field.OmitValueType{}, render.Explain(err))
 }
-
-func describe(err error) string { return strings.TrimPrefix(err.Error(), "render: ") }
 
 // invalidPatches returns an error without the patches, which are long.
 func invalidPatches(detail string) *field.Error {

@@ -74,7 +74,7 @@ func renderedPart(spec v1alpha1.TalosClusterSpec) v1alpha1.TalosClusterSpec {
 	return spec
 }
 
-// validateVersions checks the versions of a cluster against its machines. Without machines, they must fit each other.
+// validateVersions checks the versions of a cluster against its machines. Without machines, it checks them against each other.
 func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*v1alpha1.TalosMachine) *field.Error {
 	if err := render.ValidateContract(spec.TalosVersion); err != nil {
 		return field.Invalid(field.NewPath("spec", "talosVersion"), spec.TalosVersion, err.Error())
@@ -94,17 +94,10 @@ func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*
 	return nil
 }
 
-// exampleInstall stands for a disk that an approver has not chosen yet. No patch has this path by chance.
-func exampleInstall() *v1alpha1.MachineInstall {
-	return &v1alpha1.MachineInstall{Disk: "/dev/approved"}
-}
-
-// example returns a machine without settings of its own. It runs the Talos version of the other machines, which may be newer than the
-// cluster's.
+// example returns a new machine of a cluster. It runs the Talos version of the other machines, which may be newer than the cluster's.
 func example(cluster *v1alpha1.TalosCluster, role v1alpha1.MachineRole, machines []*v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
-	out := &v1alpha1.TalosMachine{
-		Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: cluster.Name}, Role: role, Install: exampleInstall()},
-	}
+	out := render.ExampleMachine(role)
+	out.Spec.ClusterRef.Name = cluster.Name
 	if len(machines) > 0 {
 		out.Status.TalosVersion = machines[0].Status.TalosVersion
 		out.Status.Configuration = machines[0].Status.Configuration

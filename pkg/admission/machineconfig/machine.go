@@ -69,7 +69,7 @@ func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.
 func checkPending(in render.Input) *field.Error {
 	in.Machine = in.Machine.DeepCopy()
 	spec := &in.Machine.Spec
-	spec.Install = cmp.Or(spec.Install, exampleInstall())
+	spec.Install = cmp.Or(spec.Install, render.ExampleInstall())
 	roles := []v1alpha1.MachineRole{v1alpha1.RoleWorker, v1alpha1.RoleControlPlane}
 	if spec.Role != "" {
 		roles = []v1alpha1.MachineRole{spec.Role}
@@ -97,7 +97,8 @@ func (c change) checkLinks() *field.Error {
 		}
 		detail := fmt.Sprintf("the machine has no link with the MAC address %s. It has %s", mac, strings.Join(knownMACs(machine), ", "))
 		if network := machine.Spec.Network; network != nil {
-			if i := slices.IndexFunc(network.Links, func(link v1alpha1.MachineLinkConfig) bool { return link.PermanentMAC == mac }); i >= 0 {
+			hasMAC := func(link v1alpha1.MachineLinkConfig) bool { return link.PermanentMAC == mac }
+			if i := slices.IndexFunc(network.Links, hasMAC); i >= 0 {
 				return field.Invalid(field.NewPath("spec", "network", "links").Index(i).Child("permanentMAC"), mac, detail)
 			}
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const acceptDriftLong = `Let the server overwrite a configuration that was changed on a machine. Until then, the server sends the machine nothing.
+const acceptDriftLong = `Let the server overwrite a configuration that was changed on a machine.
+Until then, the server sends the machine nothing.
 
 The command shows the difference. Only this difference is accepted. To keep the change, add it to spec.configPatches instead.`
 
@@ -62,6 +63,7 @@ func acceptDrift(ctx context.Context, env connection.Environment, t connection.T
 	if _, err := updateApproval(ctx, t, "accept the difference", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n", t.Namespace, name)
+	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n",
+		t.Namespace, name)
 	return nil
 }

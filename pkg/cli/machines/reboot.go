@@ -61,7 +61,8 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 		},
 	})
 	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
-	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false, "Accept that etcd and the Kubernetes API are down meanwhile")
+	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false,
+		"Accept that etcd and the Kubernetes API are down meanwhile")
 	cmd.Flags().BoolVar(&command.wait, "wait", false, "Wait until the machine runs the new configuration, and show each step")
 	cmd.Flags().DurationVar(&command.timeout, "timeout", rebootTimeout, "Longest time for --wait")
 	return cmd

@@ -242,7 +242,7 @@ func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.Tal
 	})
 }
 
-// checkReplaceable accepts only the same machine in the same cluster, about which no approver has decided.
+// checkReplaceable checks that the stored object is the same machine in the same cluster, and is neither approved nor rejected.
 func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 	const remove = "Delete the TalosMachine. This does not change the machine."
 	object := "talosmachine/" + machine.Name

@@ -26,7 +26,7 @@ import (
 // eventTimeout limits the time for which a caller waits for the Event.
 const eventTimeout = 5 * time.Second
 
-// Request is a request for a certificate that the caller may have.
+// Request is a request for a certificate. Admission has checked the permissions.
 type Request struct {
 	Namespace string
 	Cluster   string

@@ -33,9 +33,7 @@ type change struct {
 
 func (c change) name() string { return c.kind + strings.Join(c.path, ".") }
 
-func (c change) public() bool {
-	return !slices.ContainsFunc(c.settings, func(s setting.Setting) bool { return !s.IsPublic() })
-}
+func (c change) public() bool { return setting.AllPublic(c.settings) }
 
 // changesBetween returns the changes that turn a generated configuration into the running one. Both are normalised.
 func changesBetween(generated, running []byte) ([]change, error) {

@@ -82,7 +82,7 @@ func isComplete(raw *talosv1alpha1.Config) bool {
 	return controlPlane != nil && controlPlane.Endpoint != nil && controlPlane.Endpoint.URL != nil
 }
 
-// installOf returns nil if the section selects no disk. Talos ignores the disk if there is a selector, so it becomes a patch.
+// installOf returns nil if the section selects no disk. If it has both a selector and a path, the path becomes a patch.
 func installOf(section *talosv1alpha1.InstallConfig) *v1alpha1.MachineInstall {
 	if section == nil || section.InstallDisk == "" && section.InstallDiskSelector == nil {
 		return nil

@@ -65,7 +65,7 @@ func refuse(advice, format string, args ...any) error {
 	return &Refusal{Problem: fmt.Sprintf(format, args...), Advice: advice}
 }
 
-// planner has what all attempts to plan share.
+// planner has the machines, the cluster and the secrets from which it assembles a plan.
 type planner struct {
 	Options
 	// members begins with the control planes.
@@ -154,7 +154,7 @@ func (p *planner) takeCluster(from *member) (err error) {
 	}
 	if p.bundle, err = render.ParseBundle(p.bundleText); err != nil {
 		return refuse("The server needs the secrets that talosctl gen secrets creates, with exactly one encryption secret.",
-			"the secrets of machine %s cannot be used: %s", from, describe(err))
+			"the secrets of machine %s cannot be used: %s", from, render.Explain(err))
 	}
 	return nil
 }
@@ -176,13 +176,13 @@ func (p *planner) changesOf(m *member) ([]change, error) {
 }
 
 // assemble returns a plan with at most two patches for each scope: one with public values, and one in a Secret.
-func (p *planner) assemble(scopeOf func(change, *member) scope) (Plan, error) {
+func (p *planner) assemble(chooseScope func(change, *member) scope) (Plan, error) {
 	plan := Plan{Cluster: p.cluster.DeepCopy(), Notes: p.notes()}
 	plan.addSecret(p.SecretNamespace, p.cluster.Spec.SecretsRef.Name, bundle.Key, p.bundleText)
 	byScope := map[scope][]change{}
 	for _, m := range p.members {
 		for _, c := range m.changes {
-			s := scopeOf(c, m)
+			s := chooseScope(c, m)
 			if !slices.ContainsFunc(byScope[s], func(other change) bool { return other.text == c.text }) {
 				byScope[s] = append(byScope[s], c)
 			}
@@ -261,11 +261,11 @@ func (p *planner) notes() []string {
 	return notes
 }
 
-// suitsNewMachines reports whether the patches of the cluster are valid by themselves. Admission checks that, also before the Secrets
-// exist.
+// suitsNewMachines reports whether the patches of the cluster are valid by themselves. Admission checks the same, and may do so
+// before the Secrets exist.
 func suitsNewMachines(plan Plan) bool {
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
-		machine := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Role: role, Install: &v1alpha1.MachineInstall{Disk: "/dev/new"}}}
+		machine := render.ExampleMachine(role)
 		for _, patches := range []render.SecretPatches{nil, plan.Patches()} {
 			if _, err := render.Preview(render.Input{Cluster: plan.Cluster, Machine: machine, Secrets: patches}); err != nil {
 				return false
@@ -294,7 +294,5 @@ func (p *planner) verify(plan Plan, machine *v1alpha1.TalosMachine, m *member) e
 
 func cannotRender(m *member, err error) error {
 	return refuse("Correct its configuration with talosctl edit machineconfig.",
-		"the server cannot render the configuration of machine %s: %s", m, describe(err))
+		"the server cannot render the configuration of machine %s: %s", m, render.Explain(err))
 }
-
-func describe(err error) string { return strings.TrimPrefix(err.Error(), "render: ") }

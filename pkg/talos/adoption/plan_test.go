@@ -104,10 +104,11 @@ func expectOnlyPublicValues(t *testing.T, plan adoption.Plan) {
 func expectRoomForNewMachines(t *testing.T, plan adoption.Plan) {
 	t.Helper()
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
-		summary := render.Summarize(rendered(t, plan, &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{
+		config := rendered(t, plan, &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{
 			Role: role, Install: &v1alpha1.MachineInstall{Disk: "/dev/vda"}, Network: &v1alpha1.MachineNetwork{Hostname: "new"},
-		}}))
-		assert.Equal(t, []render.Claim{{What: "host name", Value: "new"}}, summary.Claims)
+		}})
+		assert.Equal(t, []render.Claim{{What: "host name", Value: "new"}}, render.ClaimsOf(config))
+		summary := render.Summarize(config)
 		assert.False(t, summary.WorkerTaints)
 		assert.Equal(t, plan.Cluster.Spec.InstallImage, summary.InstallImage)
 		assert.Equal(t, render.Summarize(rendered(t, plan, plan.Machines[0])).Network, summary.Network)

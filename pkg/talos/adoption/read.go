@@ -19,12 +19,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
-// Source is the way to a running cluster.
+// Source has the credentials and the addresses of a running cluster.
 type Source struct {
 	Talosconfig []byte
 	// Context is a context of the talosconfig. The default is its current one.
 	Context string
-	// Nodes are all machines to adopt. By default Read takes those of the talosconfig, and the members that they have discovered.
+	// Nodes are all machines to adopt. The default is the machines of the talosconfig and the members that they have discovered.
 	Nodes []string
 }
 
@@ -194,7 +194,7 @@ func (r *reader) connect(ctx context.Context, address netip.AddrPort) (machine.U
 	return session, node{Machine: Machine{Hostname: status.Hostname, Identity: hardware.Identity(), TalosVersion: status.TalosVersion}}, nil
 }
 
-// same also compares the host names, because cloned machines have the same UUID.
+// same reports whether two nodes are one machine. It also compares the host names, because cloned machines have the same UUID.
 func (n node) same(other node) bool {
 	return n.Identity.UUID == other.Identity.UUID && n.Hostname == other.Hostname
 }

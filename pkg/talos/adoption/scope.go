@@ -31,16 +31,16 @@ type scope struct {
 }
 
 // scopeOf returns the largest group of machines that can share a change of one member.
-func scopeOf(c change, of *member, all []*member, kubernetesVersion string) scope {
-	own := scope{machine: of.object}
-	role := of.object.Spec.Role
+func scopeOf(c change, owner *member, all []*member, kubernetesVersion string) scope {
+	own := scope{machine: owner.object}
+	role := owner.object.Spec.Role
 	sameRole := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m.object.Spec.Role != role })
 	lacks := func(m *member) bool {
 		return !slices.ContainsFunc(m.changes, func(other change) bool { return other.text == c.text })
 	}
 	has := func(match func(setting.Setting) bool) bool { return slices.ContainsFunc(c.settings, match) }
-	// If no other machine has a change, only its content shows whether it suits others.
-	unique := !slices.ContainsFunc(all, func(m *member) bool { return m != of && !lacks(m) })
+	// If only one machine has the change, its content decides whether new machines get it.
+	unique := !slices.ContainsFunc(all, func(m *member) bool { return m != owner && !lacks(m) })
 	forCluster := strings.HasPrefix(c.name(), "cluster.") || generalField.MatchString(c.name())
 	switch {
 	case slices.ContainsFunc(sameRole, lacks),

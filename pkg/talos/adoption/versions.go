@@ -46,7 +46,7 @@ func (p *planner) chooseVersions() error {
 	return p.chooseContract(version.MustParseSemantic(talosVersion))
 }
 
-// chooseContract sets the version contract that needs the smallest patches. Of equal ones it takes the newest that all machines know.
+// chooseContract sets the version contract that needs the smallest patches. It prefers the newest one that all machines know.
 func (p *planner) chooseContract(talosVersion *version.Version) error {
 	var (
 		best     string

@@ -22,7 +22,7 @@ func Redacted(in Input) ([]byte, error) {
 }
 
 // Difference returns the unified diff from a running configuration to Redacted. It is empty if the configurations are equal.
-// Of the values that only the machine has, it shows only those that cannot be secret.
+// It hides a value that only the machine has, unless that value is public.
 func Difference(running []byte, in Input) (string, error) {
 	view, err := newView(in)
 	if err != nil {
@@ -50,9 +50,9 @@ func Difference(running []byte, in Input) (string, error) {
 // view decides which values of a machine's configurations users may see.
 type view struct {
 	config []byte
-	// visible has all rendered settings. It is true for those that users can read in the cluster or the machine.
+	// visible has all rendered settings. It is false for secret values, and for values from the bundle or from Secrets.
 	visible map[setting.Setting]bool
-	// hiddenPaths has the paths of the others.
+	// hiddenPaths has the paths of the settings that are not visible.
 	hiddenPaths map[string]bool
 }
 

@@ -41,7 +41,8 @@ func TestNormaliseIgnoresFormatting(t *testing.T) {
 				}},
 			}
 			cluster.ConfigPatches = []v1alpha1.ConfigPatch{
-				{Inline: "machine:\n  sysctls:\n    vm.swappiness: \"1\"\n"}, {Inline: "cluster:\n  network:\n    cni:\n      name: none\n"},
+				{Inline: "machine:\n  sysctls:\n    vm.swappiness: \"1\"\n"},
+				{Inline: "cluster:\n  network:\n    cni:\n      name: none\n"},
 			}
 		}},
 	} {

@@ -48,7 +48,7 @@ func Render(in Input) ([]byte, error) {
 	return result.config, nil
 }
 
-// rendering is a configuration and its history.
+// rendering is a configuration with the patches and the steps that led to it.
 type rendering struct {
 	config  []byte
 	patches []Patch
@@ -79,6 +79,9 @@ func render(in Input, patches []Patch) (*rendering, error) {
 	}
 	return nil, fmt.Errorf("render: %s", Redact(oneLine(err), in.Bundle))
 }
+
+// Explain returns the text of an error of this package without the prefix "render: ".
+func Explain(err error) string { return strings.TrimPrefix(err.Error(), "render: ") }
 
 // unquotedError is an error that contains no value of a patch.
 type unquotedError struct{ error }

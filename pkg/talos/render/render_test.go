@@ -256,7 +256,9 @@ func TestRenderErrorsNameCause(t *testing.T) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: fmt.Sprintf("machine: {nonsense: %q}", key)}}
 		}, "configPatches[0]"},
 		{"token in a patch", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {type: " + bundle.TrustdInfo.Token + ", sysctls: " + bundle.Cluster.Secret + "}"}}
+			c.ConfigPatches = []v1alpha1.ConfigPatch{
+				{Inline: "machine: {type: " + bundle.TrustdInfo.Token + ", sysctls: " + bundle.Cluster.Secret + "}"},
+			}
 		}, "configPatches[0]"},
 		{"token in a label", func(_ *clusterSpec, m *machineSpec) {
 			m.NodeLabels = map[string]string{"a": bundle.Secrets.BootstrapToken + "/"}
@@ -499,7 +501,8 @@ func TestValidatePatch(t *testing.T) {
 		{"invalid YAML", "machine: [", "must be a part"},
 		{"unknown field", "machine: {nonsense: 1}", "must be a part"},
 		{"unknown kind", "apiVersion: v1alpha1\nkind: Nonsense", `kind "Nonsense" is unknown`},
-		{"document of Talos 1.14", "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}", "use the documents of Talos v1.13 or earlier"},
+		{"document of Talos 1.14", "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}",
+			"use the documents of Talos v1.13 or earlier"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := ValidatePatch([]byte(tc.patch))

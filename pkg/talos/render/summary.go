@@ -3,18 +3,14 @@ package render
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
-	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 // Summary has the values of a configuration that must fit the machine and its cluster.
@@ -29,9 +25,6 @@ type Summary struct {
 	AddOnImages []string
 	// Network is nil if the text is not a configuration.
 	Network *v1alpha1.ClusterNetwork
-	Claims  []Claim
-	// MACs are the addresses by which the configuration selects links, in lower case.
-	MACs []string
 	// WorkerTaints reports whether a worker has machine.nodeTaints, which it cannot apply.
 	WorkerTaints bool
 }
@@ -58,8 +51,6 @@ func Summarize(config []byte) Summary {
 			PodSubnets:     subnets(cluster.Network().PodCIDRs()),
 			ServiceSubnets: subnets(cluster.Network().ServiceCIDRs()),
 		},
-		Claims: claimsOf(config),
-		MACs:   selectedMACs(config),
 	}
 	if domain := cluster.Network().DNSDomain(); len(validation.IsDNS1123Subdomain(domain)) == 0 {
 		summary.Network.DNSDomain = domain
@@ -100,28 +91,6 @@ func subnets(texts []string) []string {
 	return out
 }
 
-var (
-	macField      = regexp.MustCompile(`\.(deviceSelector|deviceSelectors\[\])\.(hardwareAddr|permanentAddr)$`)
-	macValue      = regexp.MustCompile(`^([0-9a-f]{2}(?::[0-9a-f]{2}){5})$`)
-	macExpression = regexp.MustCompile(`^mac\(link\.(?:permanent|hardware)_addr\) *== *["']([0-9a-f:]{17})["']$`)
-)
-
-// selectedMACs returns the addresses of selectors that match exactly one MAC address.
-func selectedMACs(config []byte) []string {
-	settings, _ := setting.List(config)
-	var out []string
-	for _, s := range settings {
-		pattern := macExpression
-		if macField.MatchString(s.Path) {
-			pattern = macValue
-		}
-		if match := pattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s.Value))); match != nil {
-			out = append(out, match[1])
-		}
-	}
-	return out
-}
-
 // CheckNetwork checks that a configuration keeps the networks of a running cluster. It may add a subnet of the other IP family.
 // Kubernetes cannot move pods, Services or DNS names to other networks.
 func CheckNetwork(running, wanted *v1alpha1.ClusterNetwork) error {
@@ -142,34 +111,4 @@ func CheckNetwork(running, wanted *v1alpha1.ClusterNetwork) error {
 		return refuse("dnsDomain", running.DNSDomain)
 	}
 	return nil
-}
-
-// Preview renders a configuration without the cluster's bundle, and returns its summary. It leaves out patches whose Secret is not
-// available, and ignores in.Machines, so that the result has the final version of the kubelet.
-func Preview(in Input) (Summary, error) {
-	patches := slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
-		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
-	})
-	result, err := render(Input{Cluster: in.Cluster, Machine: in.Machine, Secrets: in.Secrets, Bundle: placeholderBundle()}, patches)
-	if err != nil {
-		return Summary{}, err
-	}
-	return Summarize(result.config), nil
-}
-
-// placeholderBundle returns a bundle without keys. Rendering copies the values and does not use them.
-func placeholderBundle() *secrets.Bundle {
-	const text = "<from the bundle>"
-	pair := func() *x509.PEMEncodedCertificateAndKey {
-		return &x509.PEMEncodedCertificateAndKey{Crt: []byte(text), Key: []byte(text)}
-	}
-	return &secrets.Bundle{
-		Clock:      secrets.NewClock(),
-		Cluster:    &secrets.Cluster{ID: text, Secret: text},
-		Secrets:    &secrets.Secrets{BootstrapToken: text, SecretboxEncryptionSecret: text},
-		TrustdInfo: &secrets.TrustdInfo{Token: text},
-		Certs: &secrets.Certs{
-			Etcd: pair(), K8s: pair(), K8sAggregator: pair(), OS: pair(), K8sServiceAccount: &x509.PEMEncodedKey{Key: []byte(text)},
-		},
-	}
 }

@@ -61,9 +61,9 @@ type networkFields struct {
 	}
 }
 
-// claimsOf returns the host name and the static addresses in a configuration. Addresses of the loopback interface and of dummy links
+// ClaimsOf returns the host name and the static addresses in a configuration. Addresses of the loopback interface and of dummy links
 // may be the same on several machines (anycast), and so may virtual ones.
-func claimsOf(config []byte) []Claim {
+func ClaimsOf(config []byte) []Claim {
 	var out []Claim
 	for decoder := yaml.NewDecoder(bytes.NewReader(config)); ; {
 		var document yaml.Node
@@ -121,8 +121,8 @@ func inClusterNetwork(claims []Claim, endpoint string) []Claim {
 	return slices.DeleteFunc(slices.Clone(claims), func(c Claim) bool { return c.network.IsValid() && !inNetwork(c) })
 }
 
-// Duplicate returns the first of the claims of in.Machine that another approved machine of in.Machines has too, and that machine;
-// nil if there is none. A machine without static addresses has the address at which it answers.
+// Duplicate returns the first claim of in.Machine that another approved machine of in.Machines also makes, and that machine. Both are nil
+// if all claims are unique. A machine without static addresses claims its endpoint.
 func Duplicate(claims []Claim, in Input) (*Claim, *v1alpha1.TalosMachine) {
 	claims = inClusterNetwork(claims, in.Machine.Spec.Endpoint)
 	if len(claims) == 0 {
@@ -143,14 +143,14 @@ func Duplicate(claims []Claim, in Input) (*Claim, *v1alpha1.TalosMachine) {
 }
 
 func claimsOfMachine(in Input) []Claim {
-	summary, err := Preview(in)
+	preview, err := Preview(in)
 	if err != nil {
 		// The machine keeps the values of its approval, whatever is wrong with the patches.
 		patch, _ := machinePatch(&in.Machine.Spec, &newestContract)
-		summary.Claims = claimsOf(patch)
+		preview.Claims = ClaimsOf(patch)
 	}
 	endpoint := in.Machine.Spec.Endpoint
-	claims := inClusterNetwork(summary.Claims, endpoint)
+	claims := inClusterNetwork(preview.Claims, endpoint)
 	if endpoint != "" && !slices.ContainsFunc(claims, func(c Claim) bool { return c.What == "address" }) {
 		claims = append(claims, Claim{What: "address", Value: endpoint})
 	}

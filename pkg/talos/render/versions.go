@@ -12,6 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	"k8s.io/apimachinery/pkg/util/version"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -144,8 +145,8 @@ func checkPairing(talosVersion, kubernetesVersion string) error {
 	return nil
 }
 
-// ValidateUpgrade checks that a machine can change from one Kubernetes version to another. Its Talos must support the new version. The minor
-// version must not be lower than the running one, nor skip one. from counts only while the running version is unknown.
+// ValidateUpgrade checks that a machine can change from one Kubernetes version to another. Its Talos must support the new version.
+// The minor version must be the running one or the next. If the running version is unknown, from replaces it.
 func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine) error {
 	wanted, err := version.ParseSemantic(to)
 	if err != nil {
@@ -178,9 +179,8 @@ func Behind(cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) *
 	}
 	var lagging *v1alpha1.TalosMachine
 	for _, machine := range machines {
-		approved := machine.Spec.Approved != nil && *machine.Spec.Approved
 		if machine.Spec.ClusterRef.Name != cluster.Name || machine.Namespace != cluster.Namespace ||
-			machine.Spec.Role != v1alpha1.RoleControlPlane || !approved || !configured(machine) {
+			machine.Spec.Role != v1alpha1.RoleControlPlane || !ptr.Deref(machine.Spec.Approved, false) || !configured(machine) {
 			continue
 		}
 		if current, err := version.ParseSemantic(machine.Status.KubernetesVersion); err == nil && current.LessThan(lowest) {

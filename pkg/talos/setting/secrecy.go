@@ -4,11 +4,12 @@ import (
 	"encoding/base64"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// A value is in one of three classes. IsSecret recognizes those that are certainly secret. IsPublic recognizes those that are
-// certainly not. The content of a file, for example, is neither: its author may publish it, but the server must not.
+// A value is certainly secret (IsSecret), certainly public (IsPublic), or neither. For example, the content of a file is neither.
+// Its author may put it into an inline patch, but the server never shows it on its own.
 
 // secretWord is the end of the names of secret fields and variables.
 const secretWord = `(password|passwd|passphrase|secret|token|(private|preshared|api|auth|access|secret)[-_]?key)`
@@ -34,9 +35,10 @@ var (
 		`version`,
 		`machine\.(type|certSANs|kubelet|network|disks|install|time|sysctls|sysfs|features|kernel|udev|nodeLabels|nodeTaints)`,
 		`machine\.(registries\.mirrors|files\[\]\.(path|op|permissions))`,
-		`cluster\.(controlPlane|clusterName|network|apiServer|controllerManager|proxy|scheduler|discovery|coreDNS|inlineManifests\[\]\.name)`,
-		`cluster\.etcd\.(image|advertisedSubnets|listenSubnets)`,
-		`(Hostname|Resolver|TimeSync|StaticHost|Link|LinkAlias|Bond|Bridge|VLAN|VRF|DummyLink|Wireguard|DHCPv[46]|Ethernet|Layer2VIP)Config`,
+		`cluster\.(controlPlane|clusterName|network|apiServer|controllerManager|proxy|scheduler|discovery|coreDNS)`,
+		`cluster\.(etcd\.(image|advertisedSubnets|listenSubnets)|inlineManifests\[\]\.name)`,
+		`(Hostname|Resolver|TimeSync|StaticHost)Config`,
+		`(Link|LinkAlias|Bond|Bridge|VLAN|VRF|DummyLink|Wireguard|DHCPv[46]|Ethernet|Layer2VIP)Config`,
 		`(NetworkDefaultAction|NetworkRule|KubeSpan|(User|Raw|Existing|Swap)?Volume|Zswap|WatchdogTimer|RegistryMirror)Config`,
 	}, "|") + `)($|[./\[])`)
 	documentType = regexp.MustCompile(`^[A-Z]\w+Config(/[^\[]+)?\.(apiVersion=v1alpha1|kind=\w+Config)$`)
@@ -76,6 +78,11 @@ func (s Setting) IsPublic() bool {
 		return false // The user or the query of a URL can be a token.
 	}
 	return publicField.MatchString(s.Path) && !freeField.MatchString(s.Path)
+}
+
+// AllPublic reports whether each of the settings is public.
+func AllPublic(settings []Setting) bool {
+	return !slices.ContainsFunc(settings, func(s Setting) bool { return !s.IsPublic() })
 }
 
 // NamesDocument reports whether a setting is the API version, the kind or the name of its document. These are part of all its paths.

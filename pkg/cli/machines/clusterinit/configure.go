@@ -16,8 +16,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-const installing = "the machine installs Talos"
-
 // advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the obstacle, or "" if etcd runs.
 func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	if !r.record.perhapsSent() {
@@ -158,7 +156,7 @@ func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, e
 	}, nil
 }
 
-// checkIdentity refuses a weak identity, like discovery. Users can accept what they could register manually.
+// checkIdentity refuses a weak identity, like discovery. --accept-weak-identity allows it if a TalosMachine can store it.
 func (r *run) checkIdentity(read maintenance.Hardware) error {
 	id := inventory.Identity(read)
 	usable := inventory.Equal(inventory.Stored(id), id)
@@ -236,8 +234,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Rejected, nodeerror.Busy:
 		// The machine is unchanged, so other flags are allowed again.
-		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err),
-			"Solve the problem, and run the command again.")
+		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
 	}
 	if err != nil {
@@ -247,5 +244,5 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	for _, warning := range result.Warnings {
 		fmt.Fprintf(r.ErrOut, "Warning: %s\n", terminal.Clean(warning))
 	}
-	return installing, r.save(func(saved *record) { saved.Accepted = true })
+	return "the machine installs Talos", r.save(func(saved *record) { saved.Accepted = true })
 }

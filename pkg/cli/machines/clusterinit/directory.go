@@ -71,12 +71,12 @@ func (d *directory) write(name string, content []byte) error {
 		err = syncDirectory(d.path)
 	}
 	if err != nil {
-		return terminal.NewError(fmt.Sprintf("cannot save %s: %v", d.file(name), err), "Solve the problem, and run the command again.")
+		return terminal.NewError(fmt.Sprintf("cannot save %s: %v", d.file(name), err), solveAndRepeat)
 	}
 	return nil
 }
 
-// writeNew does not use an existing file, because other users may be able to read that.
+// writeNew creates a private file. It removes an existing one first, because other users may be able to read it.
 func writeNew(path string, content []byte) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

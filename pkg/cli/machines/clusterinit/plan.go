@@ -27,13 +27,12 @@ const (
 	workloadsPatch = `cluster:
   allowSchedulingOnControlPlanes: true
 `
-	// storePatch creates the folder of artifacts/deploy/local-volume.yaml. It is no partition, because EPHEMERAL fills the install disk.
+	// storePatch creates the folder of artifacts/deploy/local-volume.yaml. It is not a partition, because EPHEMERAL fills the install disk.
 	storePatch = `apiVersion: v1alpha1
 kind: UserVolumeConfig
 name: fieldplane
 volumeType: directory
 `
-	nothingSent = "Nothing was sent."
 )
 
 // plan has the objects from which the configuration is rendered, and which the server gets afterwards.
@@ -104,8 +103,7 @@ func (p plan) patches(flag string, files [][]byte, role v1alpha1.MachineRole) []
 // isPublic reports whether all viewers may read a patch. A comment can contain anything.
 func isPublic(patch []byte) bool {
 	settings, err := setting.List(patch)
-	private := slices.ContainsFunc(settings, func(s setting.Setting) bool { return !s.IsPublic() })
-	return err == nil && len(settings) > 0 && !private && !bytes.Contains(patch, []byte("#"))
+	return err == nil && len(settings) > 0 && setting.AllPublic(settings) && !bytes.Contains(patch, []byte("#"))
 }
 
 func (p plan) patchSecretName() string { return p.cluster.Name + "-patches" }
@@ -134,7 +132,7 @@ func (p plan) objects(bundleYAML []byte) adoption.Plan {
 func (p plan) validate(ctx context.Context) error {
 	for _, check := range []func() error{func() error { return p.validateFields(ctx) }, p.validateTalosVersion, p.validatePatches} {
 		if err := check(); err != nil {
-			return terminal.NewError(terminal.Clean(strings.TrimPrefix(err.Error(), "render: ")), "Correct the flags. "+nothingSent)
+			return terminal.NewError(terminal.Clean(render.Explain(err)), "Correct the flags. "+nothingSent)
 		}
 	}
 	return nil

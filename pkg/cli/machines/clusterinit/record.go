@@ -52,7 +52,7 @@ const (
 	refuseLostCluster
 )
 
-// inMaintenance decides about the recorded machine if it is in maintenance mode.
+// inMaintenance returns the action for the recorded machine when it is in maintenance mode.
 func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time) maintenanceAction {
 	age := now.Sub(r.SentAt)
 	// With the same key, the machine has not restarted, so it was not installed and wiped in the meantime.
@@ -62,7 +62,9 @@ func (r record) inMaintenance(fingerprint string, reinstall bool, now time.Time)
 		return install
 	case r.EtcdSeen:
 		return refuseLostCluster
-	case neverArrived && age < settleTime, !neverArrived && !r.Started && age < maintenanceGrace:
+	case neverArrived && age < settleTime:
+		return awaitStart
+	case !neverArrived && !r.Started && age < maintenanceGrace:
 		return awaitStart
 	case reinstall:
 		return install

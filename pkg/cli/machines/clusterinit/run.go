@@ -33,7 +33,13 @@ const (
 	credentialLifetime = 8 * time.Hour
 )
 
-// Options are the surroundings of a run.
+// Advice that several errors share.
+const (
+	nothingSent    = "Nothing was sent."
+	solveAndRepeat = "Solve the problem, and run the command again."
+)
+
+// Options has the settings and the dependencies of a run.
 type Options struct {
 	terminal.Terminal
 	// Dir is the directory for the secrets, the record and the credentials.
@@ -276,7 +282,7 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 			return err.Error(), nil
 		default:
 			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), terminal.FirstLine(err))
-			return "", terminal.NewUnfinished(problem, "Solve the problem, and run the command again.")
+			return "", terminal.NewUnfinished(problem, solveAndRepeat)
 		}
 	}
 	return "", nil

@@ -30,9 +30,9 @@ const Name = "machinestate"
 const (
 	// workers is the number of machines that are reconciled at the same time.
 	workers = 8
-	// maxPulls is the number of these that may pull images. A pull can take minutes, and must not delay the checks of other machines.
+	// maxPulls is the number of workers that may pull images. A pull can take minutes, and must not delay the checks of other machines.
 	maxPulls = workers / 2
-	// shortInterval and later are the times until the next reconcile, during a change and otherwise.
+	// shortInterval and longInterval are the times until the next reconcile, during a change and otherwise.
 	shortInterval = 15 * time.Second
 	longInterval  = time.Minute
 	// firstRetry and lastRetry bound the delay after a failed attempt.

@@ -51,7 +51,7 @@ type input struct {
 	bundleHash string
 	desired    desiredConfig
 	observed   observedState
-	// differences lists the paths at which the wanted and the running configuration differ.
+	// differences is the end of the message about drift. It names the paths at which the rendered and the running configuration differ.
 	differences string
 	// peers are the other configured machines of the cluster.
 	peers []peer

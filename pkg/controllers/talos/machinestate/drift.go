@@ -21,7 +21,7 @@ const maxPaths = 8
 func (d *decision) drift() {
 	switch {
 	case rebooting(d.status) && d.observed.configHash == "":
-		// An accepted difference stays accepted during the reboot that ends it.
+		// An accepted difference stays accepted while the machine reboots into the new configuration.
 	case d.observed.configProblem != nil:
 		d.unknownDrift("the server cannot read the machine's configuration: " + d.observed.configProblem.message)
 	case d.observed.configHash == "":
@@ -40,7 +40,8 @@ func (d *decision) unknownDrift(message string) {
 	d.set(v1alpha1.ReasonUnreadable, message)
 }
 
-// driftID identifies a difference. It includes its beginning, so that an old acceptance does not undo a repair that a user repeats.
+// driftID identifies a difference. It includes the time at which the drift began.
+// Otherwise an old acceptance would undo a repair that a user repeats.
 func (d *decision) driftID() string {
 	const length = 16
 	since := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime

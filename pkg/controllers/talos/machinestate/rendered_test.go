@@ -33,7 +33,9 @@ func rendered(in render.Input) ([]byte, error) {
 	if behind := render.Behind(in.Cluster, in.Machines); behind != nil {
 		kubelet = behind.Status.KubernetesVersion
 	}
-	text, err := json.Marshal([]any{in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet, fmt.Sprint(in.Secrets)})
+	text, err := json.Marshal([]any{
+		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet, fmt.Sprint(in.Secrets),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -211,7 +211,8 @@ func (d *decision) imagesPulled() bool {
 		d.set(v1alpha1.ReasonMachineBusy, "the update waits for its images: "+d.pull.message)
 	default:
 		d.set(v1alpha1.ReasonImagePullFailed,
-			"the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "+d.pull.message)
+			"the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "+
+				d.pull.message)
 	}
 	return false
 }

@@ -14,8 +14,9 @@ type plan struct {
 	taints []corev1.Taint
 	// owned are the keys of the spec that the server owns after the change.
 	owned []string
-	// borrowed are the keys of the spec whose taint another client has set in the same way. conflicts are those that it has set otherwise.
-	borrowed  []string
+	// borrowed are the keys of the spec for which another client has set the same taint.
+	borrowed []string
+	// conflicts are the keys of the spec for which another client has set a different taint.
 	conflicts []string
 }
 

@@ -1,0 +1,83 @@
+package render
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/crypto/x509"
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// PreviewResult has the values that are checked before a cluster or a machine is stored.
+type PreviewResult struct {
+	Summary
+	Claims []Claim
+	// MACs are the addresses by which the configuration selects links, in lower case.
+	MACs []string
+}
+
+// Preview renders a configuration without the cluster's bundle. It leaves out patches whose Secret is not available.
+// It ignores in.Machines, so that the result has the final version of the kubelet.
+func Preview(in Input) (PreviewResult, error) {
+	patches := slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
+		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
+	})
+	result, err := render(Input{Cluster: in.Cluster, Machine: in.Machine, Secrets: in.Secrets, Bundle: placeholderBundle()}, patches)
+	if err != nil {
+		return PreviewResult{}, err
+	}
+	return PreviewResult{Summary: Summarize(result.config), Claims: ClaimsOf(result.config), MACs: selectedMACs(result.config)}, nil
+}
+
+// placeholderBundle returns a bundle without keys. Rendering copies the values and does not use them.
+func placeholderBundle() *secrets.Bundle {
+	const text = "<from the bundle>"
+	pair := func() *x509.PEMEncodedCertificateAndKey {
+		return &x509.PEMEncodedCertificateAndKey{Crt: []byte(text), Key: []byte(text)}
+	}
+	return &secrets.Bundle{
+		Clock:      secrets.NewClock(),
+		Cluster:    &secrets.Cluster{ID: text, Secret: text},
+		Secrets:    &secrets.Secrets{BootstrapToken: text, SecretboxEncryptionSecret: text},
+		TrustdInfo: &secrets.TrustdInfo{Token: text},
+		Certs: &secrets.Certs{
+			Etcd: pair(), K8s: pair(), K8sAggregator: pair(), OS: pair(), K8sServiceAccount: &x509.PEMEncodedKey{Key: []byte(text)},
+		},
+	}
+}
+
+// ExampleMachine returns a machine without settings of its own. Its preview shows what new machines of a role get.
+func ExampleMachine(role v1alpha1.MachineRole) *v1alpha1.TalosMachine {
+	return &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Role: role, Install: ExampleInstall()}}
+}
+
+// ExampleInstall returns a placeholder for a disk that an approver has not chosen yet. No patch has its path by chance.
+func ExampleInstall() *v1alpha1.MachineInstall {
+	return &v1alpha1.MachineInstall{Disk: "/dev/approved"}
+}
+
+var (
+	macField      = regexp.MustCompile(`\.(deviceSelector|deviceSelectors\[\])\.(hardwareAddr|permanentAddr)$`)
+	macValue      = regexp.MustCompile(`^([0-9a-f]{2}(?::[0-9a-f]{2}){5})$`)
+	macExpression = regexp.MustCompile(`^mac\(link\.(?:permanent|hardware)_addr\) *== *["']([0-9a-f:]{17})["']$`)
+)
+
+// selectedMACs returns the addresses of selectors that match exactly one MAC address.
+func selectedMACs(config []byte) []string {
+	settings, _ := setting.List(config)
+	var out []string
+	for _, s := range settings {
+		pattern := macExpression
+		if macField.MatchString(s.Path) {
+			pattern = macValue
+		}
+		if match := pattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s.Value))); match != nil {
+			out = append(out, match[1])
+		}
+	}
+	return out
+}

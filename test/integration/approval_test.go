@@ -499,7 +499,7 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 		"spec.acceptedFingerprint":         `"` + fingerprint + `"`,
 		"spec.acceptUnverifiedFingerprint": "true",
 		"spec.acceptSharedHardware":        "true",
-		"spec.acceptedDrift": `"0123"`,
+		"spec.acceptedDrift":               `"0123"`,
 		"spec.rejected":                    `{"reason":"x"}`,
 	} {
 		patch := `{"spec":{"` + strings.TrimPrefix(member, "spec.") + `":` + value + `}}`

@@ -75,10 +75,11 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"update", "units/status"},
 	}
 	for role, granted := range map[string]string{
-		"view":                "list talosmachines, get units/tags, watch units/tags",
-		"edit":                "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
-		"admin":               "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
-		"fieldplane-approver": "list talosmachines, approve talosmachines/approval, update talosmachines/approval, get talosmachines/config",
+		"view":  "list talosmachines, get units/tags, watch units/tags",
+		"edit":  "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
+		"admin": "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
+		"fieldplane-approver": "list talosmachines, approve talosmachines/approval, update talosmachines/approval, " +
+			"get talosmachines/config",
 		"fieldplane-talos-operator": "list talosmachines, get talosmachines/config, create talosmachines/reboot, " +
 			"create talosclusters/discover",
 		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",

@@ -26,7 +26,7 @@ func (s *session) PullImage(ctx context.Context, image Image) error {
 	if image.System {
 		request.Namespace = common.ContainerdNamespace_NS_SYSTEM
 	}
-	//lint:ignore SA1019 older nodes have only this call
+	//nolint:staticcheck // Older nodes have only this call.
 	_, err := client.FilterMessages(s.machine.ImagePull(ctx, request))
 	if err == nil {
 		return nil

@@ -201,7 +201,7 @@ func TestRenderErrorIsReportedUntilFixed(t *testing.T) {
 	// Admission does not see that the Secret changes and then contradicts the approval.
 	require.NoError(t, c.patchCluster(t, v1alpha1.ConfigPatch{SecretRef: c.putPatch(t, "machine: {sysctls: {a: b}}")}))
 	pause := func(paused bool) {
-		shell(t, fmt.Sprintf(`kubectl -n %s patch taloscluster %s --type=merge -p '{"spec":{"paused":%t}}'`, c.namespace, clusterName, paused))
+		fleet{cell: c}.editCluster(t, fmt.Sprintf(`{"paused":%t}`, paused))
 	}
 	pause(true)
 	c.approve(t, node, v1alpha1.RoleWorker)

@@ -178,7 +178,7 @@ func (p plan) validatePatches() error {
 		return err
 	}
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
-		in.Machine = &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Role: role, Install: p.machine.Spec.Install}}
+		in.Machine = render.ExampleMachine(role)
 		shared, err := render.Preview(in)
 		switch {
 		case err != nil && role == v1alpha1.RoleWorker:

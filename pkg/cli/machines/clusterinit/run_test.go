@@ -168,6 +168,9 @@ func TestInvalidRequestIsRefusedBeforeTheQuestion(t *testing.T) {
 		"does not support it":   func(w *world) { w.request.KubernetesVersion = "v1.20.0" },
 		"must not change":       func(w *world) { w.request.Patches = patch("machine: {install: {disk: /dev/sdb}}") },
 		"--control-plane-patch": func(w *world) { w.request.Patches = patch("cluster: {etcd: {advertisedSubnets: [192.0.2.0/24]}}") },
+		"valid only for this machine": func(w *world) {
+			w.request.Patches = patch("machine: {install: {disk: " + w.request.Install.Disk + "}}")
+		},
 		"--machine-patch": func(w *world) {
 			w.request.Patches = patch("{apiVersion: v1alpha1, kind: HostnameConfig, hostname: cp-1, auto: 'off'}")
 		},

@@ -113,7 +113,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.WaitsFor = WaitsForReboot
 		row.Problem = sentence(summary.Problem)
 		row.MayAct = s.permissions.allow(rightReboot, machine.Name)
-	case summary.Failed:
+	case summary.Problem != "" && !summary.AwaitsApproval:
 		row.Problem = sentence(summary.Problem)
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
@@ -179,6 +180,16 @@ func TestAdoptKeepsObjectsThatAgree(t *testing.T) {
 }
 
 // Req: L-05
+func TestAdoptNeedsNoRightsInOtherNamespaces(t *testing.T) {
+	t.Parallel()
+	s := adoptionSession(t, nil)
+	s.Client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no right"))
+	})
+	expectAdopted(t, s.Run(t, adoptArgs("--yes")...).WantOK(t))
+}
+
+// Req: L-05
 func TestAdoptReplacesNothing(t *testing.T) {
 	for want, edit := range map[string]func(adoption.Plan){
 		"other content":           func(p adoption.Plan) { p.Secrets[0].Data[bundle.Key] = plugintest.BundleForTests(t) },
@@ -187,8 +198,12 @@ func TestAdoptReplacesNothing(t *testing.T) {
 		"is paused":               func(p adoption.Plan) { p.Cluster.Spec.Paused = true },
 		"belongs to TalosCluster": func(p adoption.Plan) { p.Machines[1].Spec.ClusterRef.Name = "plant" },
 		"another serial number":   func(p adoption.Plan) { p.Machines[1].Spec.Identity.Serial = "OTHER" },
-		"is rejected":             func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
-		"approved with another":   func(p adoption.Plan) { p.Machines[1].Spec.AcceptedFingerprint = "" },
+		"approved in namespace b": func(p adoption.Plan) {
+			p.Machines[1].Namespace = "b"
+			plugintest.ApproveAs(p.Machines[1], v1alpha1.RoleWorker)
+		},
+		"is rejected":           func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
+		"approved with another": func(p adoption.Plan) { p.Machines[1].Spec.AcceptedFingerprint = "" },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

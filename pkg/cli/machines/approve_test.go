@@ -604,7 +604,7 @@ func TestApproveShowsServerErrors(t *testing.T) {
 			"spec.nodeLabels", "Nothing was written",
 		},
 		{"deleted machine", apierrors.NewNotFound(group, plugintest.UUID),
-			"there is no machine " + plugintest.UUID + " in namespace site-a", "pending -A"},
+			"there is no machine " + plugintest.UUID + " in namespace site-a", "get talosmachines -A"},
 		{"no server behind the aggregator", apierrors.NewServiceUnavailable("no endpoints"), "no endpoints",
 			"It is unknown whether the change was stored"},
 		{"no response", errors.New("i/o timeout"), "i/o timeout", "It is unknown whether the change was stored"},
@@ -631,7 +631,7 @@ func TestApproveShowsReadErrors(t *testing.T) {
 		what, todo string
 	}{
 		{"unknown machine", apierrors.NewNotFound(group, plugintest.UUID),
-			"there is no machine " + plugintest.UUID + " in namespace site-a", "kubectl fieldplane pending -A"},
+			"there is no machine " + plugintest.UUID + " in namespace site-a", "kubectl get talosmachines -A"},
 		{"API group not served", notServed, "does not serve the API group talos.fieldplane.dev",
 			"kubectl get apiservice v1alpha1.talos.fieldplane.dev"},
 		{"missing permission", apierrors.NewForbidden(group, plugintest.UUID, errors.New(`User "bob" cannot get resource`)),

@@ -59,7 +59,7 @@ func TestConfigShowsServerErrors(t *testing.T) {
 		answer     error
 		what, todo string
 	}{
-		{"unknown machine", apierrors.NewNotFound(group, plugintest.UUID), "there is no machine " + plugintest.UUID, "pending -A"},
+		{"unknown machine", apierrors.NewNotFound(group, plugintest.UUID), "there is no machine " + plugintest.UUID, "get talosmachines -A"},
 		{"unknown cluster", apierrors.NewNotFound(v1alpha1.Resource("talosclusters"), "plant"),
 			`talosclusters.talos.fieldplane.dev "plant" not found`, "Solve the problem"},
 		{

@@ -55,7 +55,7 @@ func (a request) explain(err error) error {
 			connection.TalosAPIService
 	case a.machine != "" && connection.NotFound(err, a.machine):
 		failed.Problem = fmt.Sprintf("there is no machine %s in namespace %s", terminal.Clean(a.machine), a.namespace)
-		failed.Advice = "List machines with: kubectl fieldplane pending -A"
+		failed.Advice = "Choose the namespace with -n. List machines with: kubectl get talosmachines -A"
 	case a.cluster != "" && connection.NotFound(err, a.cluster):
 		failed.Problem = fmt.Sprintf("there is no TalosCluster %s in namespace %s", terminal.Clean(a.cluster), a.namespace)
 		failed.Advice = "List them with: kubectl get talosclusters -A"

@@ -130,7 +130,7 @@ func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
 			name: "reject an unknown machine",
 			args: []string{"reject", "machine", plugintest.SecondUUID, "--reason", "scrap"},
 			what: "there is no machine " + plugintest.SecondUUID,
-			todo: "pending -A",
+			todo: "get talosmachines -A",
 		},
 		{
 			name: "reject without a machine",

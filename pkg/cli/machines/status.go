@@ -3,6 +3,7 @@ package machines
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// MachineRow returns the row of a machine, and true if the machine waits for a user or failed.
+// MachineRow returns the row of a machine, and true if the machine waits for a user, has a problem or failed.
 func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bool) {
 	waits := approvalReason(machine)
 	rank := 2
@@ -33,6 +34,10 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		rank = 3
 		waits = "reboot: " + reboot.Message
 	}
+	if problem := runningProblem(machine); waits == "" && problem != nil {
+		rank = 1
+		waits = problem.Reason + ": " + problem.Message
+	}
 	hardware := hardwareOf(machine)
 	return terminal.Row{
 		State: strings.TrimSpace(string(machine.Status.Phase) + " " + waits),
@@ -45,6 +50,25 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		},
 		Wide: terminal.Cells(seenAt(machine), machine.Spec.Identity.Serial, product(hardware)),
 	}, waits != "" || failed
+}
+
+// runningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.
+func runningProblem(machine *v1alpha1.TalosMachine) *metav1.Condition {
+	if machine.Status.Phase != v1alpha1.MachineRunning || !approved(machine) {
+		return nil
+	}
+	conditions := machine.Status.Conditions
+	if ready := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
+		return ready
+	}
+	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonRebooting}
+	for _, kind := range []string{v1alpha1.ConditionUpToDate, v1alpha1.ConditionTaintsApplied} {
+		found := meta.FindStatusCondition(conditions, kind)
+		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {
+			return found
+		}
+	}
+	return nil
 }
 
 // failureReason returns the reason of a failed machine.

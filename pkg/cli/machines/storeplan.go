@@ -66,6 +66,10 @@ func missingWrites(ctx context.Context, t connection.Target, plan adoption.Plan)
 		return nil, err
 	}
 
+	if err := checkOtherNamespaces(ctx, t, plan); err != nil {
+		return nil, err
+	}
+
 	p := &writePlanner{Target: t}
 	for _, secret := range plan.Secrets {
 		if err := p.addSecret(ctx, secret); err != nil {
@@ -85,6 +89,26 @@ func missingWrites(ctx context.Context, t connection.Target, plan adoption.Plan)
 		rights = append(rights, write.rights...)
 	}
 	return p.writes, requireRights(ctx, t, rights)
+}
+
+// checkOtherNamespaces refuses machines that another namespace manages, if the user may see them.
+func checkOtherNamespaces(ctx context.Context, t connection.Target, plan adoption.Plan) error {
+	list, err := t.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
+	if apierrors.IsForbidden(err) {
+		return nil
+	}
+	if err != nil {
+		return request{operation: "list machines", namespace: plan.Cluster.Namespace}.explain(err)
+	}
+	for i := range list.Items {
+		stored := &list.Items[i]
+		planned := slices.ContainsFunc(plan.Machines, func(m *v1alpha1.TalosMachine) bool { return m.Name == stored.Name })
+		if planned && approved(stored) && stored.Namespace != plan.Cluster.Namespace {
+			return contradiction("talosmachine/"+stored.Name, "is already approved in namespace "+stored.Namespace,
+				"Use -n "+stored.Namespace+", or unapprove and delete the TalosMachines there.")
+		}
+	}
+	return nil
 }
 
 // writePlanner compares the objects of a plan with the stored ones.
@@ -250,7 +274,8 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 	case stored.DeletionTimestamp != nil:
 		return contradiction(object, "is being deleted", "Wait until it is gone.")
 	case stored.Spec.ClusterRef != machine.Spec.ClusterRef:
-		return contradiction(object, "belongs to TalosCluster "+stored.Spec.ClusterRef.Name, remove)
+		return contradiction(object, "belongs to TalosCluster "+stored.Spec.ClusterRef.Name,
+			"Use that name for the cluster, or unapprove and delete the TalosMachine. This does not change the machine.")
 	case !equality.Semantic.DeepEqual(stored.Spec.Identity, machine.Spec.Identity):
 		return contradiction(object, "has another serial number or other MAC addresses", remove)
 	case stored.Spec.Rejected != nil:

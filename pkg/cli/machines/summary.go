@@ -18,7 +18,7 @@ type Summary struct {
 	Name string
 	// At most one of these is true.
 	AwaitsApproval, Failed, AwaitsReboot bool
-	// Problem is what it waits for, or why it failed.
+	// Problem is what it waits for, why it failed, or what is wrong while it runs.
 	Problem string
 	// Since is nil if the time is unknown.
 	Since *metav1.Time
@@ -43,6 +43,10 @@ func Summarize(machine *v1alpha1.TalosMachine) Summary {
 		s.AwaitsReboot = true
 		s.Problem = reboot.Message
 		s.Since = &reboot.LastTransitionTime
+	}
+	if problem := runningProblem(machine); s.Problem == "" && problem != nil {
+		s.Problem = problem.Message
+		s.Since = &problem.LastTransitionTime
 	}
 	return s
 }

@@ -358,9 +358,9 @@ func (p *plant) summary(where string) terminal.Line {
 		map[string]int{"not ready": notReady, "ready": len(p.controllers) - notReady},
 		[]string{"not ready", "ready"}, map[string]terminal.Tone{"not ready": terminal.Warning})
 
-	waiting := len(sections[3].rows)
-	count("talosmachines", "machine", "machines", len(p.machines), map[string]int{"waiting": waiting}, []string{"waiting"},
-		map[string]terminal.Tone{"waiting": terminal.Warning})
+	const toCheck = "to check"
+	count("talosmachines", "machine", "machines", len(p.machines), map[string]int{toCheck: len(sections[3].rows)}, []string{toCheck},
+		map[string]terminal.Tone{toCheck: terminal.Warning})
 	unsettled := len(sections[4].rows)
 	count("talosclusters", "TalosCluster", "TalosClusters", len(p.clusters), map[string]int{"with a problem": unsettled},
 		[]string{"with a problem"},

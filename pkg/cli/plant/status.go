@@ -20,7 +20,7 @@ import (
 )
 
 const statusLong = `Show the state of the plant, worst first: all Units, alarms of tags, IOModules that are not Online, Controllers that are
-not ready, machines that wait for a user, and TalosClusters with a problem. The first lines count everything. With the name
+not ready, and machines and TalosClusters that need a user. The first lines count everything. With the name
 of a Unit, show only this Unit and its alarms.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in

@@ -161,7 +161,7 @@ func TestStatusShowsWorstFirst(t *testing.T) {
 	s := newSession(ailing()...).Run(t, "status").WantOK(t)
 	plugintest.WantText(t, s.Out,
 		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle); 5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online);
-  4 Controllers (2 not ready, 2 ready); 5 machines (4 waiting); 3 TalosClusters (2 with a problem)
+  4 Controllers (2 not ready, 2 ready); 5 machines (4 to check); 3 TalosClusters (2 with a problem)
 
 UNIT           STATE     SINCE   MODE        HELD BY                                     RUNTIME              ALARMS
 e-stuck        Holding   120m    Automatic   Operator alice`+"\uFFFD"+

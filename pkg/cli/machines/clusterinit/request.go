@@ -109,5 +109,6 @@ func (r Request) checkFlags(sent map[string]string) error {
 		return nil
 	}
 	return terminal.NewError("the configuration was sent with other flags: "+terminal.Clean(strings.Join(changes, "; ")),
-		"Use the same flags, and change the objects afterwards. If the installation failed, add --reinstall.")
+		"Use the same flags, and change the objects afterwards. If the installation failed, add --reinstall. "+
+			"For another cluster, use another --dir.")
 }

@@ -401,7 +401,7 @@ func TestRebootHappensOnceForItsConfiguration(t *testing.T) {
 				for _, condition := range status.Conditions {
 					if condition.Type == v1alpha1.ConditionUpToDate {
 						assert.Contains(t, condition.Message,
-							"kubectl fieldplane reboot machine "+p.machine.Name, "message without the command to run")
+							"kubectl fieldplane -n "+p.machine.Namespace+" reboot machine "+p.machine.Name, "message without the command")
 					}
 				}
 			}
@@ -514,6 +514,8 @@ func TestTurnOfTheCluster(t *testing.T) {
 		}, v1alpha1.ReasonWaitingForHealth},
 		{"control plane, no worker waits", controlPlane(1), []peer{{worker(2, changed), oldHash}}, nil, v1alpha1.ReasonUpdating},
 		{"control plane, worker waits", controlPlane(1), []peer{{worker(2, changed), newHash}}, nil, v1alpha1.ReasonWaitingForTurn},
+		{"control plane, worker waits and is not ready", controlPlane(1), []peer{{worker(2, changed, unready), newHash}}, nil,
+			v1alpha1.ReasonWaitingForHealth},
 		{"control plane, another control plane waits", controlPlane(1), []peer{{controlPlane(2, changed), newHash}}, nil,
 			v1alpha1.ReasonUpdating},
 		{"control plane, worker never ran", controlPlane(1), []peer{{worker(2, installing, changed), newHash}}, nil,

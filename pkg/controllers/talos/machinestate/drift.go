@@ -53,7 +53,7 @@ func (d *decision) driftAccepted() bool {
 
 func (d *decision) driftNotAccepted() {
 	d.set(v1alpha1.ReasonDriftNotAccepted, "the machine has drifted, so it gets nothing. Add the difference to configPatches, "+
-		"or overwrite it: kubectl fieldplane accept-drift machine "+d.machine.Name)
+		"or overwrite it: "+d.command("accept-drift"))
 }
 
 // differencesOf returns the end of a message with the paths at which two configurations differ. It has no values, because all viewers read

@@ -54,18 +54,18 @@ func (d *decision) rebootSettles(u *v1alpha1.MachineUpdate) {
 func (d *decision) awaitReboot() {
 	u := d.status.Update
 	r := d.status.Reboot
-	const ask = "needs a reboot: kubectl fieldplane reboot machine "
+	ask := "needs a reboot: " + d.command("reboot")
 	switch {
 	case r == nil || r.CompletedAt != nil:
-		d.set(v1alpha1.ReasonRebootRequired, "the changed configuration "+ask+d.machine.Name)
+		d.set(v1alpha1.ReasonRebootRequired, "the changed configuration "+ask)
 	case r.Hash != u.Hash:
-		d.set(v1alpha1.ReasonRebootRequired, "the requested reboot was for another configuration. The new one "+ask+d.machine.Name)
+		d.set(v1alpha1.ReasonRebootRequired, "the requested reboot was for another configuration. The new one "+ask)
 	case r.IntendedAt != nil:
 		d.set(v1alpha1.ReasonRebootFailed,
-			"the machine does not run the changed configuration after its reboot. Read its console. It still "+ask+d.machine.Name)
+			"the machine does not run the changed configuration after its reboot. Read its console. It still "+ask)
 	case isOutdated(d.machine, u, r):
 		d.set(v1alpha1.ReasonRebootRequired,
-			"the reboot was requested before the last approval or change. The changed configuration "+ask+d.machine.Name)
+			"the reboot was requested before the last approval or change. The changed configuration "+ask)
 	case d.mayUpdate(true):
 		d.set(v1alpha1.ReasonRebooting,
 			fmt.Sprintf("the server sends the configuration to %s for the reboot that %s requested", d.observed.address, r.RequestedBy))
@@ -119,8 +119,13 @@ func (d *decision) afterReboot(u *v1alpha1.MachineUpdate) {
 func (d *decision) rebootRequired() {
 	if u := d.status.Update; u != nil && u.RebootRequired {
 		d.condition(v1alpha1.ConditionRebootRequired, yes, v1alpha1.ReasonRebootRequired,
-			"the changed configuration needs a reboot: kubectl fieldplane reboot machine "+d.machine.Name)
+			"the changed configuration needs a reboot: "+d.command("reboot"))
 		return
 	}
 	d.set(v1alpha1.ReasonNotRequired, "no change needs a reboot")
+}
+
+// command returns a command of the plugin for this machine, which a user can copy.
+func (d *decision) command(verb string) string {
+	return "kubectl fieldplane -n " + d.machine.Namespace + " " + verb + " machine " + d.machine.Name
 }

@@ -53,17 +53,17 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	// If one mistake has broken several machines, they must not wait for each other. Workers cannot recover before the control planes.
 	repair := !d.observed.healthy() && !askedFor
 	needed := func(p peer) bool { return !repair || !controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane }
-	if controlPlane && !askedFor && !(repair && bootstrapped(d.cluster)) {
-		if first := waitingWorker(d.peers); first != "" {
-			d.set(v1alpha1.ReasonWaitingForTurn, "control planes are updated last: TalosMachine "+first+" comes first")
-			return false
-		}
-	}
 	// Without etcd no machine is ready, and there is no service to protect.
 	if bootstrapped(d.cluster) {
 		if first := unreadyPeer(d.peers, needed); first != "" {
 			d.set(v1alpha1.ReasonWaitingForHealth,
 				"the update waits until all machines of the cluster are ready: TalosMachine "+first+" is not")
+			return false
+		}
+	}
+	if controlPlane && !askedFor && !(repair && bootstrapped(d.cluster)) {
+		if first := waitingWorker(d.peers); first != "" {
+			d.set(v1alpha1.ReasonWaitingForTurn, "control planes are updated last: TalosMachine "+first+" comes first")
 			return false
 		}
 	}

@@ -101,7 +101,7 @@ func TestUpdateThatNeedsRebootWaitsForItsRequest(t *testing.T) {
 		required := meta.FindStatusCondition(w.machine(1).Status.Conditions, v1alpha1.ConditionRebootRequired)
 		require.NotNil(t, required)
 		assert.Equal(t, yes, required.Status)
-		assert.Contains(t, required.Message, "kubectl fieldplane reboot machine "+name(1))
+		assert.Contains(t, required.Message, " reboot machine "+name(1))
 
 		// A request for another configuration does not count.
 		w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) {

@@ -76,7 +76,8 @@ func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
 	return nil
 }
 
-// unquoted returns an error message for the first number or boolean in a text field, or "".
+// unquoted returns an error message for the first number or boolean in a text field, or the first text in place of an object.
+// It returns "" if there is none.
 func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 	for objectType.Kind() == reflect.Pointer {
 		objectType = objectType.Elem()
@@ -90,6 +91,10 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 			// YAML may have changed the value: 40010.10 becomes 40010.1, and yes becomes true.
 			// So the user must not copy it from this message.
 			return fmt.Sprintf("%s: must be text, not %v: put quotes around the value in your manifest", path, value)
+		}
+	case string:
+		if objectType.Kind() == reflect.Struct && path != nil {
+			return fmt.Sprintf("%s: must be an object, not text. Its fields are %s", path, strings.Join(fieldNames(objectType), ", "))
 		}
 	case []any:
 		if objectType.Kind() != reflect.Slice {
@@ -127,4 +132,17 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 		}
 	}
 	return ""
+}
+
+func fieldNames(objectType reflect.Type) []string {
+	var names []string
+	for member := range objectType.Fields() {
+		switch name, _, _ := strings.Cut(member.Tag.Get("json"), ","); {
+		case name != "":
+			names = append(names, name)
+		case member.Type.Kind() == reflect.Struct: // inline
+			names = append(names, fieldNames(member.Type)...)
+		}
+	}
+	return names
 }

@@ -31,6 +31,8 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 			`spec.nodeSelector[line]: must be text, not 1: put quotes`},
 		{"label", "units", "", "application/strategic-merge-patch+json", `{"metadata":{"labels":{"line":1}}}`,
 			`metadata.labels[line]: must be text, not 1: put quotes`},
+		{"text in place of an object", "controlmodules", "", "application/json", `{"spec":{"unitRef":"mixer"}}`,
+			`spec.unitRef: must be an object, not text. Its fields are name`},
 		{"quoted", "controlmodules", "", "application/json", `{"spec":{"tags":[{"holdValue":"0","address":"40001"}]}}`, ""},
 		{"valid numbers", "iomodules", "", "application/json",
 			`{"spec":{"modbus":{"unitID":1},"channels":[{"scaling":{"factor":0.1}}],"probe":{"period":1}}}`, ""},

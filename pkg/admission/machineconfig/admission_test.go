@@ -85,6 +85,7 @@ func secret(name, cluster string) *corev1.Secret {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "system", Name: name, Labels: map[string]string{bundle.ClusterLabel: cluster}},
 		Data: map[string][]byte{
 			"good": []byte("machine: {env: {TOKEN: hunter2}}"), "bad": []byte("machine: {hunter2: 1}"), "hostname": []byte(hostname),
+			"file": []byte("machine: {files: [{path: /var/a, op: create, content: hunter2}]}"),
 		},
 	}
 }
@@ -360,4 +361,27 @@ func TestBrokenObjectsCanBeRepairedInSteps(t *testing.T) {
 	withdrawn := p.worker.DeepCopy()
 	withdrawn.Spec.Approved = ptr.To(false)
 	expect(t, p.write(t, p.worker, withdrawn), "")
+}
+
+// A deletion fails unless its value exists. Editors may write these objects, and a dry run leaves no trace.
+//
+// Req: L-09
+func TestEditorCannotGuessValuesOfSecrets(t *testing.T) {
+	for name, write := range map[string]func(*plant, []v1alpha1.ConfigPatch) error{
+		"machine": func(p *plant, patches []v1alpha1.ConfigPatch) error { return p.patchMachine(t, p.pending, patches) },
+		"cluster": func(p *plant, patches []v1alpha1.ConfigPatch) error {
+			p.control.Spec.Approved = nil
+			p.worker.Spec.Approved = nil
+			return p.patchCluster(t, patches)
+		},
+	} {
+		response := func(guess string) string {
+			p := newPlant()
+			err := write(p, append(fromSecret("own", "file"), inline("machine: {files: [{content: "+guess+", $patch: delete}]}")...))
+			// The Secret may make the patch valid.
+			assert.NoError(t, err, name)
+			return fmt.Sprint(err, p.warnings)
+		}
+		assert.Equal(t, response("wrong"), response("hunter2"), name)
+	}
 }

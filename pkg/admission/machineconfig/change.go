@@ -50,6 +50,9 @@ func (c change) checkExample(ctx context.Context) *field.Error {
 			// The control plane was checked first.
 			invalid.Detail += ". If a patch is only for control planes, give it role: controlplane"
 		}
+		if c.in.Secrets == nil {
+			return unlessSecretsMayHelp(ctx, c.in, invalid)
+		}
 		return invalid
 	case len(claims) > 0:
 		return invalidPatches(fmt.Sprintf("must not set the same %s for all; set spec.network of each TalosMachine", claims[0].What))

@@ -43,7 +43,9 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 		return nil, err
 	}
 	former := render.Input{Cluster: stored}
-	if stored != nil {
+	if len(machines) == 0 {
+		after.Secrets = nil // The write needs no approver.
+	} else if stored != nil {
 		if former.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
 			return nil, err
 		}

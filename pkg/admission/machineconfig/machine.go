@@ -57,7 +57,7 @@ func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.
 		change := newChange(former, after)
 		invalid = cmp.Or(change.checkApproved(ctx), change.checkLinks())
 	} else {
-		invalid = checkPending(after)
+		invalid = checkPending(ctx, after)
 	}
 	if invalid != nil {
 		return field.ErrorList{invalid}, nil
@@ -66,7 +66,8 @@ func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.
 }
 
 // checkPending checks that an approval is possible with the patches of a machine, in at least one role.
-func checkPending(in render.Input) *field.Error {
+func checkPending(ctx context.Context, in render.Input) *field.Error {
+	in.Secrets = nil
 	in.Machine = in.Machine.DeepCopy()
 	spec := &in.Machine.Spec
 	spec.Install = cmp.Or(spec.Install, exampleInstall())
@@ -80,7 +81,7 @@ func checkPending(in render.Input) *field.Error {
 			return nil
 		}
 	}
-	return notRendered(err)
+	return unlessSecretsMayHelp(ctx, in, notRendered(err))
 }
 
 // checkLinks checks that a machine has the links that its own settings newly select. A patch of the cluster may list the links of several

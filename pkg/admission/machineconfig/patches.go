@@ -42,6 +42,18 @@ func validateInline(patch []byte) error {
 	return err
 }
 
+// unlessSecretsMayHelp handles the error of a rendering without Secrets. It is only a warning if a Secret may make the result valid.
+//
+// Writes that need no approver are checked without Secrets. Otherwise the response would show whether a guessed value is in a Secret.
+func unlessSecretsMayHelp(ctx context.Context, in render.Input, invalid *field.Error) *field.Error {
+	fromSecret := func(patch render.Patch) bool { return patch.SecretRef != nil }
+	if invalid == nil || !slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), fromSecret) {
+		return invalid
+	}
+	warning.AddWarning(ctx, "", "an approval checks the patches from Secrets. The other patches have a problem: "+invalid.Detail)
+	return nil
+}
+
 // readSecrets reads the patches of machines from Secrets. A missing Secret is only a warning, because it may be applied later. The
 // machines get nothing until then.
 func (p *Plugin) readSecrets(

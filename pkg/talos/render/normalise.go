@@ -13,20 +13,25 @@ import (
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
 )
 
 // Normalise formats a configuration so that equal configurations have equal bytes. The result has no comments, its documents are sorted
-// by kind, and its lists have no item twice. Documents of a newer Talos are returned separately and unchanged. The result contains
+// by kind, and its sets have no item twice. Documents of a newer Talos are returned separately and unchanged. The result contains
 // secrets, but the error does not.
 func Normalise(data []byte) (known, unknown []byte, err error) {
 	provider, unknown, _, err := multidoc.Load(data)
 	if err != nil {
 		return nil, nil, errors.New("render: the configuration is not readable") // the cause may quote it
 	}
-	if provider, err = normalise(provider); err == nil {
-		known, err = encode(provider)
-	}
+	// The machinery panics when it copies some values, for example a date in a static pod.
+	err = panics.Catch(func() error {
+		if provider, err = normalise(provider); err == nil {
+			known, err = encode(provider)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, nil, errors.New("render: the configuration cannot be written")
 	}
@@ -57,7 +62,7 @@ func normalise(provider config.Provider) (config.Provider, error) {
 	return container.New(documents...)
 }
 
-// dropRepeatedItems removes the later copies of an item from each list. A merge appends lists, so two patches with the same item repeat it.
+// dropRepeatedItems removes the later copies of an item from each set. A merge appends lists, so two patches with the same item repeat it.
 func dropRepeatedItems(value reflect.Value) {
 	switch value.Kind() {
 	case reflect.Pointer:
@@ -68,29 +73,39 @@ func dropRepeatedItems(value reflect.Value) {
 		}
 	case reflect.Struct:
 		for field, member := range value.Fields() {
-			if field.IsExported() && !isSequence(field) {
-				dropRepeatedItems(member)
+			if !field.IsExported() {
+				continue
+			}
+			dropRepeatedItems(member)
+			if member.Kind() == reflect.Slice && member.CanSet() && member.Len() > 1 && isSet(field) {
+				member.Set(uniqueItems(member))
 			}
 		}
 	case reflect.Slice:
-		if value.Type().Elem().Kind() != reflect.Uint8 && value.CanSet() && value.Len() > 0 {
-			value.Set(uniqueItems(value))
+		if value.Type().Elem().Kind() != reflect.Uint8 {
+			for _, item := range value.Seq2() {
+				dropRepeatedItems(item)
+			}
 		}
 	default:
 	}
 }
 
-// isSequence reports whether a repeated item of a list has an effect.
-func isSequence(field reflect.StructField) bool {
-	name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
-	return name == "extraKernelArgs" || name == "partitions"
+// isSet reports whether a repeated item of a list is known to have no effect. It has one in arguments, rules, filters and files.
+func isSet(field reflect.StructField) bool {
+	switch name, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); name {
+	case "certSANs", "addresses", "routes", "nameservers", "servers", "searchDomains", "domains", "clusterDNS", "extraHostEntries",
+		"extraMounts", "extraVolumes", "modules", "inlineManifests", "extraManifests", "allowedRoles", "allowedKubernetesNamespaces":
+		return true
+	}
+	// The endpoints of KubeSpan are filters.
+	return field.Name == "MirrorEndpoints" || field.Name == "RegistryEndpoints"
 }
 
 func uniqueItems(list reflect.Value) reflect.Value {
 	unique := reflect.MakeSlice(list.Type(), 0, list.Len())
 	seen := map[string]bool{}
 	for _, item := range list.Seq2() {
-		dropRepeatedItems(item)
 		text, err := yaml.Marshal(item.Interface())
 		if err != nil || !seen[string(text)] {
 			unique = reflect.Append(unique, item)

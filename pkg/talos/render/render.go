@@ -20,6 +20,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
 )
 
 // ErrRoleNotSet means that the machine has no role. Talos itself would configure it as a worker.
@@ -65,14 +67,14 @@ type step struct {
 
 // render applies the patches. Its errors contain no secrets.
 func render(in Input, patches []Patch) (*rendering, error) {
-	result, err := build(in, patches)
+	result, err := tryBuild(in, patches)
 	if err == nil || errors.Is(err, ErrRoleNotSet) {
 		return result, err
 	}
 	// The machinery's errors can quote any part of the configuration. So an error is shown only if it also occurs without the Secrets.
 	var unquoted unquotedError
 	if names := secretNames(patches); len(names) > 0 && !errors.As(err, &unquoted) {
-		if _, err = build(in, slices.DeleteFunc(slices.Clone(patches), Patch.fromSecret)); err == nil {
+		if _, err = tryBuild(in, slices.DeleteFunc(slices.Clone(patches), Patch.fromSecret)); err == nil {
 			err = fmt.Errorf("the configuration is not valid with the patch in Secret %s. Find the cause with talosctl validate",
 				strings.Join(names, " or "))
 		}
@@ -82,6 +84,18 @@ func render(in Input, patches []Patch) (*rendering, error) {
 
 // unquotedError is an error that contains no value of a patch.
 type unquotedError struct{ error }
+
+// errUnsupportedValue names the values on which the machinery is known to panic.
+var errUnsupportedValue = errors.New("a patch has a value that Talos cannot process. " +
+	"Quote dates, and keys that are numbers or booleans. Write $patch: delete in place of null")
+
+// tryBuild returns an error if the machinery panics.
+func tryBuild(in Input, patches []Patch) (result *rendering, err error) {
+	if panics.Try(func() { result, err = build(in, patches) }) != nil {
+		return nil, errUnsupportedValue
+	}
+	return result, err
+}
 
 func build(in Input, patches []Patch) (*rendering, error) {
 	machine := &in.Machine.Spec
@@ -109,7 +123,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	result := &rendering{patches: patches}
 	protected := protect(provider)
 	record := func() error {
-		text, err := encode(provider)
+		text, err := encodeWithinLimits(provider)
 		result.steps = append(result.steps, step{text: text, changedField: protected.changed(provider)})
 		return err
 	}
@@ -137,7 +151,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	if _, err := provider.Validate(metalMode{}); err != nil {
 		return nil, err
 	}
-	result.config, err = encode(provider)
+	result.config, err = encodeWithinLimits(provider)
 	return result, err
 }
 
@@ -174,6 +188,18 @@ func (r *rendering) checkDecisions(generatedPatch []byte) error {
 
 func encode(provider config.Provider) ([]byte, error) {
 	return provider.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
+}
+
+// encodeWithinLimits refuses a configuration that the server would not read from a machine. This also limits the cost of the next patch.
+func encodeWithinLimits(provider config.Provider) ([]byte, error) {
+	text, err := encode(provider)
+	if err != nil {
+		return nil, err
+	}
+	if err := plainyaml.CheckDocuments(text); err != nil {
+		return nil, unquotedError{fmt.Errorf("the result %w", err)}
+	}
+	return text, nil
 }
 
 func parseRole(role v1alpha1.MachineRole) (machine.Type, error) {

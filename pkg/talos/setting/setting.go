@@ -4,6 +4,7 @@ package setting
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -120,7 +121,8 @@ func nameOf(root *yaml.Node) string {
 	if root.Decode(&header) != nil || header.Kind == "" {
 		return ""
 	}
-	return strings.TrimSuffix(header.Kind+"/"+header.Name, "/")
+	// Each path repeats the name, so it must be short.
+	return strings.TrimSuffix(fmt.Sprintf("%.64s/%.256s", header.Kind, header.Name), "/")
 }
 
 func walkNode(path string, node *yaml.Node, visit func(Setting, *yaml.Node)) {

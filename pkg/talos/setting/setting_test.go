@@ -3,6 +3,7 @@ package setting
 import (
 	"encoding/base64"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -95,4 +96,15 @@ func FuzzReplace(f *testing.F) {
 			assert.Empty(t, out)
 		}
 	})
+}
+
+// Each setting has a copy of its path, so long keys or names could fill the memory.
+func TestPathsAreShort(t *testing.T) {
+	long := strings.Repeat("a", 100_000)
+	for _, text := range []string{"? " + long + "\n: [{a: b}]", "{kind: A, name: " + long + "}", "kind: " + long} {
+		settings, _ := List([]byte(text))
+		for _, s := range settings {
+			assert.Less(t, len(s.Path), 2000)
+		}
+	}
 }

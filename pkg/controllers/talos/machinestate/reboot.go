@@ -94,7 +94,15 @@ func (d *decision) whileRebooting(u *v1alpha1.MachineUpdate) {
 		d.set(v1alpha1.ReasonRebootRequired, "the changed configuration waits")
 		return
 	}
-	d.step = stepReboot
+	// The checks of the first request are minutes old.
+	if d.status.Drift != "" && !d.driftAccepted() {
+		d.status.Update = nil
+		d.driftNotAccepted()
+		return
+	}
+	if d.mayUpdate(true) {
+		d.step = stepReboot
+	}
 }
 
 // afterReboot handles the result of the reboot request.

@@ -35,6 +35,8 @@ type etcdView struct {
 	neverRan bool
 	// problem is set if the control plane did not answer.
 	problem string
+	// exempt is true if this is the machine to update, and it and its etcd have failed. An update cannot cost a vote then.
+	exempt bool
 }
 
 // mayUpdate reports whether it is this machine's turn: no other machine has it, workers come first, all other machines are ready, and etcd
@@ -51,7 +53,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 
 	controlPlane := d.machine.Spec.Role == v1alpha1.RoleControlPlane
 	// If one mistake has broken several machines, they must not wait for each other. Workers cannot recover before the control planes.
-	repair := !d.observed.healthy() && !askedFor
+	repair := !d.observed.healthy() && (controlPlane || !askedFor)
 	needed := func(p peer) bool { return !repair || !controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane }
 	if controlPlane && !askedFor && !(repair && bootstrapped(d.cluster)) {
 		if first := waitingWorker(d.peers); first != "" {
@@ -84,8 +86,8 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	return !askedFor || !controlPlane || !running || d.quorumKept()
 }
 
-// quorumKept reports whether etcd keeps its quorum while this control plane reboots, or the user has accepted the loss. All members are
-// healthy.
+// quorumKept reports whether etcd keeps its quorum while this control plane reboots, or the user has accepted the loss. All other members
+// are healthy.
 func (d *decision) quorumKept() bool {
 	const minMembers = 3
 	members := len(d.peerHealth.etcd)
@@ -144,6 +146,8 @@ func unreadyPeer(peers []peer, needed func(peer) bool) string {
 // checkEtcd reports whether etcd runs, and its problem. All control planes must answer and report the same members. All members must vote,
 // one for each control plane.
 func checkEtcd(views []etcdView, bootstrapped bool) (running bool, problem string) {
+	controlPlanes := len(views)
+	views = slices.DeleteFunc(slices.Clone(views), func(v etcdView) bool { return v.exempt })
 	none := 0
 	for _, v := range views {
 		if v.problem != "" {
@@ -163,9 +167,9 @@ func checkEtcd(views []etcdView, bootstrapped bool) (running bool, problem strin
 			return true, "etcd does not run on TalosMachine " + v.machine
 		case v.learners > 0:
 			return true, "an etcd member cannot vote yet, reports TalosMachine " + v.machine
-		case len(v.members) != len(views):
+		case len(v.members) != controlPlanes:
 			return true, fmt.Sprintf("etcd has %d members, reports TalosMachine %s, but %d control planes run",
-				len(v.members), v.machine, len(views))
+				len(v.members), v.machine, controlPlanes)
 		case !slices.Equal(sorted(v.members), sorted(views[0].members)):
 			return true, "TalosMachines " + strings.Join([]string{views[0].machine, v.machine}, " and ") + " report different etcd members"
 		}

@@ -266,11 +266,7 @@ func TestUpToDateShowsOnlyWhatIsObserved(t *testing.T) {
 func TestRebootThatStopsEtcdNeedsConsent(t *testing.T) {
 	for members := 1; members <= 3; members++ {
 		synctest.Test(t, func(t *testing.T) {
-			objects := []runtime.Object{newCluster()}
-			for n := 1; n <= members; n++ {
-				objects = append(objects, controlPlane(n))
-			}
-			w := start(t, objects...)
+			w := start(t, controlPlanes(members)...)
 			w.node(1).NeedsReboot(needsReboot)
 			w.edit(1, label)
 			w.settle()
@@ -286,6 +282,75 @@ func TestRebootThatStopsEtcdNeedsConsent(t *testing.T) {
 				w.pass(shortInterval)
 			}
 			assert.Equal(t, 1, w.node(1).Boots())
+		})
+	}
+}
+
+// controlPlanes returns a cluster with control planes that have the numbers from 1.
+func controlPlanes(count int) []runtime.Object {
+	objects := []runtime.Object{newCluster()}
+	for n := 1; n <= count; n++ {
+		objects = append(objects, controlPlane(n))
+	}
+	return objects
+}
+
+// Req: L-09
+func TestControlPlaneWithBrokenEtcdIsRepaired(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		members int
+		// silent is the number of control planes whose etcd does not answer.
+		silent        int
+		ready, reboot bool
+		want          bool
+	}{
+		{name: "only member", members: 1, silent: 1, want: true},
+		{name: "only member, with a reboot", members: 1, silent: 1, reboot: true, want: true},
+		{name: "one of three, with a reboot", members: 3, silent: 1, reboot: true, want: true},
+		{name: "another member is silent too", members: 3, silent: 2, reboot: true},
+		{name: "the machine is ready", members: 3, silent: 1, ready: true, reboot: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const workerNumber = 9
+			w := start(t, append(controlPlanes(tc.members), worker(workerNumber))...)
+			for n := 1; n <= tc.silent; n++ {
+				w.node(n).Fail(machine.OpEtcdMembers, nodeerror.Unreachable)
+			}
+			w.node(1).SetStatus(machine.Status{Stage: "running", Ready: tc.ready})
+			w.node(1).NeedsReboot(func([]byte, []byte) bool { return tc.reboot })
+			// A worker is not ready without an API server.
+			w.node(workerNumber).SetStatus(machine.Status{Stage: "running", Ready: tc.members > 1})
+			w.edit(1, label)
+			w.pass(longInterval)
+			if tc.reboot {
+				w.askReboot(1)
+			}
+			w.pass(5 * time.Minute)
+			assert.Equal(t, tc.want, w.running(1), tc.name)
+		})
+	}
+}
+
+// Req: L-09
+func TestRepeatedRebootRequestIsCheckedAgain(t *testing.T) {
+	for name, meanwhile := range map[string]func(*fixture){
+		"another member fails": func(w *fixture) { w.node(2).Fail(machine.OpDial, nodeerror.Unreachable) },
+		"the machine drifts":   func(w *fixture) { w.changeByHand(1, byHand) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := start(t, controlPlanes(3)...)
+			w.node(1).NeedsReboot(needsReboot).Fail(machine.OpReboot, nodeerror.Busy)
+			w.edit(1, label)
+			w.settle()
+			w.askReboot(1)
+			w.pass(time.Minute)
+			require.Len(t, w.node(1).Calls(machine.OpReboot), 1)
+
+			meanwhile(w)
+			w.node(1).Recover(machine.OpReboot)
+			w.pass(2 * rebootTime)
+			assert.Zero(t, w.node(1).Boots(), name)
 		})
 	}
 }

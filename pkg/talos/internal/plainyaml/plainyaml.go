@@ -16,6 +16,13 @@ import (
 // could occupy a core of the server for minutes or fill its memory.
 const maxKeys = 1024
 
+// maxNodes limits the keys and values of a text, because the machinery compares all pairs of items in some lists. A generated
+// configuration has about 300.
+const maxNodes = 10_000
+
+// maxPath limits the bytes of the keys that lead to a value, because the path of each value repeats them.
+const maxPath = 1024
+
 // maxDepth limits nesting. An alias inside its own anchor nests without end, and a stack overflow ends the process.
 const maxDepth = 64
 
@@ -29,6 +36,7 @@ const (
 type Checker struct {
 	// remaining is the number of bytes that the remaining nodes may take.
 	remaining int
+	nodes     int
 }
 
 // NewChecker returns the checker for a text.
@@ -36,9 +44,10 @@ func NewChecker(text []byte) *Checker { return &Checker{remaining: maxGrowth*len
 
 // Check refuses a document that exceeds a limit. It also refuses duplicate keys, because the machinery creates an error for each
 // pair of equal keys. Its errors do not quote the text.
-func (c *Checker) Check(document *yaml.Node) error { return c.check(document, 0) }
+func (c *Checker) Check(document *yaml.Node) error { return c.check(document, 0, 0) }
 
-func (c *Checker) check(node *yaml.Node, depth int) error {
+// check checks a node below keys that have pathLength bytes together.
+func (c *Checker) check(node *yaml.Node, depth, pathLength int) error {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
 	}
@@ -50,6 +59,14 @@ func (c *Checker) check(node *yaml.Node, depth int) error {
 	c.remaining -= len(node.Value) + lines*depth
 	if c.remaining < 0 {
 		return fmt.Errorf("must not grow to more than %d times its size by aliases and indentation: use fewer aliases or levels", maxGrowth)
+	}
+
+	c.nodes++
+	if c.nodes > maxNodes {
+		return fmt.Errorf("must have at most %d keys and values: remove some", maxNodes)
+	}
+	if pathLength > maxPath {
+		return fmt.Errorf("must have at most %d bytes in the keys above a value, but has more in line %d: shorten them", maxPath, node.Line)
 	}
 
 	if node.Kind == yaml.MappingNode {
@@ -69,8 +86,12 @@ func (c *Checker) check(node *yaml.Node, depth int) error {
 		}
 	}
 
-	for _, child := range node.Content {
-		if err := c.check(child, depth+1); err != nil {
+	for i, child := range node.Content {
+		keyLength := 0
+		if node.Kind == yaml.MappingNode && i%2 == 1 {
+			keyLength = len(node.Content[i-1].Value)
+		}
+		if err := c.check(child, depth+1, pathLength+keyLength); err != nil {
 			return err
 		}
 	}

@@ -31,7 +31,7 @@ func TestExpensiveYAMLIsRefused(t *testing.T) {
 		{"alias inside its anchor", "a: &a [*a]\n",
 			"must have at most 64 levels, but has more in line 1: remove levels, or an alias inside its anchor"},
 		{
-			"many aliases", "a: &a\n" + keys(1000) + "b: [" + strings.Repeat("*a,", 100) + "]\n",
+			"many aliases", "a: &a " + strings.Repeat("x", 2000) + "\nb: [" + strings.Repeat("*a,", 100) + "]\n",
 			"must not grow to more than 4 times its size by aliases and indentation: use fewer aliases or levels",
 		},
 		{"invalid YAML", "{secret", "must be YAML"},

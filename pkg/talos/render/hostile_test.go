@@ -98,3 +98,20 @@ func TestRepeatedItemsWithAnEffectStay(t *testing.T) {
 		assert.Equal(t, 2, strings.Count(string(config), "10.0.0.0/8"), field)
 	}
 }
+
+// Talos accepts these files, and then fails in each boot (siderolabs/talos#9550).
+//
+// Req: L-09
+func TestFilesThatStopTheBootAreRefused(t *testing.T) {
+	for file, want := range map[string]string{
+		"path: /var/etc/a.conf, op: create":                       "<nil>",
+		"path: /etc/cri/conf.d/20-customization.part, op: create": "<nil>",
+		"path: /etc/kubernetes/manifests/a.yaml, op: create":      "<nil>",
+		"path: /etc/nfsmount.conf, op: overwrite":                 "<nil>",
+		"path: /etc/nfsmount.conf, op: create":                    "machine.files[0].path: Talos creates files only in /var",
+		"path: /var/etc/a.conf":                                   "machine.files[0].op: must be create, append or overwrite",
+	} {
+		_, err := Render(withPatches("machine: {files: [{" + file + "}]}"))
+		assert.Contains(t, fmt.Sprint(err), want, file)
+	}
+}

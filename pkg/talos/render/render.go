@@ -151,6 +151,9 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	if _, err := provider.Validate(metalMode{}); err != nil {
 		return nil, err
 	}
+	if err := checkFiles(provider.RawV1Alpha1().MachineConfig.MachineFiles); err != nil {
+		return nil, err
+	}
 	result.config, err = encodeWithinLimits(provider)
 	return result, err
 }

@@ -59,7 +59,10 @@ func TestConfigShowsServerErrors(t *testing.T) {
 		answer     error
 		what, todo string
 	}{
-		{"unknown machine", apierrors.NewNotFound(group, plugintest.UUID), "there is no machine " + plugintest.UUID, "get talosmachines -A"},
+		{
+			"unknown machine", apierrors.NewNotFound(group, plugintest.UUID),
+			"there is no machine " + plugintest.UUID, "get talosmachines -A",
+		},
 		{"unknown cluster", apierrors.NewNotFound(v1alpha1.Resource("talosclusters"), "plant"),
 			`talosclusters.talos.fieldplane.dev "plant" not found`, "Solve the problem"},
 		{

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -17,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/util/retry"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
@@ -78,7 +80,13 @@ func TestAnonymousRequestsKeepWatchesOpen(t *testing.T) {
 		require.NoError(t, err)
 		for range 50 {
 			requests.Go(func() {
-				_, err := clients.PhysicalV1alpha1().ControlModules(namespace).Get(t.Context(), "none", metav1.GetOptions{})
+				// The kube-apiserver closes the connections of anonymous clients, which can end their other requests without a response.
+				noResponse := func(err error) bool { return !errors.As(err, new(apierrors.APIStatus)) }
+				err := retry.OnError(retry.DefaultBackoff, noResponse, func() error {
+					_, err := clients.PhysicalV1alpha1().ControlModules(namespace).Get(t.Context(), "none", metav1.GetOptions{})
+					return err
+				})
+				assert.True(t, apierrors.IsForbidden(err), "%s: %v", who, err)
 				mu.Lock()
 				defer mu.Unlock()
 				answers[who+": "+string(apierrors.ReasonForError(err))]++

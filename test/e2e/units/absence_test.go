@@ -9,19 +9,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/test/harness"
-	"github.com/fieldplane/fieldplane/test/installation"
 )
 
 // away is the time without a server.
@@ -146,8 +141,7 @@ func (s site) pod(t *testing.T, name string) *corev1.Pod {
 	return pod
 }
 
-// Another holder has the Lease, so the server stores the Fault but no controller acts on it. This extends the moment between Fault and
-// HOLD.
+// A server without these controllers stores the Fault, but does not act on it. This extends the moment between Fault and HOLD.
 //
 // Req: P-16, A-06
 func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
@@ -163,19 +157,7 @@ func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
 	require.NoError(t, s.override(t, "bare", v1alpha1.CommandStart))
 
 	env.Installation.Kill()
-	leases := env.Host().CoordinationV1().Leases(installation.Namespace)
-	if err := leases.Delete(t.Context(), apiserver.LeaseName, metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
-		t.Fatal(err)
-	}
-	now := metav1.NowMicro()
-	_, err := leases.Create(t.Context(), &coordinationv1.Lease{
-		ObjectMeta: metav1.ObjectMeta{Name: apiserver.LeaseName},
-		Spec: coordinationv1.LeaseSpec{
-			HolderIdentity: ptr.To("somebody-else"), LeaseDurationSeconds: ptr.To[int32](3600), AcquireTime: &now, RenewTime: &now,
-		},
-	}, metav1.CreateOptions{})
-	require.NoError(t, err)
-	require.NoError(t, env.Installation.StartServer(t.Context()))
+	require.NoError(t, env.Installation.StartServer(t.Context(), "--controllers=*,-unit,-iomodule"))
 	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
 	d.cut(t, "silent")
 	server, err := versioned.NewForConfig(env.ServerConfig())
@@ -194,8 +176,8 @@ func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
 		return ""
 	})
 	stored := time.Now()
+	s.waitForState(t, settleLimit, "bare", v1alpha1.UnitRunning)
 	env.Installation.Kill()
-	require.NoError(t, leases.Delete(t.Context(), apiserver.LeaseName, metav1.DeleteOptions{}))
 
 	require.NoError(t, env.Installation.StartServer(t.Context()))
 	require.NoError(t, env.Installation.WaitAvailable(t.Context()))

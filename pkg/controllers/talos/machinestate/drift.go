@@ -59,7 +59,8 @@ func (d *decision) unknownDrift(message string) {
 func (d *decision) driftID() string {
 	const length = 16
 	since := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
-	return render.HashOf(fmt.Appendf(nil, "%s %s %s %d", d.observed.configHash, d.foreignStagedHash(), d.desired.hash, since.Unix()))[:length]
+	difference := fmt.Appendf(nil, "%s %s %s %d", d.observed.configHash, d.foreignStagedHash(), d.desired.hash, since.Unix())
+	return render.HashOf(difference)[:length]
 }
 
 func (d *decision) driftAccepted() bool {

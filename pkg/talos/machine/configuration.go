@@ -23,33 +23,22 @@ import (
 )
 
 func (s *session) Configuration(ctx context.Context) ([]byte, error) {
-	return s.configuration(ctx, OpConfiguration, config.ActiveID)
-}
-
-func (s *session) NextConfiguration(ctx context.Context) ([]byte, error) {
-	return s.configuration(ctx, OpNextConfiguration, config.PersistentID)
-}
-
-func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	text, err := s.configurationText(ctx, id)
-	if id == config.PersistentID && state.IsNotFoundError(err) {
-		return nil, nil
-	}
+	text, err := s.activeText(ctx)
 	if err != nil {
 		// Keep only the error code, because the text of a decoding error may contain the configuration.
 		return nil, &nodeerror.Error{
 			Class:   s.class(ctx, err, errorRules{}),
 			Address: s.address,
-			Op:      string(op),
+			Op:      string(OpConfiguration),
 			Detail:  client.StatusCode(err).String(),
 			Cause:   nodeerror.CauseOf(ctx, nil),
 		}
 	}
 
 	refuse := func(why string) ([]byte, error) {
-		return nil, &nodeerror.Error{Class: nodeerror.NodeError, Address: s.address, Op: string(op), Detail: why}
+		return nil, &nodeerror.Error{Class: nodeerror.NodeError, Address: s.address, Op: string(OpConfiguration), Detail: why}
 	}
 	// Check the text, because the node may be compromised.
 	if err := plainyaml.CheckDocuments(text); err != nil {
@@ -67,9 +56,9 @@ func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]b
 	return multidoc.Join(data, unknown), nil
 }
 
-// configurationText returns a configuration as the node sends it.
-func (s *session) configurationText(ctx context.Context, id resource.ID) ([]byte, error) {
-	md := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, id, resource.VersionUndefined)
+// activeText returns the configuration as the node sends it.
+func (s *session) activeText(ctx context.Context) ([]byte, error) {
+	md := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, config.ActiveID, resource.VersionUndefined)
 	got, err := s.cosi.Get(ctx, md, state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
 		return nil, err

@@ -1,7 +1,6 @@
 package machinestate
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -106,7 +105,7 @@ func (c *Controller) read(
 
 	out.status = status
 	if out.steady() {
-		out.configurations, out.configProblem = c.readConfiguration(ctx, m, addr, bundle)
+		out.config, out.unknownDocuments, out.configProblem = c.readConfiguration(ctx, m, addr, bundle)
 	}
 	if out.config != nil {
 		out.configHash = render.HashOf(out.config)
@@ -118,36 +117,29 @@ func (c *Controller) read(
 // readConfiguration reads the running configuration in another session, because only this needs an administrator's certificate.
 func (c *Controller) readConfiguration(
 	ctx context.Context, m *v1alpha1.TalosMachine, addr netip.Addr, bundle *secrets.Bundle,
-) (configurations, *problem) {
+) (running, unknown []byte, bundleProblem *problem) {
 	session, absent := c.connect(ctx, m, addr, machine.Access{Bundle: bundle, Role: machine.RoleAdmin})
 	if absent != nil {
-		return configurations{}, absent
+		return nil, nil, absent
 	}
 	defer session.Close()
-	return configurationsOf(ctx, session, addr, bundle)
+	return runningConfiguration(ctx, session, addr, bundle)
 }
 
-func configurationsOf(ctx context.Context, session machine.Client, addr netip.Addr, bundle *secrets.Bundle) (configurations, *problem) {
+func runningConfiguration(
+	ctx context.Context, session machine.Client, addr netip.Addr, bundle *secrets.Bundle,
+) (running, unknown []byte, readProblem *problem) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	running, err := session.Configuration(ctx)
+	data, err := session.Configuration(ctx)
 	if err != nil {
-		return configurations{}, explain(addr, err, bundle)
+		return nil, nil, explain(addr, err, bundle)
 	}
-	next, err := session.NextConfiguration(ctx)
+	running, unknown, err = render.Normalise(data)
 	if err != nil {
-		return configurations{}, explain(addr, err, bundle)
+		return nil, nil, &problem{v1alpha1.ReasonUnreadable, err.Error()}
 	}
-
-	var out configurations
-	out.config, out.unknownDocuments, err = render.Normalise(running)
-	if err == nil && next != nil && !bytes.Equal(next, running) {
-		out.staged, _, err = render.Normalise(next)
-	}
-	if err != nil {
-		return configurations{}, &problem{v1alpha1.ReasonUnreadable, err.Error()}
-	}
-	return out, nil
+	return running, unknown, nil
 }
 
 // inMaintenance returns the problem of a machine in maintenance mode. Such a machine cannot prove its identity.

@@ -118,6 +118,9 @@ type Tag struct {
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
 	// Report or Accept. The runtime never writes a user's value again.
 	OnDifference DifferencePolicy
+	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
+	// ReadWrite. It has no holdValue, is no watchdog, and no step writes it.
+	Parameter bool
 }
 
 // DifferencePolicy defines what the runtime does if an output shows another value than was written.

@@ -14,7 +14,7 @@ type Unit struct {
 	// Standard object metadata.
 	metav1.ObjectMeta
 
-	// Where the Unit's runtime runs and when to hold the Unit.
+	// Where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 	Spec UnitSpec
 	// ISA-88 state. Only the server's controllers write it.
 	Status UnitStatus
@@ -32,7 +32,7 @@ type UnitList struct {
 	Items []Unit
 }
 
-// UnitSpec defines where the Unit's runtime runs and when to hold the Unit.
+// UnitSpec defines where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 type UnitSpec struct {
 	// Labels of the nodes on which the runtime pod may run.
 	NodeSelector map[string]string
@@ -42,6 +42,7 @@ type UnitSpec struct {
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *metav1.Duration
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
+	// The waits of the state's sequence are added.
 	HoldTimeout *metav1.Duration
 	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
 	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
@@ -51,6 +52,12 @@ type UnitSpec struct {
 	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
 	// each Unit. By default it shows the first tags that have a range.
 	KeyValues []string
+	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
+	Interlocks []Interlock
+	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	CompleteWhen *TagCondition
+	// Steps that the runtime executes when the Unit changes its state.
+	Sequences *Sequences
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -75,6 +82,7 @@ type UnitState string
 // The states of ISA-88.
 const (
 	UnitIdle       UnitState = "Idle"
+	UnitStarting   UnitState = "Starting"
 	UnitRunning    UnitState = "Running"
 	UnitPausing    UnitState = "Pausing"
 	UnitPaused     UnitState = "Paused"
@@ -115,7 +123,7 @@ type UnitStatus struct {
 	// Pod that runs the Unit. Only this runtime may write values for users.
 	RuntimePodName string
 	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored.
+	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
 	Conditions []metav1.Condition
 	// When the state last changed.
 	LastTransitionTime *metav1.Time
@@ -132,6 +140,10 @@ type UnitStatus struct {
 	Alarms []UnitAlarm
 	// Number of active alarms, including those that alarms does not list.
 	AlarmCount int32
+	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
+	Sequence *SequenceStatus
+	// Interlocks that are tripped now, including bypassed ones.
+	Interlocks []TrippedInterlock
 }
 
 // UnitAlarm is an active alarm of a tag.
@@ -192,6 +204,10 @@ const (
 	HoldCauseDeviceExchanged HoldCause = "DeviceExchanged"
 	// HoldCauseOutputRemoved: an edit takes an output with a hold value away from the Unit.
 	HoldCauseOutputRemoved HoldCause = "OutputRemoved"
+	// HoldCauseInterlock: an interlock tripped.
+	HoldCauseInterlock HoldCause = "Interlock"
+	// HoldCauseSequenceFailed: the start, restart or reset sequence failed.
+	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
 )
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.
@@ -222,6 +238,8 @@ type UnitHoldCause struct {
 	Actor string
 	// Cause in a sentence.
 	Message string
+	// Interlock that caused the hold, if one did.
+	Interlock string
 }
 
 // UnitCommandName is an ISA-88 command or a change of mode.

@@ -56,6 +56,10 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.EtherNetIPProfileApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("FoundDevice"):
 		return &physicalv1alpha1.FoundDeviceApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("Interlock"):
+		return &physicalv1alpha1.InterlockApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("InterlockBypass"):
+		return &physicalv1alpha1.InterlockBypassApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("IOModule"):
 		return &physicalv1alpha1.IOModuleApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("IOModuleReference"):
@@ -88,18 +92,28 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ScalingApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ScanProtocol"):
 		return &physicalv1alpha1.ScanProtocolApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("Sequences"):
+		return &physicalv1alpha1.SequencesApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("SequenceStatus"):
+		return &physicalv1alpha1.SequenceStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ServerCertificate"):
 		return &physicalv1alpha1.ServerCertificateApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("SimulationSettings"):
 		return &physicalv1alpha1.SimulationSettingsApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("Step"):
+		return &physicalv1alpha1.StepApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Tag"):
 		return &physicalv1alpha1.TagApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagAlarm"):
 		return &physicalv1alpha1.TagAlarmApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("TagCondition"):
+		return &physicalv1alpha1.TagConditionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagSource"):
 		return &physicalv1alpha1.TagSourceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagWriteRecord"):
 		return &physicalv1alpha1.TagWriteRecordApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("TrippedInterlock"):
+		return &physicalv1alpha1.TrippedInterlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Unit"):
 		return &physicalv1alpha1.UnitApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitAlarm"):
@@ -118,8 +132,12 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitStatus"):
 		return &physicalv1alpha1.UnitStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UntilStep"):
+		return &physicalv1alpha1.UntilStepApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ValueRange"):
 		return &physicalv1alpha1.ValueRangeApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("WriteStep"):
+		return &physicalv1alpha1.WriteStepApplyConfiguration{}
 
 		// Group=talos.fieldplane.dev, Version=v1alpha1
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBootstrap"):

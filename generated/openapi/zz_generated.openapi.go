@@ -49,6 +49,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.IOModuleReference{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_IOModuleReference(ref),
 		v1alpha1.IOModuleSpec{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref),
 		v1alpha1.IOModuleStatus{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref),
+		v1alpha1.Interlock{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_Interlock(ref),
+		v1alpha1.InterlockBypass{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref),
 		v1alpha1.MachineReference{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref),
 		v1alpha1.ModbusConnection{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref),
 		v1alpha1.ModbusConstant{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusConstant(ref),
@@ -62,10 +64,14 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
 		v1alpha1.Scaling{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Scaling(ref),
 		v1alpha1.ScanProtocol{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_ScanProtocol(ref),
+		v1alpha1.SequenceStatus{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref),
+		v1alpha1.Sequences{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_Sequences(ref),
 		v1alpha1.ServerCertificate{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_ServerCertificate(ref),
 		v1alpha1.SimulationSettings{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_SimulationSettings(ref),
+		v1alpha1.Step{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Step(ref),
 		v1alpha1.Tag{}.OpenAPIModelName():                         schema_fieldplane_apis_physical_v1alpha1_Tag(ref),
 		v1alpha1.TagAlarm{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref),
+		v1alpha1.TagCondition{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref),
 		v1alpha1.TagInterval{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_TagInterval(ref),
 		v1alpha1.TagListOptions{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref),
 		v1alpha1.TagReference{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_TagReference(ref),
@@ -73,6 +79,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.TagValue{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagValue(ref),
 		v1alpha1.TagWrite{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagWrite(ref),
 		v1alpha1.TagWriteRecord{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref),
+		v1alpha1.TrippedInterlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref),
 		v1alpha1.Unit{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Unit(ref),
 		v1alpha1.UnitAlarm{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref),
 		v1alpha1.UnitCommand{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitCommand(ref),
@@ -87,7 +94,9 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitSpec{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref),
 		v1alpha1.UnitStatus{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref),
 		v1alpha1.UnitTags{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref),
+		v1alpha1.UntilStep{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref),
 		v1alpha1.ValueRange{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref),
+		v1alpha1.WriteStep{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref),
 		talosv1alpha1.AccessRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref),
 		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
 		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
@@ -1960,6 +1969,127 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Interlock holds the Unit while its condition is true, or its tag has no good value. It is not a certified safety function.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the interlock, such as \"overfill\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be readable.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"above": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"below": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"unchangedFor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"for": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"armed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.\n\nPossible enum values:\n - `\"Always\"` : the interlock is checked in every state.\n - `\"Running\"` : the interlock is checked from the end of the start or restart sequence until the Unit holds or completes.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Always", "Running"},
+						},
+					},
+					"bypass": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.",
+							Ref:         ref(v1alpha1.InterlockBypass{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"name", "tag"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.InterlockBypass{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "InterlockBypass takes an interlock out of effect.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the interlock is bypassed. All users who can read the Unit see it.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the interlock is in effect again, at most 7 days from now.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"reason", "until"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2751,6 +2881,208 @@ func schema_fieldplane_apis_physical_v1alpha1_ScanProtocol(ref common.ReferenceC
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "SequenceStatus is the progress of a sequence.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Which sequence it is.\n\nPossible enum values:\n - `\"abort\"`\n - `\"complete\"`\n - `\"hold\"`\n - `\"reset\"`\n - `\"restart\"`\n - `\"start\"`\n - `\"stop\"`",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"abort", "complete", "hold", "reset", "restart", "start", "stop"},
+						},
+					},
+					"phase": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Running, Done or Failed.\n\nPossible enum values:\n - `\"Done\"` : all steps have ended.\n - `\"Failed\"` : a step failed or timed out, or the runtime must not run the steps. The remaining steps are not executed.\n - `\"Running\"` : the runtime executes a step.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Done", "Failed", "Running"},
+						},
+					},
+					"step": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of the current or last step, from 1. It is 0 if no step is known to have begun.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"steps": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of all steps.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the step does or waits for, or why the sequence failed.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"since": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the step began or the sequence ended, by the runtime's clock.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"name", "phase"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold, stop, abort and complete. The waits and timeouts of each of hold, stop and abort total at most 10s.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"start": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Starting. If one fails, the Unit is held.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"hold": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Holding.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"restart": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Restarting. If one fails, the Unit is held again.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"stop": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Stopping, except after Idle.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"abort": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Aborting, except after Idle.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"complete": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Completing.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"reset": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in Resetting. If one fails, the Unit is held.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Step{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.Step{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_ServerCertificate(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2805,6 +3137,39 @@ func schema_fieldplane_apis_physical_v1alpha1_SimulationSettings(ref common.Refe
 				},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_Step(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Step is one step of a sequence. Set exactly one of write, wait and until.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"write": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Writes a value once. It is not read back.",
+							Ref:         ref(v1alpha1.WriteStep{}.OpenAPIModelName()),
+						},
+					},
+					"wait": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Waits for this long, at most 1h.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Waits until a condition is true. Only good values that were read after the step began count.",
+							Ref:         ref(v1alpha1.UntilStep{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.UntilStep{}.OpenAPIModelName(), v1alpha1.WriteStep{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -2969,6 +3334,13 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
 						},
 					},
+					"parameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or ReadWrite. It has no holdValue, is no watchdog, and no step writes it.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"name", "ioModuleRef"},
 			},
@@ -3038,6 +3410,75 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 					},
 				},
 				Required: []string{"response"},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "TagCondition compares the value of a tag. Set exactly one of in, above, below and unchangedFor.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be readable.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"above": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"below": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"unchangedFor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"for": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"tag"},
 			},
 		},
 		Dependencies: []string{
@@ -3486,6 +3927,43 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the interlock.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Condition and the value that tripped it, for example \"tank/level is 93 %, above 90 for 2s\".",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"since": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When it tripped.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"name"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_Unit(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -3516,7 +3994,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Unit(ref common.ReferenceCallback)
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Where the Unit's runtime runs and when to hold the Unit.",
+							Description: "Where the Unit's runtime runs, when to hold the Unit, and what its commands do.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.UnitSpec{}.OpenAPIModelName()),
 						},
@@ -3778,10 +4256,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the Unit after the command.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "State of the Unit after the command.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Stopped", "Stopping"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"atHoldValues": {
@@ -3819,10 +4297,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
+							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Interlock\"` : an interlock tripped.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.\n - `\"SequenceFailed\"` : the start, restart or reset sequence failed.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost"},
+							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Interlock", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost", "SequenceFailed"},
 						},
 					},
 					"modules": {
@@ -3852,10 +4330,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 					},
 					"previousState": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the Unit before the hold.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "State of the Unit before the hold.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Stopped", "Stopping"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"episode": {
@@ -3900,11 +4378,11 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Interlock\"` : an interlock tripped.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.\n - `\"SequenceFailed\"` : the start, restart or reset sequence failed.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost"},
+							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Interlock", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost", "SequenceFailed"},
 						},
 					},
 					"module": {
@@ -3930,6 +4408,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 					"message": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Cause in a sentence.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"interlock": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Interlock that caused the hold, if one did.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4052,7 +4537,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitSpec defines where the Unit's runtime runs and when to hold the Unit.",
+				Description: "UnitSpec defines where the Unit's runtime runs, when to hold the Unit, and what its commands do.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"nodeSelector": {
@@ -4098,7 +4583,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"holdTimeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.",
+							Description: "How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s. The waits of the state's sequence are added.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4135,11 +4620,46 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 					},
+					"interlocks": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-map-keys": []interface{}{
+									"name",
+								},
+								"x-kubernetes-list-type":       "map",
+								"x-kubernetes-patch-merge-key": "name",
+								"x-kubernetes-patch-strategy":  "merge",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Interlock{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"completeWhen": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.",
+							Ref:         ref(v1alpha1.TagCondition{}.OpenAPIModelName()),
+						},
+					},
+					"sequences": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps that the runtime executes when the Unit changes its state.",
+							Ref:         ref(v1alpha1.Sequences{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4159,10 +4679,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ISA-88 state.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "ISA-88 state.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Stopped", "Stopping"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"mode": {
@@ -4204,7 +4724,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten, TransientStateTimeout, Restored.",
+							Description: "Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten, TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4312,11 +4832,35 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Format:      "int32",
 						},
 					},
+					"sequence": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.",
+							Ref:         ref(v1alpha1.SequenceStatus{}.OpenAPIModelName()),
+						},
+					},
+					"interlocks": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Interlocks that are tripped now, including bypassed ones.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TrippedInterlock{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.OverriddenModule{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.OverriddenModule{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4417,6 +4961,81 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UntilStep waits until a condition is true.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be readable.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"above": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"below": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"unchangedFor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"for": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"timeout": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long the step may wait before the sequence fails, at most 1h. Required.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"tag"},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4439,6 +5058,36 @@ func schema_fieldplane_apis_physical_v1alpha1_ValueRange(ref common.ReferenceCal
 						},
 					},
 				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "WriteStep writes a value to a tag.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be writable, and neither a parameter nor a watchdog.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"value": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value in engineering units, as text (\"25.5\", \"true\").",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"tag", "value"},
 			},
 		},
 	}

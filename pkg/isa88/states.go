@@ -1,8 +1,9 @@
 // Package isa88 has the states and commands of an ISA-88 unit, and one table of the state that each command leads to. It knows nothing
 // of devices, time, permissions or Kubernetes.
 //
-// PackML calls the state Restarting Unholding. These rules are not in the public standard: STOP works in Completing, STOP and ABORT
-// work in Idle, users can repeat HOLD, STOP and ABORT, and Pausing ends in Paused.
+// PackML calls the state Restarting Unholding, and the state Starting is from PackML. These rules are not in the public standard: HOLD,
+// STOP and ABORT work in Completing and Resetting, STOP and ABORT work in Idle, users can repeat HOLD, STOP and ABORT, and Pausing ends in
+// Paused.
 package isa88
 
 import "slices"
@@ -13,6 +14,7 @@ type State string
 // The states. Those that end in -ing, except Running, are transient: they end when their work is done.
 const (
 	Idle       State = "Idle"
+	Starting   State = "Starting"
 	Running    State = "Running"
 	Pausing    State = "Pausing"
 	Paused     State = "Paused"
@@ -62,20 +64,21 @@ type row struct {
 
 // table has all rules. It is constant.
 var table = []row{
-	{Idle, map[Command]State{Start: Running, Stop: Stopping, Abort: Aborting}, ""},
+	{Idle, map[Command]State{Start: Starting, Stop: Stopping, Abort: Aborting}, ""},
+	{Starting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Running},
 	{Running, map[Command]State{Pause: Pausing, Hold: Holding, Stop: Stopping, Abort: Aborting}, Completing},
 	{Pausing, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Paused},
 	{Paused, map[Command]State{Resume: Running, Hold: Holding, Stop: Stopping, Abort: Aborting}, ""},
 	{Holding, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Held},
 	{Held, map[Command]State{Hold: Held, Restart: Restarting, Stop: Stopping, Abort: Aborting}, ""},
 	{Restarting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Running},
-	{Completing, map[Command]State{Stop: Stopping, Abort: Aborting}, Complete},
+	{Completing, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Complete},
 	{Complete, map[Command]State{Reset: Resetting}, ""},
 	{Stopping, map[Command]State{Stop: Stopping, Abort: Aborting}, Stopped},
 	{Stopped, map[Command]State{Stop: Stopped, Abort: Aborting, Reset: Resetting}, ""},
 	{Aborting, map[Command]State{Abort: Aborting}, Aborted},
 	{Aborted, map[Command]State{Abort: Aborted, Reset: Resetting}, ""},
-	{Resetting, nil, Idle},
+	{Resetting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Idle},
 }
 
 // States returns all states, in the order of the table.
@@ -136,21 +139,27 @@ func Active(s State) bool {
 	}
 }
 
-// Holdable reports whether a fault holds a unit in this state: HOLD leads from it to Holding.
+// Holdable reports whether a fault always holds a unit in this state: it runs, or is about to. Completing and Resetting are not holdable,
+// because a unit with a failed device must be able to come to rest.
 func Holdable(s State) bool {
-	next, ok := Next(s, Hold)
-	return ok && next == Holding && s != Holding
+	return s == Starting || s == Running || s == Pausing || s == Paused || s == Restarting
 }
 
-// Holds reports whether outputs must have their hold values in a state.
+// InRun reports whether a run has begun and can still go on.
+func InRun(s State) bool { return Holdable(s) || HoldOf(s) == Held }
+
+// AcceptsParameters reports whether users may write parameters in a state in which they may write nothing else.
+func AcceptsParameters(s State) bool { return s == Idle || s == Held }
+
+// Holds reports whether outputs must have their hold values in a state, at the latest after its sequence.
 func Holds(s State) bool { return HoldOf(s) != "" }
 
-// HoldOf returns Held, Stopped or Aborted for these states and for those that lead to them, and otherwise "".
+// HoldOf returns Held, Stopped, Aborted or Complete for these states and for those that lead to them, and otherwise "".
 func HoldOf(s State) State {
 	switch s {
-	case Holding, Stopping, Aborting:
+	case Holding, Stopping, Aborting, Completing:
 		return find(s).complete
-	case Held, Stopped, Aborted:
+	case Held, Stopped, Aborted, Complete:
 		return s
 	default:
 		return ""

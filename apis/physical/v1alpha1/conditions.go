@@ -23,6 +23,7 @@ const (
 // Condition types of a ControlModule.
 const (
 	// ConditionReferencesResolved is True when the Unit and the IOModules of all tags exist and each tag fits its IOModule.
+	// A Unit has it if its spec names tags. It is True when they exist and fit their use.
 	ConditionReferencesResolved = "ReferencesResolved"
 	// ConditionOutputTaken is True while a tag writes an output that an older tag writes. Neither of their Units can start.
 	ConditionOutputTaken = "OutputTaken"
@@ -47,4 +48,8 @@ const (
 	ConditionTransientStateTimeout = "TransientStateTimeout"
 	// ConditionRestored is True from a restore of the store until the Unit runs again.
 	ConditionRestored = "Restored"
+	// ConditionInterlockBypassed is True while an interlock is bypassed. Otherwise it is absent.
+	ConditionInterlockBypassed = "InterlockBypassed"
+	// ConditionCompletionArmed is True when spec.completeWhen has been false in this run. It is set during a run.
+	ConditionCompletionArmed = "CompletionArmed"
 )

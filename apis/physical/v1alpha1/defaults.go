@@ -70,6 +70,13 @@ func SetDefaults_Tag(tag *Tag) {
 	}
 }
 
+// SetDefaults_Interlock checks an interlock in every state.
+func SetDefaults_Interlock(interlock *Interlock) {
+	if interlock.Armed == "" {
+		interlock.Armed = ArmedAlways
+	}
+}
+
 // SetDefaults_TagAlarm delays an alarm by 10 s and gives it low priority, as most alarms of a plant should have.
 func SetDefaults_TagAlarm(alarm *TagAlarm) {
 	if alarm.Delay == nil {

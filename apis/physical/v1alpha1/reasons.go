@@ -77,6 +77,7 @@ const (
 	ReasonResolved          = "Resolved"
 	ReasonUnitNotFound      = "UnitNotFound"
 	ReasonIOModuleNotFound  = "IOModuleNotFound"
+	ReasonTagNotFound       = "TagNotFound"
 	ReasonTagInvalid        = "TagInvalid"
 	ReasonWrittenByOtherTag = "WrittenByOtherTag"
 )
@@ -149,6 +150,8 @@ const (
 	ReasonRuntimeLost         = "RuntimeLost"
 	ReasonOutputOverwritten   = "OutputOverwritten"
 	ReasonOutputRemoved       = "OutputRemoved"
+	ReasonHeldByInterlock     = "HeldByInterlock"
+	ReasonSequenceFailed      = "SequenceFailed"
 	ReasonHoldCauseAdded      = "HoldCauseAdded"
 	ReasonEquipmentRecovered  = "EquipmentRecovered"
 	ReasonStateChanged        = "StateChanged"
@@ -156,4 +159,11 @@ const (
 	ReasonCommandExpired      = "CommandExpired"
 	ReasonAlarmBegan          = "AlarmBegan"
 	ReasonRestored            = "Restored"
+)
+
+// Reasons of the conditions InterlockBypassed and CompletionArmed.
+const (
+	ReasonBypassed    = "Bypassed"
+	ReasonWasFalse    = "WasFalse"
+	ReasonNotFalseYet = "NotFalseYet"
 )

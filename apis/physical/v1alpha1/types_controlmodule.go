@@ -191,6 +191,11 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
+	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
+	// ReadWrite. It has no holdValue, is no watchdog, and no step writes it.
+	// +optional
+	// +k8s:optional
+	Parameter bool `json:"parameter,omitempty" protobuf:"varint,20,opt,name=parameter"`
 }
 
 // DifferencePolicy defines what the runtime does if an output shows another value than was written.

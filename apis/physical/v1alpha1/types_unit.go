@@ -19,7 +19,7 @@ type Unit struct {
 	// Standard object metadata.
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// Where the Unit's runtime runs and when to hold the Unit.
+	// Where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 	Spec UnitSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// ISA-88 state. Only the server's controllers write it.
 	Status UnitStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
@@ -37,7 +37,7 @@ type UnitList struct {
 	Items []Unit `json:"items" protobuf:"bytes,2,rep,name=items"`
 }
 
-// UnitSpec defines where the Unit's runtime runs and when to hold the Unit.
+// UnitSpec defines where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 type UnitSpec struct {
 	// Labels of the nodes on which the runtime pod may run.
 	// +optional
@@ -56,6 +56,7 @@ type UnitSpec struct {
 	// +k8s:optional
 	UnknownHoldAfter *metav1.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
+	// The waits of the state's sequence are added.
 	// +optional
 	// +k8s:optional
 	HoldTimeout *metav1.Duration `json:"holdTimeout,omitempty" protobuf:"bytes,4,opt,name=holdTimeout"`
@@ -76,6 +77,25 @@ type UnitSpec struct {
 	// +k8s:listType=set
 	// +k8s:maxItems=4
 	KeyValues []string `json:"keyValues,omitempty" protobuf:"bytes,7,rep,name=keyValues"`
+	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +patchStrategy=merge
+	// +patchMergeKey=name
+	// +k8s:optional
+	// +k8s:listType=map
+	// +k8s:listMapKey=name
+	// +k8s:maxItems=64
+	Interlocks []Interlock `json:"interlocks,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,8,rep,name=interlocks"`
+	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	// +optional
+	// +k8s:optional
+	CompleteWhen *TagCondition `json:"completeWhen,omitempty" protobuf:"bytes,9,opt,name=completeWhen"`
+	// Steps that the runtime executes when the Unit changes its state.
+	// +optional
+	// +k8s:optional
+	Sequences *Sequences `json:"sequences,omitempty" protobuf:"bytes,10,opt,name=sequences"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -108,6 +128,7 @@ type UnitState string
 // The states of ISA-88.
 const (
 	UnitIdle       UnitState = "Idle"
+	UnitStarting   UnitState = "Starting"
 	UnitRunning    UnitState = "Running"
 	UnitPausing    UnitState = "Pausing"
 	UnitPaused     UnitState = "Paused"
@@ -162,7 +183,7 @@ type UnitStatus struct {
 	// +k8s:optional
 	RuntimePodName string `json:"runtimePodName,omitempty" protobuf:"bytes,6,opt,name=runtimePodName"`
 	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored.
+	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -213,6 +234,16 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	AlarmCount int32 `json:"alarmCount,omitempty" protobuf:"varint,14,opt,name=alarmCount"`
+	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
+	// +optional
+	// +k8s:optional
+	Sequence *SequenceStatus `json:"sequence,omitempty" protobuf:"bytes,15,opt,name=sequence"`
+	// Interlocks that are tripped now, including bypassed ones.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=64
+	Interlocks []TrippedInterlock `json:"interlocks,omitempty" protobuf:"bytes,16,rep,name=interlocks"`
 }
 
 // UnitAlarm is an active alarm of a tag.
@@ -292,6 +323,10 @@ const (
 	HoldCauseDeviceExchanged HoldCause = "DeviceExchanged"
 	// HoldCauseOutputRemoved: an edit takes an output with a hold value away from the Unit.
 	HoldCauseOutputRemoved HoldCause = "OutputRemoved"
+	// HoldCauseInterlock: an interlock tripped.
+	HoldCauseInterlock HoldCause = "Interlock"
+	// HoldCauseSequenceFailed: the start, restart or reset sequence failed.
+	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
 )
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.
@@ -342,6 +377,9 @@ type UnitHoldCause struct {
 	// Cause in a sentence.
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
+	// Interlock that caused the hold, if one did.
+	// +k8s:optional
+	Interlock string `json:"interlock,omitempty" protobuf:"bytes,6,opt,name=interlock"`
 }
 
 // UnitCommandName is an ISA-88 command or a change of mode.

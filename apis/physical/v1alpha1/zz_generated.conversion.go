@@ -322,6 +322,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*Interlock)(nil), (*physical.Interlock)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_Interlock_To_physical_Interlock(a.(*Interlock), b.(*physical.Interlock), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.Interlock)(nil), (*Interlock)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_Interlock_To_v1alpha1_Interlock(a.(*physical.Interlock), b.(*Interlock), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*InterlockBypass)(nil), (*physical.InterlockBypass)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_InterlockBypass_To_physical_InterlockBypass(a.(*InterlockBypass), b.(*physical.InterlockBypass), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.InterlockBypass)(nil), (*InterlockBypass)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_InterlockBypass_To_v1alpha1_InterlockBypass(a.(*physical.InterlockBypass), b.(*InterlockBypass), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*MachineReference)(nil), (*physical.MachineReference)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_MachineReference_To_physical_MachineReference(a.(*MachineReference), b.(*physical.MachineReference), scope)
 	}); err != nil {
@@ -452,6 +472,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*SequenceStatus)(nil), (*physical.SequenceStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_SequenceStatus_To_physical_SequenceStatus(a.(*SequenceStatus), b.(*physical.SequenceStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.SequenceStatus)(nil), (*SequenceStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_SequenceStatus_To_v1alpha1_SequenceStatus(a.(*physical.SequenceStatus), b.(*SequenceStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*Sequences)(nil), (*physical.Sequences)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_Sequences_To_physical_Sequences(a.(*Sequences), b.(*physical.Sequences), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.Sequences)(nil), (*Sequences)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_Sequences_To_v1alpha1_Sequences(a.(*physical.Sequences), b.(*Sequences), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ServerCertificate)(nil), (*physical.ServerCertificate)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ServerCertificate_To_physical_ServerCertificate(a.(*ServerCertificate), b.(*physical.ServerCertificate), scope)
 	}); err != nil {
@@ -472,6 +512,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*Step)(nil), (*physical.Step)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_Step_To_physical_Step(a.(*Step), b.(*physical.Step), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.Step)(nil), (*Step)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_Step_To_v1alpha1_Step(a.(*physical.Step), b.(*Step), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*Tag)(nil), (*physical.Tag)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_Tag_To_physical_Tag(a.(*Tag), b.(*physical.Tag), scope)
 	}); err != nil {
@@ -489,6 +539,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*physical.TagAlarm)(nil), (*TagAlarm)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_physical_TagAlarm_To_v1alpha1_TagAlarm(a.(*physical.TagAlarm), b.(*TagAlarm), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*TagCondition)(nil), (*physical.TagCondition)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_TagCondition_To_physical_TagCondition(a.(*TagCondition), b.(*physical.TagCondition), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.TagCondition)(nil), (*TagCondition)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_TagCondition_To_v1alpha1_TagCondition(a.(*physical.TagCondition), b.(*TagCondition), scope)
 	}); err != nil {
 		return err
 	}
@@ -559,6 +619,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*physical.TagWriteRecord)(nil), (*TagWriteRecord)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_physical_TagWriteRecord_To_v1alpha1_TagWriteRecord(a.(*physical.TagWriteRecord), b.(*TagWriteRecord), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*TrippedInterlock)(nil), (*physical.TrippedInterlock)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_TrippedInterlock_To_physical_TrippedInterlock(a.(*TrippedInterlock), b.(*physical.TrippedInterlock), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.TrippedInterlock)(nil), (*TrippedInterlock)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_TrippedInterlock_To_v1alpha1_TrippedInterlock(a.(*physical.TrippedInterlock), b.(*TrippedInterlock), scope)
 	}); err != nil {
 		return err
 	}
@@ -702,6 +772,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*UntilStep)(nil), (*physical.UntilStep)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_UntilStep_To_physical_UntilStep(a.(*UntilStep), b.(*physical.UntilStep), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.UntilStep)(nil), (*UntilStep)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_UntilStep_To_v1alpha1_UntilStep(a.(*physical.UntilStep), b.(*UntilStep), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ValueRange)(nil), (*physical.ValueRange)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ValueRange_To_physical_ValueRange(a.(*ValueRange), b.(*physical.ValueRange), scope)
 	}); err != nil {
@@ -709,6 +789,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*physical.ValueRange)(nil), (*ValueRange)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_physical_ValueRange_To_v1alpha1_ValueRange(a.(*physical.ValueRange), b.(*ValueRange), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*WriteStep)(nil), (*physical.WriteStep)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_WriteStep_To_physical_WriteStep(a.(*WriteStep), b.(*physical.WriteStep), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*physical.WriteStep)(nil), (*WriteStep)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_physical_WriteStep_To_v1alpha1_WriteStep(a.(*physical.WriteStep), b.(*WriteStep), scope)
 	}); err != nil {
 		return err
 	}
@@ -1440,6 +1530,46 @@ func Convert_physical_IOModuleStatus_To_v1alpha1_IOModuleStatus(in *physical.IOM
 	return autoConvert_physical_IOModuleStatus_To_v1alpha1_IOModuleStatus(in, out, s)
 }
 
+func autoConvert_v1alpha1_Interlock_To_physical_Interlock(in *Interlock, out *physical.Interlock, s conversion.Scope) error {
+	*out = *(*physical.Interlock)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_Interlock_To_physical_Interlock is an autogenerated conversion function.
+func Convert_v1alpha1_Interlock_To_physical_Interlock(in *Interlock, out *physical.Interlock, s conversion.Scope) error {
+	return autoConvert_v1alpha1_Interlock_To_physical_Interlock(in, out, s)
+}
+
+func autoConvert_physical_Interlock_To_v1alpha1_Interlock(in *physical.Interlock, out *Interlock, s conversion.Scope) error {
+	*out = *(*Interlock)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_Interlock_To_v1alpha1_Interlock is an autogenerated conversion function.
+func Convert_physical_Interlock_To_v1alpha1_Interlock(in *physical.Interlock, out *Interlock, s conversion.Scope) error {
+	return autoConvert_physical_Interlock_To_v1alpha1_Interlock(in, out, s)
+}
+
+func autoConvert_v1alpha1_InterlockBypass_To_physical_InterlockBypass(in *InterlockBypass, out *physical.InterlockBypass, s conversion.Scope) error {
+	*out = *(*physical.InterlockBypass)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_InterlockBypass_To_physical_InterlockBypass is an autogenerated conversion function.
+func Convert_v1alpha1_InterlockBypass_To_physical_InterlockBypass(in *InterlockBypass, out *physical.InterlockBypass, s conversion.Scope) error {
+	return autoConvert_v1alpha1_InterlockBypass_To_physical_InterlockBypass(in, out, s)
+}
+
+func autoConvert_physical_InterlockBypass_To_v1alpha1_InterlockBypass(in *physical.InterlockBypass, out *InterlockBypass, s conversion.Scope) error {
+	*out = *(*InterlockBypass)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_InterlockBypass_To_v1alpha1_InterlockBypass is an autogenerated conversion function.
+func Convert_physical_InterlockBypass_To_v1alpha1_InterlockBypass(in *physical.InterlockBypass, out *InterlockBypass, s conversion.Scope) error {
+	return autoConvert_physical_InterlockBypass_To_v1alpha1_InterlockBypass(in, out, s)
+}
+
 func autoConvert_v1alpha1_MachineReference_To_physical_MachineReference(in *MachineReference, out *physical.MachineReference, s conversion.Scope) error {
 	*out = *(*physical.MachineReference)(unsafe.Pointer(in))
 	return nil
@@ -1700,6 +1830,46 @@ func Convert_physical_ScanProtocol_To_v1alpha1_ScanProtocol(in *physical.ScanPro
 	return autoConvert_physical_ScanProtocol_To_v1alpha1_ScanProtocol(in, out, s)
 }
 
+func autoConvert_v1alpha1_SequenceStatus_To_physical_SequenceStatus(in *SequenceStatus, out *physical.SequenceStatus, s conversion.Scope) error {
+	*out = *(*physical.SequenceStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_SequenceStatus_To_physical_SequenceStatus is an autogenerated conversion function.
+func Convert_v1alpha1_SequenceStatus_To_physical_SequenceStatus(in *SequenceStatus, out *physical.SequenceStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_SequenceStatus_To_physical_SequenceStatus(in, out, s)
+}
+
+func autoConvert_physical_SequenceStatus_To_v1alpha1_SequenceStatus(in *physical.SequenceStatus, out *SequenceStatus, s conversion.Scope) error {
+	*out = *(*SequenceStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_SequenceStatus_To_v1alpha1_SequenceStatus is an autogenerated conversion function.
+func Convert_physical_SequenceStatus_To_v1alpha1_SequenceStatus(in *physical.SequenceStatus, out *SequenceStatus, s conversion.Scope) error {
+	return autoConvert_physical_SequenceStatus_To_v1alpha1_SequenceStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_Sequences_To_physical_Sequences(in *Sequences, out *physical.Sequences, s conversion.Scope) error {
+	*out = *(*physical.Sequences)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_Sequences_To_physical_Sequences is an autogenerated conversion function.
+func Convert_v1alpha1_Sequences_To_physical_Sequences(in *Sequences, out *physical.Sequences, s conversion.Scope) error {
+	return autoConvert_v1alpha1_Sequences_To_physical_Sequences(in, out, s)
+}
+
+func autoConvert_physical_Sequences_To_v1alpha1_Sequences(in *physical.Sequences, out *Sequences, s conversion.Scope) error {
+	*out = *(*Sequences)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_Sequences_To_v1alpha1_Sequences is an autogenerated conversion function.
+func Convert_physical_Sequences_To_v1alpha1_Sequences(in *physical.Sequences, out *Sequences, s conversion.Scope) error {
+	return autoConvert_physical_Sequences_To_v1alpha1_Sequences(in, out, s)
+}
+
 func autoConvert_v1alpha1_ServerCertificate_To_physical_ServerCertificate(in *ServerCertificate, out *physical.ServerCertificate, s conversion.Scope) error {
 	*out = *(*physical.ServerCertificate)(unsafe.Pointer(in))
 	return nil
@@ -1740,6 +1910,26 @@ func Convert_physical_SimulationSettings_To_v1alpha1_SimulationSettings(in *phys
 	return autoConvert_physical_SimulationSettings_To_v1alpha1_SimulationSettings(in, out, s)
 }
 
+func autoConvert_v1alpha1_Step_To_physical_Step(in *Step, out *physical.Step, s conversion.Scope) error {
+	*out = *(*physical.Step)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_Step_To_physical_Step is an autogenerated conversion function.
+func Convert_v1alpha1_Step_To_physical_Step(in *Step, out *physical.Step, s conversion.Scope) error {
+	return autoConvert_v1alpha1_Step_To_physical_Step(in, out, s)
+}
+
+func autoConvert_physical_Step_To_v1alpha1_Step(in *physical.Step, out *Step, s conversion.Scope) error {
+	*out = *(*Step)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_Step_To_v1alpha1_Step is an autogenerated conversion function.
+func Convert_physical_Step_To_v1alpha1_Step(in *physical.Step, out *Step, s conversion.Scope) error {
+	return autoConvert_physical_Step_To_v1alpha1_Step(in, out, s)
+}
+
 func autoConvert_v1alpha1_Tag_To_physical_Tag(in *Tag, out *physical.Tag, s conversion.Scope) error {
 	*out = *(*physical.Tag)(unsafe.Pointer(in))
 	return nil
@@ -1778,6 +1968,26 @@ func autoConvert_physical_TagAlarm_To_v1alpha1_TagAlarm(in *physical.TagAlarm, o
 // Convert_physical_TagAlarm_To_v1alpha1_TagAlarm is an autogenerated conversion function.
 func Convert_physical_TagAlarm_To_v1alpha1_TagAlarm(in *physical.TagAlarm, out *TagAlarm, s conversion.Scope) error {
 	return autoConvert_physical_TagAlarm_To_v1alpha1_TagAlarm(in, out, s)
+}
+
+func autoConvert_v1alpha1_TagCondition_To_physical_TagCondition(in *TagCondition, out *physical.TagCondition, s conversion.Scope) error {
+	*out = *(*physical.TagCondition)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_TagCondition_To_physical_TagCondition is an autogenerated conversion function.
+func Convert_v1alpha1_TagCondition_To_physical_TagCondition(in *TagCondition, out *physical.TagCondition, s conversion.Scope) error {
+	return autoConvert_v1alpha1_TagCondition_To_physical_TagCondition(in, out, s)
+}
+
+func autoConvert_physical_TagCondition_To_v1alpha1_TagCondition(in *physical.TagCondition, out *TagCondition, s conversion.Scope) error {
+	*out = *(*TagCondition)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_TagCondition_To_v1alpha1_TagCondition is an autogenerated conversion function.
+func Convert_physical_TagCondition_To_v1alpha1_TagCondition(in *physical.TagCondition, out *TagCondition, s conversion.Scope) error {
+	return autoConvert_physical_TagCondition_To_v1alpha1_TagCondition(in, out, s)
 }
 
 func autoConvert_v1alpha1_TagInterval_To_physical_TagInterval(in *TagInterval, out *physical.TagInterval, s conversion.Scope) error {
@@ -1952,6 +2162,26 @@ func autoConvert_physical_TagWriteRecord_To_v1alpha1_TagWriteRecord(in *physical
 // Convert_physical_TagWriteRecord_To_v1alpha1_TagWriteRecord is an autogenerated conversion function.
 func Convert_physical_TagWriteRecord_To_v1alpha1_TagWriteRecord(in *physical.TagWriteRecord, out *TagWriteRecord, s conversion.Scope) error {
 	return autoConvert_physical_TagWriteRecord_To_v1alpha1_TagWriteRecord(in, out, s)
+}
+
+func autoConvert_v1alpha1_TrippedInterlock_To_physical_TrippedInterlock(in *TrippedInterlock, out *physical.TrippedInterlock, s conversion.Scope) error {
+	*out = *(*physical.TrippedInterlock)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_TrippedInterlock_To_physical_TrippedInterlock is an autogenerated conversion function.
+func Convert_v1alpha1_TrippedInterlock_To_physical_TrippedInterlock(in *TrippedInterlock, out *physical.TrippedInterlock, s conversion.Scope) error {
+	return autoConvert_v1alpha1_TrippedInterlock_To_physical_TrippedInterlock(in, out, s)
+}
+
+func autoConvert_physical_TrippedInterlock_To_v1alpha1_TrippedInterlock(in *physical.TrippedInterlock, out *TrippedInterlock, s conversion.Scope) error {
+	*out = *(*TrippedInterlock)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_TrippedInterlock_To_v1alpha1_TrippedInterlock is an autogenerated conversion function.
+func Convert_physical_TrippedInterlock_To_v1alpha1_TrippedInterlock(in *physical.TrippedInterlock, out *TrippedInterlock, s conversion.Scope) error {
+	return autoConvert_physical_TrippedInterlock_To_v1alpha1_TrippedInterlock(in, out, s)
 }
 
 func autoConvert_v1alpha1_Unit_To_physical_Unit(in *Unit, out *physical.Unit, s conversion.Scope) error {
@@ -2268,6 +2498,26 @@ func Convert_physical_UnitTags_To_v1alpha1_UnitTags(in *physical.UnitTags, out *
 	return autoConvert_physical_UnitTags_To_v1alpha1_UnitTags(in, out, s)
 }
 
+func autoConvert_v1alpha1_UntilStep_To_physical_UntilStep(in *UntilStep, out *physical.UntilStep, s conversion.Scope) error {
+	*out = *(*physical.UntilStep)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_UntilStep_To_physical_UntilStep is an autogenerated conversion function.
+func Convert_v1alpha1_UntilStep_To_physical_UntilStep(in *UntilStep, out *physical.UntilStep, s conversion.Scope) error {
+	return autoConvert_v1alpha1_UntilStep_To_physical_UntilStep(in, out, s)
+}
+
+func autoConvert_physical_UntilStep_To_v1alpha1_UntilStep(in *physical.UntilStep, out *UntilStep, s conversion.Scope) error {
+	*out = *(*UntilStep)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_UntilStep_To_v1alpha1_UntilStep is an autogenerated conversion function.
+func Convert_physical_UntilStep_To_v1alpha1_UntilStep(in *physical.UntilStep, out *UntilStep, s conversion.Scope) error {
+	return autoConvert_physical_UntilStep_To_v1alpha1_UntilStep(in, out, s)
+}
+
 func autoConvert_v1alpha1_ValueRange_To_physical_ValueRange(in *ValueRange, out *physical.ValueRange, s conversion.Scope) error {
 	*out = *(*physical.ValueRange)(unsafe.Pointer(in))
 	return nil
@@ -2286,4 +2536,24 @@ func autoConvert_physical_ValueRange_To_v1alpha1_ValueRange(in *physical.ValueRa
 // Convert_physical_ValueRange_To_v1alpha1_ValueRange is an autogenerated conversion function.
 func Convert_physical_ValueRange_To_v1alpha1_ValueRange(in *physical.ValueRange, out *ValueRange, s conversion.Scope) error {
 	return autoConvert_physical_ValueRange_To_v1alpha1_ValueRange(in, out, s)
+}
+
+func autoConvert_v1alpha1_WriteStep_To_physical_WriteStep(in *WriteStep, out *physical.WriteStep, s conversion.Scope) error {
+	*out = *(*physical.WriteStep)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_WriteStep_To_physical_WriteStep is an autogenerated conversion function.
+func Convert_v1alpha1_WriteStep_To_physical_WriteStep(in *WriteStep, out *physical.WriteStep, s conversion.Scope) error {
+	return autoConvert_v1alpha1_WriteStep_To_physical_WriteStep(in, out, s)
+}
+
+func autoConvert_physical_WriteStep_To_v1alpha1_WriteStep(in *physical.WriteStep, out *WriteStep, s conversion.Scope) error {
+	*out = *(*WriteStep)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_physical_WriteStep_To_v1alpha1_WriteStep is an autogenerated conversion function.
+func Convert_physical_WriteStep_To_v1alpha1_WriteStep(in *physical.WriteStep, out *WriteStep, s conversion.Scope) error {
+	return autoConvert_physical_WriteStep_To_v1alpha1_WriteStep(in, out, s)
 }

@@ -95,6 +95,10 @@ func SetObjectDefaults_IOModuleList(in *IOModuleList) {
 
 func SetObjectDefaults_Unit(in *Unit) {
 	SetDefaults_UnitSpec(&in.Spec)
+	for i := range in.Spec.Interlocks {
+		a := &in.Spec.Interlocks[i]
+		SetDefaults_Interlock(a)
+	}
 }
 
 func SetObjectDefaults_UnitList(in *UnitList) {

@@ -156,6 +156,16 @@ func (in IOModuleStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Interlock) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Interlock"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in InterlockBypass) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineReference) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.MachineReference"
 }
@@ -221,6 +231,16 @@ func (in ScanProtocol) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in SequenceStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.SequenceStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Sequences) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ServerCertificate) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ServerCertificate"
 }
@@ -231,6 +251,11 @@ func (in SimulationSettings) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Step) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Tag) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Tag"
 }
@@ -238,6 +263,11 @@ func (in Tag) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TagAlarm) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagAlarm"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in TagCondition) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -273,6 +303,11 @@ func (in TagWrite) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TagWriteRecord) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagWriteRecord"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in TrippedInterlock) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TrippedInterlock"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -346,6 +381,16 @@ func (in UnitTags) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UntilStep) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UntilStep"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ValueRange) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in WriteStep) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.WriteStep"
 }

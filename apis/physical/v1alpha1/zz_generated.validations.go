@@ -2886,7 +2886,7 @@ func Validate_HeartbeatMode(
 	return errs
 }
 
-var symbolsForHoldCause = sets.New(HoldCauseDeviceExchanged, HoldCauseDeviceLost, HoldCauseDeviceUnreadable, HoldCauseIOModuleFault, HoldCauseIOModuleMissing, HoldCauseIOModuleUnknown, HoldCauseOperator, HoldCauseOutputOverwritten, HoldCauseOutputRemoved, HoldCauseRestored, HoldCauseRuntime, HoldCauseRuntimeLost)
+var symbolsForHoldCause = sets.New(HoldCauseDeviceExchanged, HoldCauseDeviceLost, HoldCauseDeviceUnreadable, HoldCauseIOModuleFault, HoldCauseIOModuleMissing, HoldCauseIOModuleUnknown, HoldCauseInterlock, HoldCauseOperator, HoldCauseOutputOverwritten, HoldCauseOutputRemoved, HoldCauseRestored, HoldCauseRuntime, HoldCauseRuntimeLost, HoldCauseSequenceFailed)
 
 // Validate_HoldCause validates an instance of HoldCause according
 // to declarative validation rules in the API schema.
@@ -3791,6 +3791,186 @@ func Validate_IOModuleStatus(
 		errs = append(errs, fn(fldPath.Child("baseline"), obj.Baseline, oldVal, oldObj != nil)...)
 	}
 
+	return errs
+}
+
+// Validate_Interlock validates an instance of Interlock according
+// to declarative validation rules in the API schema.
+func Validate_Interlock(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Interlock) (errs field.ErrorList) {
+
+	{ // field Interlock.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.ShortName(ctx, op, fldPath, obj, oldObj); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Interlock.TagCondition
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *TagCondition,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_TagCondition(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *TagCondition {
+				return &oldObj.TagCondition
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("TagCondition") }), &obj.TagCondition, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Interlock.Armed
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *InterlockArming,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_InterlockArming(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *InterlockArming {
+				return &oldObj.Armed
+			})
+		errs = append(errs, fn(fldPath.Child("armed"), &obj.Armed, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Interlock.Bypass
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *InterlockBypass,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_InterlockBypass(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *InterlockBypass {
+				return oldObj.Bypass
+			})
+		errs = append(errs, fn(fldPath.Child("bypass"), obj.Bypass, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+var symbolsForInterlockArming = sets.New(ArmedAlways, ArmedRunning)
+
+// Validate_InterlockArming validates an instance of InterlockArming according
+// to declarative validation rules in the API schema.
+func Validate_InterlockArming(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *InterlockArming) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForInterlockArming, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_InterlockBypass validates an instance of InterlockBypass according
+// to declarative validation rules in the API schema.
+func Validate_InterlockBypass(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *InterlockBypass) (errs field.ErrorList) {
+
+	{ // field InterlockBypass.Reason
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 1024); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *InterlockBypass) *string {
+				return &oldObj.Reason
+			})
+		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
+	}
+
+	// field InterlockBypass.Until has no validation
 	return errs
 }
 
@@ -5942,6 +6122,480 @@ func Validate_ScanProtocol(
 	return errs
 }
 
+var symbolsForSequenceName = sets.New(SequenceAbort, SequenceComplete, SequenceHold, SequenceReset, SequenceRestart, SequenceStart, SequenceStop)
+
+// Validate_SequenceName validates an instance of SequenceName according
+// to declarative validation rules in the API schema.
+func Validate_SequenceName(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *SequenceName) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForSequenceName, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+var symbolsForSequencePhase = sets.New(SequenceDone, SequenceFailed, SequenceRunning)
+
+// Validate_SequencePhase validates an instance of SequencePhase according
+// to declarative validation rules in the API schema.
+func Validate_SequencePhase(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *SequencePhase) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForSequencePhase, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_SequenceStatus validates an instance of SequenceStatus according
+// to declarative validation rules in the API schema.
+func Validate_SequenceStatus(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *SequenceStatus) (errs field.ErrorList) {
+
+	{ // field SequenceStatus.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *SequenceName,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_SequenceName(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *SequenceName {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	{ // field SequenceStatus.Phase
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *SequencePhase,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_SequencePhase(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *SequencePhase {
+				return &oldObj.Phase
+			})
+		errs = append(errs, fn(fldPath.Child("phase"), &obj.Phase, oldVal, oldObj != nil)...)
+	}
+
+	{ // field SequenceStatus.Step
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int32,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *int32 {
+				return &oldObj.Step
+			})
+		errs = append(errs, fn(fldPath.Child("step"), &obj.Step, oldVal, oldObj != nil)...)
+	}
+
+	{ // field SequenceStatus.Steps
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int32,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *int32 {
+				return &oldObj.Steps
+			})
+		errs = append(errs, fn(fldPath.Child("steps"), &obj.Steps, oldVal, oldObj != nil)...)
+	}
+
+	{ // field SequenceStatus.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field SequenceStatus.Since
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *SequenceStatus) *v1.Time {
+				return oldObj.Since
+			})
+		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_Sequences validates an instance of Sequences according
+// to declarative validation rules in the API schema.
+func Validate_Sequences(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Sequences) (errs field.ErrorList) {
+
+	{ // field Sequences.Start
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Start
+			})
+		errs = append(errs, fn(fldPath.Child("start"), obj.Start, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.Hold
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Hold
+			})
+		errs = append(errs, fn(fldPath.Child("hold"), obj.Hold, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.Restart
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Restart
+			})
+		errs = append(errs, fn(fldPath.Child("restart"), obj.Restart, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.Stop
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Stop
+			})
+		errs = append(errs, fn(fldPath.Child("stop"), obj.Stop, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.Abort
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Abort
+			})
+		errs = append(errs, fn(fldPath.Child("abort"), obj.Abort, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.Complete
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.Complete
+			})
+		errs = append(errs, fn(fldPath.Child("complete"), obj.Complete, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Sequences.ResetSteps
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Step,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Step); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Sequences) []Step {
+				return oldObj.ResetSteps
+			})
+		errs = append(errs, fn(fldPath.Child("reset"), obj.ResetSteps, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_ServerCertificate validates an instance of ServerCertificate according
 // to declarative validation rules in the API schema.
 func Validate_ServerCertificate(
@@ -6068,6 +6722,103 @@ func Validate_SimulationSettings(
 				return oldObj.Seed
 			})
 		errs = append(errs, fn(fldPath.Child("seed"), obj.Seed, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_Step validates an instance of Step according
+// to declarative validation rules in the API schema.
+func Validate_Step(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Step) (errs field.ErrorList) {
+
+	{ // field Step.Write
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *WriteStep,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_WriteStep(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Step) *WriteStep {
+				return oldObj.Write
+			})
+		errs = append(errs, fn(fldPath.Child("write"), obj.Write, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Step.Wait
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Step) *v1.Duration {
+				return oldObj.Wait
+			})
+		errs = append(errs, fn(fldPath.Child("wait"), obj.Wait, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Step.Until
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UntilStep,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_UntilStep(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Step) *UntilStep {
+				return oldObj.Until
+			})
+		errs = append(errs, fn(fldPath.Child("until"), obj.Until, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -6648,6 +7399,34 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("onDifference"), &obj.OnDifference, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Tag.Parameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) *bool {
+				return &oldObj.Parameter
+			})
+		errs = append(errs, fn(fldPath.Child("parameter"), &obj.Parameter, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -6859,6 +7638,188 @@ func Validate_TagAlarm(
 				return oldObj.Deadband
 			})
 		errs = append(errs, fn(fldPath.Child("deadband"), obj.Deadband, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_TagCondition validates an instance of TagCondition according
+// to declarative validation rules in the API schema.
+func Validate_TagCondition(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *TagCondition) (errs field.ErrorList) {
+
+	{ // field TagCondition.Tag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *string {
+				return &oldObj.Tag
+			})
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.In
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) []string {
+				return oldObj.In
+			})
+		errs = append(errs, fn(fldPath.Child("in"), obj.In, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.Above
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *float64 {
+				return oldObj.Above
+			})
+		errs = append(errs, fn(fldPath.Child("above"), obj.Above, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.Below
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *float64 {
+				return oldObj.Below
+			})
+		errs = append(errs, fn(fldPath.Child("below"), obj.Below, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.UnchangedFor
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *v1.Duration {
+				return oldObj.UnchangedFor
+			})
+		errs = append(errs, fn(fldPath.Child("unchangedFor"), obj.UnchangedFor, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.For
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *v1.Duration {
+				return oldObj.For
+			})
+		errs = append(errs, fn(fldPath.Child("for"), obj.For, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -7649,6 +8610,100 @@ func Validate_TagWriteRecord(
 				return &oldObj.Reason
 			})
 		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_TrippedInterlock validates an instance of TrippedInterlock according
+// to declarative validation rules in the API schema.
+func Validate_TrippedInterlock(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *TrippedInterlock) (errs field.ErrorList) {
+
+	{ // field TrippedInterlock.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TrippedInterlock.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TrippedInterlock.Since
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *v1.Time {
+				return oldObj.Since
+			})
+		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -8810,6 +9865,34 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitHoldCause.Interlock
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitHoldCause) *string {
+				return &oldObj.Interlock
+			})
+		errs = append(errs, fn(fldPath.Child("interlock"), &obj.Interlock, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -9141,10 +10224,112 @@ func Validate_UnitSpec(
 		errs = append(errs, fn(fldPath.Child("keyValues"), obj.KeyValues, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitSpec.Interlocks
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Interlock,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 64).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// lists with map semantics require unique keys
+			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj,
+				func(a *Interlock, b *Interlock) bool { return a.Name == b.Name }); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj,
+				func(a *Interlock, b *Interlock) bool { return a.Name == b.Name }, validate.SemanticDeepEqual, Validate_Interlock); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) []Interlock {
+				return oldObj.Interlocks
+			})
+		errs = append(errs, fn(fldPath.Child("interlocks"), obj.Interlocks, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitSpec.CompleteWhen
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *TagCondition,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_TagCondition(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) *TagCondition {
+				return oldObj.CompleteWhen
+			})
+		errs = append(errs, fn(fldPath.Child("completeWhen"), obj.CompleteWhen, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitSpec.Sequences
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Sequences,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Sequences(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) *Sequences {
+				return oldObj.Sequences
+			})
+		errs = append(errs, fn(fldPath.Child("sequences"), obj.Sequences, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
-var symbolsForUnitState = sets.New(UnitAborted, UnitAborting, UnitComplete, UnitCompleting, UnitHeld, UnitHolding, UnitIdle, UnitPaused, UnitPausing, UnitResetting, UnitRestarting, UnitRunning, UnitStopped, UnitStopping)
+var symbolsForUnitState = sets.New(UnitAborted, UnitAborting, UnitComplete, UnitCompleting, UnitHeld, UnitHolding, UnitIdle, UnitPaused, UnitPausing, UnitResetting, UnitRestarting, UnitRunning, UnitStarting, UnitStopped, UnitStopping)
 
 // Validate_UnitState validates an instance of UnitState according
 // to declarative validation rules in the API schema.
@@ -9609,6 +10794,72 @@ func Validate_UnitStatus(
 		errs = append(errs, fn(fldPath.Child("alarmCount"), &obj.AlarmCount, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitStatus.Sequence
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *SequenceStatus,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_SequenceStatus(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) *SequenceStatus {
+				return oldObj.Sequence
+			})
+		errs = append(errs, fn(fldPath.Child("sequence"), obj.Sequence, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitStatus.Interlocks
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []TrippedInterlock,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 64).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_TrippedInterlock); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) []TrippedInterlock {
+				return oldObj.Interlocks
+			})
+		errs = append(errs, fn(fldPath.Child("interlocks"), obj.Interlocks, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -9772,6 +11023,65 @@ func Validate_UnitTags(
 	return errs
 }
 
+// Validate_UntilStep validates an instance of UntilStep according
+// to declarative validation rules in the API schema.
+func Validate_UntilStep(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *UntilStep) (errs field.ErrorList) {
+
+	{ // field UntilStep.TagCondition
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *TagCondition,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_TagCondition(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UntilStep) *TagCondition {
+				return &oldObj.TagCondition
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("TagCondition") }), &obj.TagCondition, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UntilStep.Timeout
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UntilStep) *v1.Duration {
+				return oldObj.Timeout
+			})
+		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_ValueRange validates an instance of ValueRange according
 // to declarative validation rules in the API schema.
 func Validate_ValueRange(
@@ -9864,5 +11174,44 @@ func Validate_WriteOutcome(
 		errs = append(errs, e...)
 	}
 
+	return errs
+}
+
+// Validate_WriteStep validates an instance of WriteStep according
+// to declarative validation rules in the API schema.
+func Validate_WriteStep(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *WriteStep) (errs field.ErrorList) {
+
+	{ // field WriteStep.Tag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *WriteStep) *string {
+				return &oldObj.Tag
+			})
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
+	}
+
+	// field WriteStep.Value has no validation
 	return errs
 }

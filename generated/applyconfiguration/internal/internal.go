@@ -533,6 +533,51 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: state
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Interlock
+  map:
+    fields:
+    - name: above
+      type:
+        scalar: numeric
+    - name: armed
+      type:
+        scalar: string
+    - name: below
+      type:
+        scalar: numeric
+    - name: bypass
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
+    - name: for
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: tag
+      type:
+        scalar: string
+      default: ""
+    - name: unchangedFor
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
+  map:
+    fields:
+    - name: reason
+      type:
+        scalar: string
+      default: ""
+    - name: until
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.MachineReference
   map:
     fields:
@@ -775,6 +820,74 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: unitIDs
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.SequenceStatus
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: phase
+      type:
+        scalar: string
+      default: ""
+    - name: since
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: step
+      type:
+        scalar: numeric
+    - name: steps
+      type:
+        scalar: numeric
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences
+  map:
+    fields:
+    - name: abort
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: complete
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: hold
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: reset
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: restart
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: start
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
+    - name: stop
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ServerCertificate
   map:
     fields:
@@ -794,6 +907,18 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: seed
       type:
         scalar: numeric
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Step
+  map:
+    fields:
+    - name: until
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UntilStep
+    - name: wait
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: write
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.WriteStep
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Tag
   map:
     fields:
@@ -835,6 +960,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: onDifference
       type:
         scalar: string
+    - name: parameter
+      type:
+        scalar: boolean
     - name: period
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -886,6 +1014,31 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: when
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
+  map:
+    fields:
+    - name: above
+      type:
+        scalar: numeric
+    - name: below
+      type:
+        scalar: numeric
+    - name: for
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: tag
+      type:
+        scalar: string
+      default: ""
+    - name: unchangedFor
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagSource
   map:
     fields:
@@ -935,6 +1088,19 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TrippedInterlock
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: since
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Unit
   map:
     fields:
@@ -1046,6 +1212,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: interlock
+      type:
+        scalar: string
     - name: message
       type:
         scalar: string
@@ -1071,6 +1240,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitSpec
   map:
     fields:
+    - name: completeWhen
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
     - name: holdOn
       type:
         list:
@@ -1080,6 +1252,14 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: holdTimeout
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: interlocks
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Interlock
+          elementRelationship: associative
+          keys:
+          - name
     - name: keyValues
       type:
         list:
@@ -1097,6 +1277,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: onRuntimeLost
       type:
         scalar: string
+    - name: sequences
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences
     - name: unknownHoldAfter
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -1123,6 +1306,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: hold
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHold
+    - name: interlocks
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TrippedInterlock
+          elementRelationship: atomic
     - name: lastCommand
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitCommandRecord
@@ -1155,6 +1344,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: runtimePodUID
       type:
         scalar: string
+    - name: sequence
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.SequenceStatus
     - name: state
       type:
         scalar: string
@@ -1164,6 +1356,34 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagWriteRecord
           elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UntilStep
+  map:
+    fields:
+    - name: above
+      type:
+        scalar: numeric
+    - name: below
+      type:
+        scalar: numeric
+    - name: for
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: tag
+      type:
+        scalar: string
+      default: ""
+    - name: timeout
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: unchangedFor
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
   map:
     fields:
@@ -1173,6 +1393,17 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: low
       type:
         scalar: numeric
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.WriteStep
+  map:
+    fields:
+    - name: tag
+      type:
+        scalar: string
+      default: ""
+    - name: value
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBootstrap
   map:
     fields:

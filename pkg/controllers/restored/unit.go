@@ -115,7 +115,8 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 // hold holds a Unit according to its state. The server does not know what happened since the snapshot, so a Unit must not run before
 // a user has checked the equipment.
 //
-//   - Running, Pausing, Paused, Restarting and unknown states: Holding, with the cause Restored.
+//   - Starting, Running, Pausing, Paused, Restarting and unknown states: Holding, with the cause Restored. Also Resetting with a
+//     sequence, whose steps must not begin now.
 //   - Holding, Held: no change, but with the cause Restored and a new episode. The runtime writes the hold values again, because the
 //     devices may have other values since the snapshot.
 //   - Completing, Stopping, Aborting, Resetting: no change. These states never lead to Running, and a held Unit could be restarted.
@@ -127,7 +128,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
-		state == isa88.Resetting:
+		state == isa88.Resetting && len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)) == 0:
 		return "", false
 	case state == isa88.Holding, state == isa88.Held:
 		if status.Hold == nil {

@@ -60,6 +60,8 @@ type Runtime struct {
 	Modules  []json.RawMessage `json:"modules"`
 	Tags     []json.RawMessage `json:"tags"`
 	TagsFrom []json.RawMessage `json:"tagsFrom,omitempty"`
+	// Logic is an effective.Logic, or empty.
+	Logic json.RawMessage `json:"logic,omitempty"`
 }
 
 // Unit identifies the Unit of a runtime.

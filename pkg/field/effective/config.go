@@ -31,6 +31,7 @@ type Config struct {
 	Sources []Source
 	// Modules are the IOModules of the tags, sorted by name.
 	Modules []Module
+	Logic   Logic
 }
 
 // Tag is a tag in the runtime's config file. Channels.Resolve adds the settings of its channel.
@@ -52,6 +53,7 @@ type Tag struct {
 	ScaleFrom string               `json:"scaleFrom,omitempty"`
 	Texts     map[string]string    `json:"texts,omitempty"`
 	Watchdog  bool                 `json:"watchdog,omitempty"`
+	Parameter bool                 `json:"parameter,omitempty"`
 	Alarm     *v1alpha1.TagAlarm   `json:"alarm,omitempty"`
 
 	OnDifference v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
@@ -67,6 +69,7 @@ func Of(objects Objects) Config {
 	var c Config
 	if objects.Unit != nil {
 		c.Unit = &objects.Unit.Spec
+		c.Logic = LogicOf(c.Unit)
 	}
 	referenced := map[string]bool{}
 	for _, controlModule := range objects.ControlModules {
@@ -131,6 +134,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		ScaleFrom:    tag.ScaleFrom,
 		Texts:        tag.Texts,
 		Watchdog:     tag.Watchdog,
+		Parameter:    tag.Parameter,
 		Alarm:        tag.Alarm,
 		OnDifference: tag.OnDifference,
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,65 +15,77 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// HoldPlan is all that HOLD needs: connection settings, addresses and values, in the order of the writes.
+// HoldPlan is all that HOLD needs: connection settings, addresses and values in the order of the writes, and the Unit's logic.
 type HoldPlan struct {
-	// Digest is equal for plans that write the same. It is empty if no tag has a hold value.
+	// Digest is equal for plans that do the same. It is empty if no tag has a hold value and the logic is empty.
 	Digest string
-	steps  []holdStep
+	writes []holdWrite
+	// resolved has the tags of the logic. It is false if the tag, or its module, profile or channel, is missing.
+	resolved map[runtimeapi.TagKey]bool
 }
 
-// holdStep is the write of one hold value.
-type holdStep struct {
+// holdWrite is the write of one hold value.
+type holdWrite struct {
 	tag    runtimeapi.TagKey
 	device string
 	// outputs is empty if the plan is incomplete: the tag's module, profile or channel is missing, or its address is invalid.
 	outputs []driver.Output
 }
 
-// HoldPlanOf returns the plan of tags. specOf returns the specification of a module with its profile, or nil.
-func HoldPlanOf(tags []Tag, specOf func(module string) *v1alpha1.IOModuleSpec) HoldPlan {
-	var plan HoldPlan
+// HoldPlan returns the plan of the tags and the logic.
+func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
+	plan := HoldPlan{resolved: map[runtimeapi.TagKey]bool{}}
 	hash := sha256.New()
 	// Encoding fails only for numbers that the API refuses.
 	encoder := json.NewEncoder(hash)
-	specs := map[string]*v1alpha1.IOModuleSpec{}
-	distinct := map[ChannelsKey]Channels{}
-	for i := range tags {
-		tag := &tags[i]
+	channelsOf := specOf.channels()
+	// encode adds how a tag is read and written. It reports whether that is known.
+	encode := func(tag *Tag) bool {
+		channels := channelsOf(tag.IOModule)
+		if channels.module == nil {
+			return false
+		}
+		r, problem := channels.Resolve(tag)
+		_ = encoder.Encode([]any{
+			tag.IOModule, accessOf(specOf(tag.IOModule)), r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling,
+		})
+		if channels.registers != nil {
+			hash.Write([]byte(channels.registers.WriteSettings()))
+		}
+		return problem == nil
+	}
+	for i := range c.Tags {
+		tag := &c.Tags[i]
 		if tag.HoldValue == nil {
 			continue
 		}
-		step := holdStep{tag: tag.TagKey}
-		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)})
-		if specs[tag.IOModule] == nil {
-			specs[tag.IOModule] = specOf(tag.IOModule)
+		write := holdWrite{tag: tag.TagKey}
+		if encode(tag) {
+			write.device = deviceOf(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)})
+			write.outputs = outputsAt(tag, channelsOf(tag.IOModule))
 		}
-		if spec := specs[tag.IOModule]; spec != nil && spec.ProfileRef == nil {
-			channels, known := distinct[ChannelsKeyOf(spec)]
-			if !known {
-				channels = ChannelsOf(spec)
-				distinct[ChannelsKeyOf(spec)] = channels
-			}
-			step.device = deviceOf(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *spec})
-			step.outputs = outputsAt(tag, channels)
-			r, _ := channels.Resolve(tag)
-			_ = encoder.Encode([]any{
-				tag.IOModule, accessOf(spec), step.outputs, r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling,
-			})
-			if channels.registers != nil {
-				hash.Write([]byte(channels.registers.WriteSettings()))
-			}
-		}
-		plan.steps = append(plan.steps, step)
+		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite), write.outputs})
+		plan.writes = append(plan.writes, write)
 	}
-	if len(plan.steps) > 0 {
+	references := c.Logic.References()
+	tags := c.findTags(references, channelsOf)
+	for _, r := range references {
+		if _, seen := plan.resolved[r.Tag]; !seen {
+			plan.resolved[r.Tag] = tags[r.Tag] != nil && encode(tags[r.Tag])
+		}
+	}
+	if !c.Logic.Empty() {
+		_ = encoder.Encode(c.Logic)
+	}
+	if len(plan.writes) > 0 || !c.Logic.Empty() {
 		plan.Digest = hex.EncodeToString(hash.Sum(nil))
 	}
 	return plan
 }
 
 // Missing returns the tags of p whose outputs the next plan does not write. The next plan still declares the unresolved ones, but is
-// incomplete. The removed ones were deleted, have no hold value any longer, or write somewhere else.
+// incomplete. The removed ones were deleted, have no hold value any longer, or write somewhere else. A tag is also unresolved if the next
+// plan's logic needs it and lacks it, unless p lacks it too.
 func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 	type place struct {
 		device string
@@ -80,19 +93,24 @@ func (p HoldPlan) Missing(next HoldPlan) (removed, unresolved []string) {
 	}
 	written := map[place]bool{}
 	incomplete := map[runtimeapi.TagKey]bool{}
-	for _, step := range next.steps {
-		incomplete[step.tag] = len(step.outputs) == 0
-		for _, output := range step.outputs {
-			written[place{step.device, output}] = true
+	for _, write := range next.writes {
+		incomplete[write.tag] = len(write.outputs) == 0
+		for _, output := range write.outputs {
+			written[place{write.device, output}] = true
 		}
 	}
-	for _, step := range p.steps {
+	for _, write := range p.writes {
 		switch {
-		case !slices.ContainsFunc(step.outputs, func(o driver.Output) bool { return !written[place{step.device, o}] }):
-		case incomplete[step.tag]:
-			unresolved = append(unresolved, step.tag.Path())
+		case !slices.ContainsFunc(write.outputs, func(o driver.Output) bool { return !written[place{write.device, o}] }):
+		case incomplete[write.tag]:
+			unresolved = append(unresolved, write.tag.Path())
 		default:
-			removed = append(removed, step.tag.Path())
+			removed = append(removed, write.tag.Path())
+		}
+	}
+	for _, tag := range slices.SortedFunc(maps.Keys(next.resolved), runtimeapi.TagKey.Compare) {
+		if resolved, used := p.resolved[tag]; !next.resolved[tag] && (resolved || !used) {
+			unresolved = append(unresolved, tag.Path())
 		}
 	}
 	return removed, unresolved

@@ -76,7 +76,7 @@ func TestImpossibleRewritesInvalidateTheTag(t *testing.T) {
 func TestWriteSettingsChangePlanButKeepState(t *testing.T) {
 	tags := tagsOf(writer("a", 1, "m", "holding:10", untypedOutput))
 	digest := func(spec *v1alpha1.IOModuleSpec) string {
-		return HoldPlanOf(tags, func(string) *v1alpha1.IOModuleSpec { return spec }).Digest
+		return Config{Tags: tags}.HoldPlan(func(string) *v1alpha1.IOModuleSpec { return spec }).Digest
 	}
 	before := modbusAt("tcp://plc", withWriteHabits)
 	assert.Equal(t, digest(&before), digest(before.DeepCopy()))

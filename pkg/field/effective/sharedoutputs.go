@@ -79,11 +79,15 @@ func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) 
 	return slices.Compact(tags)
 }
 
-// WithoutHoldValue returns the tags that users can write and that HOLD does not write.
-func WithoutHoldValue(controlModule *v1alpha1.ControlModule) []runtimeapi.TagKey {
+// WithoutHoldValue returns the tags that users can write and that HOLD does not write, except for parameters.
+func (c Config) WithoutHoldValue() []runtimeapi.TagKey {
+	holdSteps := c.Logic.Sequences.Steps(v1alpha1.SequenceHold)
 	var tags []runtimeapi.TagKey
-	for _, tag := range tagsOf(controlModule) {
-		if tag.writes() && tag.HoldValue == nil && !tag.Watchdog {
+	for _, tag := range c.Tags {
+		if !tag.writes() || tag.HoldValue != nil || tag.Watchdog || tag.Parameter {
+			continue
+		}
+		if !slices.ContainsFunc(holdSteps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag.Path() }) {
 			tags = append(tags, tag.TagKey)
 		}
 	}

@@ -3,6 +3,7 @@ package effective
 import (
 	"iter"
 	"strconv"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
@@ -51,18 +52,42 @@ func (c Channels) TagsFrom(source Source) iter.Seq[Tag] {
 		}
 		for i := range c.module.Channels {
 			channel := &c.module.Channels[i]
-			if channel.Access == v1alpha1.AccessWrite || !wildcard.Patterns(source.Channels).Match(channel.Name) {
+			if !source.matches(channel) {
 				continue
 			}
 			for name := range c.elements(channel) {
-				if !yield(Tag{
-					TagKey:   runtimeapi.TagKey{ControlModule: source.ControlModule, Name: source.Prefix + name},
-					IOModule: source.IOModule, Channel: name, Access: v1alpha1.AccessRead, Period: source.Period,
-				}) {
+				if !yield(source.tagOf(name)) {
 					return
 				}
 			}
 		}
+	}
+}
+
+// tagFrom returns one of the tags of TagsFrom, or false.
+func (c Channels) tagFrom(source Source, key runtimeapi.TagKey) (Tag, bool) {
+	name, hasPrefix := strings.CutPrefix(key.Name, source.Prefix)
+	channel, _ := c.named(name)
+	if key.ControlModule != source.ControlModule || !hasPrefix || channel == nil || !source.matches(channel) {
+		return Tag{}, false
+	}
+	for element := range c.elements(channel) {
+		if element == name {
+			return source.tagOf(name), true
+		}
+	}
+	return Tag{}, false
+}
+
+func (s Source) matches(channel *v1alpha1.Channel) bool {
+	return channel.Access != v1alpha1.AccessWrite && wildcard.Patterns(s.Channels).Match(channel.Name)
+}
+
+// tagOf returns the tag for a channel or an element of an array.
+func (s Source) tagOf(name string) Tag {
+	return Tag{
+		TagKey:   runtimeapi.TagKey{ControlModule: s.ControlModule, Name: s.Prefix + name},
+		IOModule: s.IOModule, Channel: name, Access: v1alpha1.AccessRead, Period: s.Period,
 	}
 }
 

@@ -33,7 +33,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		}),
 		writes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_writes_total",
-			Help: "Writes to devices by kind (user, hold, watchdog) and result: Done, Uncertain or the reason of the failure.",
+			Help: "Writes to devices by kind (user, step, hold, watchdog) and result: Done, Uncertain or the reason of the failure.",
 		}, []string{"kind", "outcome"}),
 		orders: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_orders_total",

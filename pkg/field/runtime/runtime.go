@@ -1,6 +1,6 @@
 // Package runtime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
 //
-//	config ─▶ values ─▶ outputs, alarms, trends ─▶ server
+//	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ server
 //
 // It does not use the API server: its config file names the tags, and the controllers' orders allow writes.
 package runtime
@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/alarms"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
@@ -30,7 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// watchPeriod is how often the runtime checks its contact with the server.
+// watchPeriod is how often the runtime updates its alarms.
 const watchPeriod = 250 * time.Millisecond
 
 // Options are the dependencies of a Runtime.
@@ -85,6 +86,7 @@ func New(o Options) *Runtime {
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
+		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
 	return r
@@ -92,11 +94,13 @@ func New(o Options) *Runtime {
 
 // Run does the work that depends on time, until ctx ends.
 func (r *Runtime) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { r.outputs.Run(ctx) })
 	for notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
 		if r.outputs.StoodDown() && !r.devices.Closed() {
 			r.Stop()
 		}
-		r.outputs.LatchIfDue(r.devices.Failed())
 		r.applyWaiting()
 		if r.alarms.Update(r.outputs.Alarms()) {
 			r.changes.Notify()

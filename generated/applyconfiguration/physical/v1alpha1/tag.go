@@ -61,6 +61,9 @@ type TagApplyConfiguration struct {
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
 	// Report or Accept. The runtime never writes a user's value again.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
+	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
+	// ReadWrite. It has no holdValue, is no watchdog, and no step writes it.
+	Parameter *bool `json:"parameter,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -226,5 +229,13 @@ func (b *TagApplyConfiguration) WithAlarm(value *TagAlarmApplyConfiguration) *Ta
 // If called multiple times, the OnDifference field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.DifferencePolicy) *TagApplyConfiguration {
 	b.OnDifference = &value
+	return b
+}
+
+// WithParameter sets the Parameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Parameter field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithParameter(value bool) *TagApplyConfiguration {
+	b.Parameter = &value
 	return b
 }

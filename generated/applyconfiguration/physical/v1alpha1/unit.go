@@ -20,7 +20,7 @@ type UnitApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
-	// Where the Unit's runtime runs and when to hold the Unit.
+	// Where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 	Spec *UnitSpecApplyConfiguration `json:"spec,omitempty"`
 	// ISA-88 state. Only the server's controllers write it.
 	Status *UnitStatusApplyConfiguration `json:"status,omitempty"`

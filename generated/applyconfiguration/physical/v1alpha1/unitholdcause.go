@@ -22,6 +22,8 @@ type UnitHoldCauseApplyConfiguration struct {
 	Actor *string `json:"actor,omitempty"`
 	// Cause in a sentence.
 	Message *string `json:"message,omitempty"`
+	// Interlock that caused the hold, if one did.
+	Interlock *string `json:"interlock,omitempty"`
 }
 
 // UnitHoldCauseApplyConfiguration constructs a declarative configuration of the UnitHoldCause type for use with
@@ -67,5 +69,13 @@ func (b *UnitHoldCauseApplyConfiguration) WithActor(value string) *UnitHoldCause
 // If called multiple times, the Message field is set to the value of the last call.
 func (b *UnitHoldCauseApplyConfiguration) WithMessage(value string) *UnitHoldCauseApplyConfiguration {
 	b.Message = &value
+	return b
+}
+
+// WithInterlock sets the Interlock field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Interlock field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithInterlock(value string) *UnitHoldCauseApplyConfiguration {
+	b.Interlock = &value
 	return b
 }

@@ -10,7 +10,7 @@ import (
 // UnitSpecApplyConfiguration represents a declarative configuration of the UnitSpec type for use
 // with apply.
 //
-// UnitSpec defines where the Unit's runtime runs and when to hold the Unit.
+// UnitSpec defines where the Unit's runtime runs, when to hold the Unit, and what its commands do.
 type UnitSpecApplyConfiguration struct {
 	// Labels of the nodes on which the runtime pod may run.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
@@ -20,6 +20,7 @@ type UnitSpecApplyConfiguration struct {
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
+	// The waits of the state's sequence are added.
 	HoldTimeout *v1.Duration `json:"holdTimeout,omitempty"`
 	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
 	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
@@ -29,6 +30,12 @@ type UnitSpecApplyConfiguration struct {
 	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
 	// each Unit. By default it shows the first tags that have a range.
 	KeyValues []string `json:"keyValues,omitempty"`
+	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
+	Interlocks []InterlockApplyConfiguration `json:"interlocks,omitempty"`
+	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	CompleteWhen *TagConditionApplyConfiguration `json:"completeWhen,omitempty"`
+	// Steps that the runtime executes when the Unit changes its state.
+	Sequences *SequencesApplyConfiguration `json:"sequences,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -100,5 +107,34 @@ func (b *UnitSpecApplyConfiguration) WithKeyValues(values ...string) *UnitSpecAp
 	for i := range values {
 		b.KeyValues = append(b.KeyValues, values[i])
 	}
+	return b
+}
+
+// WithInterlocks adds the given value to the Interlocks field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Interlocks field.
+func (b *UnitSpecApplyConfiguration) WithInterlocks(values ...*InterlockApplyConfiguration) *UnitSpecApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithInterlocks")
+		}
+		b.Interlocks = append(b.Interlocks, *values[i])
+	}
+	return b
+}
+
+// WithCompleteWhen sets the CompleteWhen field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the CompleteWhen field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithCompleteWhen(value *TagConditionApplyConfiguration) *UnitSpecApplyConfiguration {
+	b.CompleteWhen = value
+	return b
+}
+
+// WithSequences sets the Sequences field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Sequences field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithSequences(value *SequencesApplyConfiguration) *UnitSpecApplyConfiguration {
+	b.Sequences = value
 	return b
 }

@@ -27,7 +27,7 @@ type UnitStatusApplyConfiguration struct {
 	// Pod that runs the Unit. Only this runtime may write values for users.
 	RuntimePodName *string `json:"runtimePodName,omitempty"`
 	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored.
+	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// When the state last changed.
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
@@ -44,6 +44,10 @@ type UnitStatusApplyConfiguration struct {
 	Alarms []UnitAlarmApplyConfiguration `json:"alarms,omitempty"`
 	// Number of active alarms, including those that alarms does not list.
 	AlarmCount *int32 `json:"alarmCount,omitempty"`
+	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
+	Sequence *SequenceStatusApplyConfiguration `json:"sequence,omitempty"`
+	// Interlocks that are tripped now, including bypassed ones.
+	Interlocks []TrippedInterlockApplyConfiguration `json:"interlocks,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -186,5 +190,26 @@ func (b *UnitStatusApplyConfiguration) WithAlarms(values ...*UnitAlarmApplyConfi
 // If called multiple times, the AlarmCount field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithAlarmCount(value int32) *UnitStatusApplyConfiguration {
 	b.AlarmCount = &value
+	return b
+}
+
+// WithSequence sets the Sequence field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Sequence field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithSequence(value *SequenceStatusApplyConfiguration) *UnitStatusApplyConfiguration {
+	b.Sequence = value
+	return b
+}
+
+// WithInterlocks adds the given value to the Interlocks field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Interlocks field.
+func (b *UnitStatusApplyConfiguration) WithInterlocks(values ...*TrippedInterlockApplyConfiguration) *UnitStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithInterlocks")
+		}
+		b.Interlocks = append(b.Interlocks, *values[i])
+	}
 	return b
 }

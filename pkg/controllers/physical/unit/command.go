@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// commandLifetime is the time in which a command that leads to Running must be executed. A later start would surprise people at the
+// commandLifetime is the time in which a command that moves equipment must be executed. A later start would surprise people at the
 // equipment. It is also the longest time that a command may come from the future, when clocks differ.
 const commandLifetime = 10 * time.Second
 
@@ -23,21 +24,13 @@ func (d *draft) pending() *v1alpha1.UnitCommandRecord {
 	return nil
 }
 
-// leadsToRunning reports whether a command runs the Unit.
-func leadsToRunning(c v1alpha1.UnitCommandName) bool {
-	return c == v1alpha1.CommandStart || c == v1alpha1.CommandResume || c == v1alpha1.CommandRestart
-}
-
 // executeAlways executes a pending command that does not depend on the devices. Such a command never expires.
 func (d *draft) executeAlways() {
 	c := d.pending()
-	if c == nil {
-		return
+	if c == nil || c.Command == v1alpha1.CommandPause || setsInMotion(d.unit, c.Command) {
+		return // executeIfReady executes these, after the check for faults
 	}
-	switch c.Command {
-	case v1alpha1.CommandStart, v1alpha1.CommandResume, v1alpha1.CommandRestart, v1alpha1.CommandPause:
-		return // executeIfReady does, after the check for faults
-	case v1alpha1.CommandAutomatic, v1alpha1.CommandManual:
+	if c.Command == v1alpha1.CommandAutomatic || c.Command == v1alpha1.CommandManual {
 		mode := v1alpha1.UnitModeAutomatic
 		if c.Command == v1alpha1.CommandManual {
 			mode = v1alpha1.UnitModeManual
@@ -52,6 +45,9 @@ func (d *draft) executeAlways() {
 	case !ok:
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
+	case c.Command == v1alpha1.CommandHold && stoppedFromIdle(d.unit):
+		// A hold would also write the outputs that the stop has skipped.
+		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
 			Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Actor: c.Actor, Message: describeCommand("HOLD", c),
@@ -70,7 +66,7 @@ func (d *draft) executeAlways() {
 	}
 }
 
-// executeIfReady executes a pending PAUSE, START, RESUME or RESTART, unless this decision already changed the state.
+// executeIfReady executes a pending PAUSE or a command that moves equipment, unless this decision already changed the state.
 func (d *draft) executeIfReady() {
 	c := d.pending()
 	if c == nil {
@@ -82,7 +78,7 @@ func (d *draft) executeIfReady() {
 		}
 		return // otherwise the next decision executes it
 	}
-	if leadsToRunning(c.Command) && d.expired(c) {
+	if setsInMotion(d.unit, c.Command) && d.expired(c) {
 		d.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
 		d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
 		return
@@ -92,12 +88,15 @@ func (d *draft) executeIfReady() {
 	if !ok {
 		return
 	}
-	if d.unsupervised != "" && isa88.Holdable(next) {
+	if next == isa88.Starting && !hasSteps(d.unit, next) {
+		next = isa88.Running
+	}
+	if d.unsupervised != "" {
 		// An override cannot help: the runtime would not get the order.
 		d.refuseCommand(c, "%s", d.unsupervised)
 		return
 	}
-	if !leadsToRunning(c.Command) {
+	if !setsInMotion(d.unit, c.Command) {
 		d.changeState(next, describeCommand(string(c.Command), c))
 		d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, next))
 		return
@@ -106,28 +105,22 @@ func (d *draft) executeIfReady() {
 		d.readLive = true
 		return
 	}
-	if d.unit.DeletionTimestamp != nil {
-		d.refuseCommand(c, "the Unit is being deleted")
+	if refusal := d.refusalDespiteOverride(); refusal != "" {
+		d.refuseMotion(c, refusal)
 		return
-	}
-	if latch := d.runtime.latch(d.unit); latch != nil {
-		d.refuseCommand(c, "%s. Try again in a moment", joinSome(latchMessages(latch)))
-		return
-	}
-	for _, m := range d.modules {
-		if m.connection.exchanged() && !d.outOfService(m) {
-			d.refuseCommand(c, "%s", m.connection.describe(m.name))
-			return
-		}
 	}
 	obstacles, overridden := d.obstacles()
 	if len(obstacles) > 0 && !c.Override {
-		d.refuseCommand(c, "%s", joinSome(obstacles))
+		d.refuseMotion(c, joinSome(obstacles))
 		return
 	}
-	if d.runtime.inContact && d.awaitsPlan() {
-		// The command expires if the runtime does not load its configuration.
+	if d.awaitsRuntime(next) {
+		// The command expires if that takes too long.
 		d.recheckIn(confirmationPause)
+		return
+	}
+	if causes := d.interlockCauses(); len(causes) > 0 {
+		d.refuseMotion(c, joinSome(messagesOfCauses(causes)))
 		return
 	}
 	if len(overridden) > maxOverridden {
@@ -141,10 +134,48 @@ func (d *draft) executeIfReady() {
 		why += "; overridden: " + joinSome(obstacles)
 		message += "; overridden: " + joinSome(obstacles)
 	}
-	message = d.withWarnings(message)
+	if next == isa88.Resetting {
+		// The outputs are checked now, as after START.
+		d.status.Hold = nil
+	} else {
+		message = d.withWarnings(message)
+	}
 	d.changeState(next, why)
 	d.status.Overridden = overridden
 	d.finishCommand(v1alpha1.CommandDone, "%s", message)
+}
+
+// refusalDespiteOverride returns why no command may move equipment now, or "".
+func (d *draft) refusalDespiteOverride() string {
+	if d.unit.DeletionTimestamp != nil {
+		return "the Unit is being deleted"
+	}
+	if hold := d.status.Hold; d.state() == isa88.Held && hold != nil && hold.PreviousState == v1alpha1.UnitResetting {
+		return "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET"
+	}
+	if latch := d.runtime.latch(d.unit); latch != nil {
+		return cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run") + ". Try again in a moment"
+	}
+	for _, m := range d.modules {
+		if m.connection.exchanged() && !d.outOfService(m) {
+			return m.connection.describe(m.name)
+		}
+	}
+	return joinSome(d.logicObstacles())
+}
+
+// refuseMotion refuses a command that moves equipment.
+func (d *draft) refuseMotion(c *v1alpha1.UnitCommandRecord, reason string) {
+	if c.Command == v1alpha1.CommandReset {
+		reason += ". To reach Idle without steps, remove spec.sequences.reset"
+	}
+	d.refuseCommand(c, "%s", reason)
+}
+
+// runtimeObstacle returns why the runtime does not have the Unit's hold plan, and will not get it in a moment, or "".
+func (d *draft) runtimeObstacle() string {
+	_, message := d.runtime.problem(d.unit)
+	return cmp.Or(message, d.planObstacle())
 }
 
 // obstacles returns the reasons why the Unit may not run, and what status.overridden gets if the command overrides them.
@@ -162,9 +193,7 @@ func (d *draft) obstacles() (obstacles []string, overridden []v1alpha1.Overridde
 		}
 		overridden = append(overridden, o)
 	}
-	if reason, message := d.runtime.problem(d.unit); reason != "" {
-		obstacles = append(obstacles, message)
-	} else if obstacle := d.planObstacle(); obstacle != "" {
+	if obstacle := d.runtimeObstacle(); obstacle != "" {
 		obstacles = append(obstacles, obstacle)
 	}
 	obstacles = append(obstacles, d.runtime.outOfRange(d.unit)...)

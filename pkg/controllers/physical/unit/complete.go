@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// confirmationPause is the time between two checks whether a Unit in Restarting may run.
+// confirmationPause is the time between two checks whether a Unit may run.
 const confirmationPause = 500 * time.Millisecond
 
 // completeState ends a transient state when the runtime reports that its work is done. Nothing else ends such a state, except a command
@@ -35,7 +35,7 @@ func (d *draft) completeState() {
 	d.changeState(next, "the runtime is done")
 }
 
-// mayRun reports whether a Unit may go from Restarting to Running. It holds the Unit again if a module is not Online. It waits for modules
+// mayRun reports whether a Unit may go from Starting or Restarting to Running. It holds the Unit if a module is not Online. It waits for modules
 // that are not measured yet, and for a runtime that does not answer.
 func (d *draft) mayRun() bool {
 	if !d.live {

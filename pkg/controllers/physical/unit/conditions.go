@@ -29,6 +29,8 @@ func holdReasons() map[v1alpha1.HoldCause]string {
 		v1alpha1.HoldCauseOutputRemoved:     v1alpha1.ReasonOutputRemoved,
 		v1alpha1.HoldCauseDeviceUnreadable:  v1alpha1.ReasonDeviceUnreadable,
 		v1alpha1.HoldCauseDeviceExchanged:   v1alpha1.ReasonDeviceExchanged,
+		v1alpha1.HoldCauseInterlock:         v1alpha1.ReasonHeldByInterlock,
+		v1alpha1.HoldCauseSequenceFailed:    v1alpha1.ReasonSequenceFailed,
 	}
 }
 
@@ -231,8 +233,11 @@ func (d *draft) setReady() {
 		d.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, d.unsupervised)
 		return
 	}
-	// The controller unitruntime sets the first one.
-	for _, kind := range []string{v1alpha1.ConditionRuntimeDeployed, v1alpha1.ConditionRuntimeReady, v1alpha1.ConditionEquipmentHealthy} {
+	// The controller unitruntime sets the first two.
+	for _, kind := range []string{
+		v1alpha1.ConditionReferencesResolved, v1alpha1.ConditionRuntimeDeployed, v1alpha1.ConditionRuntimeReady,
+		v1alpha1.ConditionEquipmentHealthy,
+	} {
 		c := meta.FindStatusCondition(d.status.Conditions, kind)
 		if c != nil && c.Status != metav1.ConditionTrue && c.Reason != v1alpha1.ReasonModuleOutOfService {
 			d.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
@@ -255,6 +260,11 @@ func (d *draft) checkTimeout() {
 	limit := defaultHoldTimeout
 	if timeout := d.unit.Spec.HoldTimeout; timeout != nil && timeout.Duration > 0 {
 		limit = timeout.Duration
+	}
+	limit += d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
+	if d.status.Sequence == nil && hasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
+		// The order must expire on time.
+		d.recheckIn(confirmationPause)
 	}
 	if d.stateChanged {
 		d.recheckIn(limit)

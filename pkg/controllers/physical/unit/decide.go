@@ -43,8 +43,8 @@ type draft struct {
 
 // decide returns the next status of a Unit. It changes the state at most once.
 //
-// The order matters. Commands that make the Unit safe (HOLD, STOP, ABORT) come first, then faults, then the end of transient states, and
-// last the commands that run the Unit.
+// The order matters. Commands that make the Unit safe (HOLD, STOP, ABORT) come first, then the end of the run, then faults, then the end
+// of transient states, and last the commands that run the Unit.
 func decide(f facts) decision {
 	d := &draft{facts: f, status: *f.unit.Status.DeepCopy()}
 	d.status.ObservedGeneration = f.unit.Generation
@@ -59,10 +59,15 @@ func decide(f facts) decision {
 		d.status.RuntimePodUID = f.runtime.uid
 	}
 
+	d.setSequence()
 	d.executeAlways()
+	d.checkCompletion()
 	d.checkHold()
 	d.completeState()
 	d.executeIfReady()
+	d.setInterlocks()
+	d.setInterlockBypassed()
+	d.setCompletionArmed()
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
 	d.setHoldValuesWritten()
@@ -84,7 +89,12 @@ func (d *draft) setState(state isa88.State) {
 	d.status.State = v1alpha1.UnitState(state)
 	d.status.LastTransitionTime = &now
 	d.stateChanged = true
+	if d.status.State.Sequence() != "" || state == isa88.Idle {
+		d.status.Sequence = nil
+	}
 	switch state {
+	case isa88.Completing:
+		d.status.Hold = nil
 	case isa88.Running:
 		d.status.Hold = nil
 		// A user sent a command after the restore.

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -21,8 +22,8 @@ type facts struct {
 	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the modules. Only then are
 	// invalid and module.confirmed set.
 	live bool
-	// invalid has a message for each tag that cannot work.
-	invalid []string
+	// invalid has a message for each tag that cannot work. invalidLogic has one for each interlock, step and completeWhen that cannot.
+	invalid, invalidLogic []string
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	withoutHoldValue, writtenElsewhere []runtimeapi.TagKey
 	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
@@ -80,6 +81,10 @@ type runtime struct {
 	doubtful bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool
+	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.
+	stepsExpired bool
+	// bypasses has the bypassed interlocks, in the format of runtimeapi.Order.
+	bypasses string
 }
 
 // moduleOf returns the facts of a stored IOModule. It leaves out confirmed, unknownFor and connection.
@@ -118,7 +123,7 @@ func (r runtime) reportsOn(unit *v1alpha1.Unit) bool {
 	return r.report.Runtime.UID != "" && r.report.Runtime.UID == string(unit.UID)
 }
 
-// latch returns the hold that the runtime began by itself, or nil. Users who may edit the namespace can replace the pod, so names that
+// latch returns the runtime's own decision to hold or complete, or nil. Users who may edit the namespace can replace the pod, so texts that
 // a status cannot store are dropped: they would block every other hold.
 func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	if !r.reportsOn(unit) || r.report.Latch == nil {
@@ -131,17 +136,26 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 			latch.Modules = append(latch.Modules, name)
 		}
 	}
+	if latch.Interlock != nil {
+		latch.Interlock = new(storableTrip(*latch.Interlock))
+	}
+	latch.Sequence = storableSequence(latch.Sequence)
+	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
 	return &latch
 }
 
-// outOfRange describes the hold values that are outside the range of their device.
+// outOfRange describes the hold values and steps that are outside the range of their device.
 func (r runtime) outOfRange(unit *v1alpha1.Unit) []string {
 	if !r.reportsOn(unit) {
 		return nil
 	}
 	var all []string
 	for _, w := range r.report.OutOfRange {
-		all = append(all, fmt.Sprintf("hold value of %s/%s: %s", w.ControlModule, w.Name, w.Message))
+		subject := "hold value of"
+		if w.Reason == runtimeapi.ReasonStepOutOfRange {
+			subject = "a step for"
+		}
+		all = append(all, fmt.Sprintf("%s %s/%s: %s", subject, w.ControlModule, w.Name, w.Message))
 	}
 	return all
 }

@@ -32,7 +32,7 @@ func (d *draft) checkHold() {
 	causes := d.causes()
 	state := d.state()
 	switch {
-	case isa88.Holdable(state):
+	case d.holdable() && !d.stateChanged:
 		if len(causes) > 0 {
 			d.hold(causes, corev1.EventTypeWarning)
 		}
@@ -53,14 +53,16 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	}
 	var why []string
 	for _, cause := range causes {
-		d.addCause(cause)
-		why = append(why, cause.Message)
+		if d.addCause(cause) || cause.Interlock == "" {
+			why = append(why, cause.Message)
+		}
 	}
 	d.event(eventType, holdReasons()[causes[0].Cause], "%s → Holding: %s; episode %s", d.state(), joinSome(why), d.status.Hold.Episode)
 	d.setState(isa88.Holding)
 }
 
-// addCause adds a cause to the hold and reports whether it is new. If the hold has the cause, its time is updated.
+// addCause adds a cause to the hold and reports whether it is new. If the hold has the cause, its time is updated, except for
+// an interlock: it keeps the value that held the Unit.
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
@@ -85,7 +87,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
-	case cause.At != nil && !cause.At.Equal(hold.Causes[i].At):
+	case cause.Interlock == "" && cause.At != nil && !cause.At.Equal(hold.Causes[i].At):
 		hold.Causes = slices.Clone(hold.Causes)
 		hold.Causes[i].At = cause.At
 		hold.Causes[i].Message = cause.Message
@@ -94,13 +96,21 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 }
 
 func sameCause(a, b v1alpha1.UnitHoldCause) bool {
-	return a.Cause == b.Cause && a.Module == b.Module && a.Actor == b.Actor
+	return a.Cause == b.Cause && a.Module == b.Module && a.Actor == b.Actor && a.Interlock == b.Interlock
 }
 
 // causes returns everything that holds the Unit now. Each cause has the time of its event, so that a second decision on the same facts
 // has the same result.
 func (d *draft) causes() []v1alpha1.UnitHoldCause {
-	var causes []v1alpha1.UnitHoldCause
+	var causes, ofLatch []v1alpha1.UnitHoldCause
+	switch latch := d.runtime.latch(d.unit); {
+	case latch == nil:
+	case latch.Interlock != nil || latch.Sequence != nil:
+		// The runtime has held the Unit before the server could.
+		causes = latchCauses(latch)
+	default:
+		ofLatch = latchCauses(latch)
+	}
 	add := func(m module, cause v1alpha1.HoldCause) {
 		causes = append(causes, v1alpha1.UnitHoldCause{
 			Cause: cause, Module: m.name, At: storedTime(m.since), Message: notice.Bounded(m.describe()),
@@ -126,18 +136,21 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			add(m, v1alpha1.HoldCauseIOModuleFault)
 		}
 	}
-	causes = append(causes, d.lostDevices()...)
-	causes = append(causes, d.removedOutputs()...)
-	if latch := d.runtime.latch(d.unit); latch != nil {
-		causes = append(causes, latchCauses(latch)...)
-	}
-	return append(causes, d.runtimeCauses()...)
+	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), ofLatch, d.interlockCauses(), d.runtimeCauses())
 }
 
 // latchCauses returns the causes of a hold that the runtime began by itself.
 func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 	// A cause without a time gets the current time.
 	at := reportedTime(latch.At)
+	switch {
+	case !latch.Holds():
+		return nil
+	case latch.Interlock != nil:
+		return []v1alpha1.UnitHoldCause{causeOfTrip(*latch.Interlock)}
+	case latch.Sequence != nil:
+		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSequenceFailed, At: at, Message: latch.Sequence.Describe()}}
+	}
 	modules := latch.Modules
 	if len(modules) == 0 {
 		modules = []string{""}
@@ -155,10 +168,9 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 	return causes
 }
 
-// latchMessages returns why the runtime has held.
-func latchMessages(latch *runtimeapi.Latch) []string {
+func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
 	var messages []string
-	for _, cause := range latchCauses(latch) {
+	for _, cause := range causes {
 		messages = append(messages, cause.Message)
 	}
 	return messages

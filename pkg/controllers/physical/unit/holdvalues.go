@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -49,6 +50,8 @@ func (d *draft) holdValues() (status metav1.ConditionStatus, reason, message str
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the outputs are not observed"
 	case !d.reportsOnHold():
 		return metav1.ConditionUnknown, v1alpha1.ReasonHoldValuesPending, "the runtime has not reported yet"
+	case report.Sequence != nil && report.Sequence.Phase == v1alpha1.SequenceRunning:
+		return metav1.ConditionUnknown, v1alpha1.ReasonHoldValuesPending, "they follow the sequence"
 	case failure != "" && !trying:
 		return metav1.ConditionFalse, failure, "hold values are missing: " + joinSome(failed)
 	case !report.Applied:
@@ -61,6 +64,8 @@ func (d *draft) holdValues() (status metav1.ConditionStatus, reason, message str
 			"These cannot be read back: " + tagNames(report.Sent)
 	case report.HoldPlan == "":
 		return metav1.ConditionTrue, v1alpha1.ReasonNoHoldValues, "the Unit has no hold values, so nothing was written"
+	case report.Confirmed == 0 && !effective.LogicOf(&d.unit.Spec).Empty():
+		return metav1.ConditionTrue, v1alpha1.ReasonNoHoldValues, "the Unit has no hold values"
 	default:
 		return metav1.ConditionTrue, v1alpha1.ReasonHoldValuesTaken, "every device has its hold values"
 	}

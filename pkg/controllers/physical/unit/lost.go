@@ -14,7 +14,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 const (
@@ -133,7 +132,7 @@ func (d *draft) causeOfFailure(m module) v1alpha1.HoldCause {
 	switch hold := d.status.Hold; {
 	case m.connection.exchanged():
 		return v1alpha1.HoldCauseDeviceExchanged
-	case hold != nil && !isa88.Holdable(d.state()) && slices.Contains(hold.Modules, m.name):
+	case hold != nil && !d.holdable() && slices.Contains(hold.Modules, m.name):
 		return ""
 	case m.connection.unreachable() && (m.connection.problem.Holds() || d.elapsed(m.lostLimit(), m.connection.lostFor, nil)):
 		return v1alpha1.HoldCauseDeviceLost

@@ -17,6 +17,10 @@ func orderOf(unit *v1alpha1.Unit, r runtime) runtimeapi.Order {
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
 		Writer: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
 		Alarms: continuedAlarms(unit), Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
+		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, ArmedCompletion: armedCompletion(unit),
+	}
+	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(order.State) {
+		order.Started = s.Name
 	}
 	if stoppedFromIdle(unit) {
 		order.Skipped = r.skipped
@@ -24,13 +28,10 @@ func orderOf(unit *v1alpha1.Unit, r runtime) runtimeapi.Order {
 	if isa88.Holds(order.State) {
 		order.Command = holdCommand(&unit.Status)
 	}
-	held := order.State == isa88.Holding || order.State == isa88.Held
-	hold := unit.Status.Hold
-	if held && hold != nil {
+	if hold := unit.Status.Hold; isa88.HoldOf(order.State) == isa88.Held && hold != nil {
 		order.Episode = hold.Episode
 	}
-	// Acknowledge the latch only after it is stored as a cause of a hold.
-	if latch := r.latch(unit); latch != nil && !isa88.Holdable(order.State) && (!held || listsLatch(hold, latch)) {
+	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
 		order.LatchAcknowledged = latch.ID
 	}
 	return order
@@ -59,6 +60,18 @@ func commanded(unit *v1alpha1.Unit) string {
 	// Encoding strings never fails.
 	text, _ := json.Marshal(writes)
 	return string(text)
+}
+
+// storesLatch reports whether the status has all that a latch asks for, so that the runtime may release it.
+func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
+	switch state := stateOf(unit); state {
+	case isa88.Holding, isa88.Held:
+		return listsLatch(unit.Status.Hold, latch)
+	case isa88.Completing, isa88.Resetting:
+		return !latch.Holds() || !hasSteps(unit, state)
+	default:
+		return !isa88.Holdable(state)
+	}
 }
 
 // listsLatch reports whether the causes of a hold include the runtime's latch.

@@ -11,11 +11,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -53,7 +53,6 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	}
 	names := map[string]bool{}
 	var invalid []string
-	var withoutHoldValue []runtimeapi.TagKey
 	var members []*v1alpha1.ControlModule
 	seen := map[effective.Conflict]bool{}
 	for i := range controlModules.Items {
@@ -70,7 +69,6 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 			c.Reason == v1alpha1.ReasonTagInvalid {
 			invalid = append(invalid, fmt.Sprintf("ControlModule %s: %s", controlModule.Name, c.Message))
 		}
-		withoutHoldValue = append(withoutHoldValue, effective.WithoutHoldValue(controlModule)...)
 		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
 		for _, conflict := range c.cache.index.Conflicts(controlModule) {
 			if !seen[conflict] {
@@ -97,12 +95,27 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	f := c.factsOf(unit, modules)
 	f.live = true
 	f.invalid = invalid
-	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && leadsToRunning(last.Command) {
-		f.withoutHoldValue = withoutHoldValue
+	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
+	specOf := c.specLookup(key.Namespace, func(name string) *v1alpha1.IOModule { return stored[name] })
+	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
+		f.withoutHoldValue = config.WithoutHoldValue()
 		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
+		f.invalidLogic = messagesOf(config.CheckReferences(config.Logic.References(), specOf))
+		if last.Command == v1alpha1.CommandStart {
+			// Editors can change keyValues at any time. That must not keep a held batch from going on.
+			f.invalid = append(f.invalid, messagesOf(config.CheckReferences(effective.KeyValueReferences(&unit.Spec), specOf))...)
+		}
 	}
-	f.holdPlan = c.holdPlanOf(unit, members, func(name string) *v1alpha1.IOModule { return stored[name] })
+	f.holdPlan = config.HoldPlan(specOf).Digest
 	return f, nil
+}
+
+func messagesOf(errs field.ErrorList) []string {
+	var messages []string
+	for _, err := range errs {
+		messages = append(messages, err.Error())
+	}
+	return messages
 }
 
 // readModules reads the named modules that exist.
@@ -153,6 +166,8 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	}
 	f.runtime = runtimeOf(c.Runtimes.Report(work.Key(unit)), unit.Status.RuntimePodUID, c.timers.uptime() < awaitLimit)
 	f.runtime.skipped = c.skippedOf(unit)
+	f.runtime.stepsExpired = stepsExpired(unit, f.inState, f.now.Time)
+	f.runtime.bypasses = bypassesOf(unit, f.now.Time)
 	if f.runtime.inContact {
 		c.timers.runtimesLost.forget(work.Key(unit))
 	} else {
@@ -174,24 +189,19 @@ func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
 			members = append(members, controlModule)
 		}
 	}
-	return c.holdPlanOf(unit, members, func(name string) *v1alpha1.IOModule {
-		module := c.Modules.Get(unit.Namespace, name)
-		return module
-	})
+	specOf := c.specLookup(unit.Namespace, func(name string) *v1alpha1.IOModule { return c.Modules.Get(unit.Namespace, name) })
+	return effective.Of(effective.Objects{Unit: unit, ControlModules: members}).HoldPlan(specOf).Digest
 }
 
-// holdPlanOf returns the digest of a Unit's hold plan. moduleOf returns an IOModule, or nil.
-func (c *Controller) holdPlanOf(
-	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, moduleOf func(name string) *v1alpha1.IOModule,
-) string {
-	tags := effective.Of(effective.Objects{Unit: unit, ControlModules: members}).Tags
-	return effective.HoldPlanOf(tags, func(name string) *v1alpha1.IOModuleSpec {
+// specLookup adds the cached profiles to modules. moduleOf returns an IOModule, or nil.
+func (c *Controller) specLookup(namespace string, moduleOf func(name string) *v1alpha1.IOModule) effective.SpecLookup {
+	return func(name string) *v1alpha1.IOModuleSpec {
 		if module := moduleOf(name); module != nil {
-			profile := c.Profiles.Get(unit.Namespace, effective.ProfileName(&module.Spec))
+			profile := c.Profiles.Get(namespace, effective.ProfileName(&module.Spec))
 			return &effective.WithProfile(module, profile).Spec
 		}
 		return nil
-	}).Digest
+	}
 }
 
 func seconds(t *metav1.Time) int64 {

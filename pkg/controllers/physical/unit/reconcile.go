@@ -23,7 +23,7 @@ const attempts = 5
 // holdAttempts is how often patchHold tries again.
 const holdAttempts = 50
 
-// runTimeout bounds the write of the states Running and Restarting.
+// runTimeout bounds the write of the states that move equipment.
 const runTimeout = 2 * time.Second
 
 // reconcile decides, stores the status, and only then sends the order and the Events.
@@ -97,10 +97,10 @@ func (c *Controller) storeMayMissFault(f facts) bool {
 	})
 }
 
-// holds reports whether a decision holds, stops or aborts the Unit.
+// holds reports whether a decision holds, stops, aborts or completes the Unit.
 func (d decision) holds(unit *v1alpha1.Unit) bool {
 	next := isa88.State(d.status.State)
-	return isa88.State(unit.Status.State) != next && (next == isa88.Holding || next == isa88.Stopping || next == isa88.Aborting)
+	return isa88.State(unit.Status.State) != next && isa88.Holds(next) && isa88.Transient(next)
 }
 
 // patchHold stores a hold after a conflict. It uses a patch, which has no conflicts with writers of labels or tags. If it returns neither
@@ -159,6 +159,8 @@ func patchOf(unit *v1alpha1.Unit, status v1alpha1.UnitStatus) ([]byte, error) {
 		set("/status/state", status.State),
 		set("/status/lastTransitionTime", status.LastTransitionTime),
 		set("/status/hold", status.Hold),
+		set("/status/sequence", status.Sequence),
+		set("/status/interlocks", status.Interlocks),
 		set("/status/overridden", status.Overridden),
 		set("/status/mode", status.Mode),
 		set("/status/conditions", status.Conditions),
@@ -178,7 +180,7 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 	if equality.Semantic.DeepEqual(d.status, unit.Status) {
 		return unit, nil
 	}
-	if next := d.status.State; next != unit.Status.State && (next == v1alpha1.UnitRunning || next == v1alpha1.UnitRestarting) {
+	if next := d.status.State; next != unit.Status.State && (isa88.Holdable(isa88.State(next)) || next == v1alpha1.UnitResetting) {
 		// A write that hangs must not run the Unit later, on old facts.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, runTimeout)

@@ -15,7 +15,12 @@ const maxWarningList = 120
 
 // withWarnings adds warnings to the message of a command that runs the Unit. A long message never hides them.
 func (d *draft) withWarnings(message string) string {
-	var alarms, late []string
+	var alarms, late, bypassed []string
+	for _, i := range d.unit.Spec.Interlocks {
+		if i.BypassedAt(d.now.Time) {
+			bypassed = append(bypassed, i.Name)
+		}
+	}
 	for _, a := range d.status.Alarms {
 		alarms = append(alarms, fmt.Sprintf("%s/%s %s", a.ControlModule, a.Name, a.Message))
 	}
@@ -25,6 +30,7 @@ func (d *draft) withWarnings(message string) string {
 		}
 	}
 	warnings := warning("active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
+	warnings += warning("bypassed interlocks", bypassed, 0)
 	warnings += warning("these outputs have no hold value, so HOLD does not change them", qualifiedNames(d.withoutHoldValue), 0)
 	warnings += warning("a Unit in another namespace writes the same endpoint and address as", qualifiedNames(d.writtenElsewhere), 0)
 	warnings += warning(fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime), late, 0)

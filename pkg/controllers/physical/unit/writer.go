@@ -13,11 +13,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Only one runtime of a Unit, the writer, may write users' values. The status and each order name its pod. When the writer is lost or
-// has to move, a younger runtime starts. It takes over when it reaches every device that the writer reaches, or when the writer is silent.
+// has to move, a younger runtime starts. It takes over when it can replace the writer without a gap, or when the writer is silent.
 // Then it waits until the former writer can no longer write users' values: that one has stood down, has ended, or its last order is too
 // old.
 
@@ -97,7 +96,7 @@ func follows(c, writer *runtimelink.Contact, named, young bool) bool {
 	case !writer.InContact || writer.Report.StoodDown:
 		return c.InContact || !named
 	default:
-		return c.InContact && c.Report.Reaches(writer.Report)
+		return c.InContact && c.Report.CanReplace(writer.Report)
 	}
 }
 
@@ -145,7 +144,7 @@ func (f former) describe() string {
 
 // runtimeCauses returns the causes of a hold that come from the Unit's runtimes.
 func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
-	if !isa88.Holdable(d.state()) {
+	if !d.holdable() {
 		return nil
 	}
 	if d.runtime.contestedFor > 0 && !d.runtime.established {

@@ -53,6 +53,7 @@ type content struct {
 	Modules  []configfile.RuntimeModule `json:"modules"`
 	Tags     []effective.Tag            `json:"tags"`
 	TagsFrom []effective.Source         `json:"tagsFrom"`
+	Logic    effective.Logic            `json:"logic"`
 }
 
 // configOf returns the config of a Unit: its tags and the existing modules that they refer to. The result is deterministic. former is the
@@ -81,7 +82,7 @@ func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, former *
 func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects := c.objectsOf(unit)
 	configured := effective.Of(objects)
-	result := content{Tags: configured.Tags, TagsFrom: configured.Sources}
+	result := content{Tags: configured.Tags, TagsFrom: configured.Sources, Logic: configured.Logic}
 	for _, m := range configured.Modules {
 		entry := configfile.Module{Name: m.Name, UID: string(m.UID), Generation: m.Generation, Spec: &m.Spec, Baseline: m.Status.Baseline}
 		result.Modules = append(result.Modules, configfile.RuntimeModule{Module: entry})
@@ -115,6 +116,9 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 	err = errors.Join(err, writeLines(&file, "modules", modules), writeLines(&file, "tags", from.Tags))
 	if len(from.TagsFrom) > 0 {
 		err = errors.Join(err, writeLines(&file, "tagsFrom", from.TagsFrom))
+	}
+	if !from.Logic.Empty() {
+		err = errors.Join(err, writeMember(&file, ",\n\"logic\":", from.Logic))
 	}
 	if err != nil {
 		return config{}, fmt.Errorf("encode the configuration of Unit %s/%s: %w", unit.Namespace, unit.Name, err)

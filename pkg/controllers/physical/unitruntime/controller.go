@@ -139,8 +139,13 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 	ready := func(unit *v1alpha1.Unit) bool {
 		return meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady)
 	}
+	// The patch of a hold can undo a change of this condition.
+	resolved := func(unit *v1alpha1.Unit) *metav1.Condition {
+		return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReferencesResolved)
+	}
 	if watch.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) &&
-		isActive(before) == isActive(after) && planNeedsOf(before) == planNeedsOf(after) {
+		isActive(before) == isActive(after) && planNeedsOf(before) == planNeedsOf(after) &&
+		reflect.DeepEqual(resolved(before), resolved(after)) {
 		return
 	}
 	c.wake(c.facts.setUnit(work.Key(cmp.Or(after, before)), after != nil)...)

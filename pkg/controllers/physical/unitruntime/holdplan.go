@@ -36,7 +36,7 @@ func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit,
 			v1alpha1.ReasonOutputsLeaving, "An edit removes the output of " + describeTags(removed) + ". The Unit is held first",
 		}, nil
 	case needs.completePlan && len(unresolved) > 0:
-		return problem{v1alpha1.ReasonHoldPlanIncomplete, "The IOModule, profile or channel of " + describeTags(unresolved) +
+		return problem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) + ", or its IOModule, profile or channel," +
 			" is missing or invalid. The runtime keeps its former configuration until you correct that, or the Unit is Idle"}, nil
 	default:
 		return problem{}, nil
@@ -79,5 +79,6 @@ func (c content) holdPlan() effective.HoldPlan {
 	for _, m := range c.Modules {
 		specs[m.Name] = effective.SpecWithProfile(m.Spec, profiles[effective.ProfileName(m.Spec)])
 	}
-	return effective.HoldPlanOf(c.Tags, func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
+	planned := effective.Config{Tags: c.Tags, Sources: c.TagsFrom, Logic: c.Logic}
+	return planned.HoldPlan(func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
 }

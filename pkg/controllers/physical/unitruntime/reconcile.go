@@ -36,7 +36,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	after, p, err := c.ensure(ctx, unit, configMap, pods)
 	if p != nil {
-		err = errors.Join(err, c.recordProblem(ctx, unit, *p))
+		err = errors.Join(err, c.recordConditions(ctx, unit, *p))
 	}
 	return work.After(hosted.Earliest(after, hosted.ResyncAfter)), err
 }

@@ -3,6 +3,7 @@ package unitruntime
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -46,29 +47,37 @@ func (s survey) moving() problem {
 	}
 }
 
-// recordProblem updates the condition RuntimeDeployed and sends an Event for a new problem.
-func (c *Controller) recordProblem(ctx context.Context, unit *v1alpha1.Unit, p problem) error {
-	before := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
-	if p.reason == "" && before == nil {
-		return nil
+// recordConditions updates the conditions ReferencesResolved and RuntimeDeployed, and sends an Event for a new problem.
+func (c *Controller) recordConditions(ctx context.Context, unit *v1alpha1.Unit, p problem) error {
+	conditions := slices.Clone(unit.Status.Conditions)
+	changed := false
+	set := func(condition metav1.Condition) {
+		condition.ObservedGeneration = unit.Generation
+		condition.LastTransitionTime = metav1.NewTime(c.Clock.Now())
+		changed = meta.SetStatusCondition(&conditions, condition) || changed
 	}
-	condition := metav1.Condition{
-		Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonDeployed,
-		Message: "the runtime has its pod and configuration", ObservedGeneration: unit.Generation,
-		LastTransitionTime: metav1.NewTime(c.Clock.Now()),
+	if resolved := c.referencesResolved(unit); resolved != nil {
+		set(*resolved)
+	} else {
+		changed = meta.RemoveStatusCondition(&conditions, v1alpha1.ConditionReferencesResolved)
 	}
 	if p.reason != "" {
-		condition.Status = metav1.ConditionFalse
-		condition.Reason = p.reason
-		condition.Message = notice.Bounded(p.message)
+		message := notice.Bounded(p.message)
+		set(metav1.Condition{Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionFalse, Reason: p.reason, Message: message})
 		if p.reason != v1alpha1.ReasonRuntimeMoving {
-			c.events.Warn(unitReference(unit), p.reason, condition.Message)
+			c.events.Warn(unitReference(unit), p.reason, message)
 		}
+	} else if meta.FindStatusCondition(conditions, v1alpha1.ConditionRuntimeDeployed) != nil {
+		set(metav1.Condition{
+			Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonDeployed,
+			Message: "the runtime has its pod and configuration",
+		})
 	}
-	updated := unit.DeepCopy()
-	if !meta.SetStatusCondition(&updated.Status.Conditions, condition) {
+	if !changed {
 		return nil
 	}
+	updated := unit.DeepCopy()
+	updated.Status.Conditions = conditions
 	if _, err := c.Client.Units(unit.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("status of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}

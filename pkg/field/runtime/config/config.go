@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -27,6 +28,9 @@ type Config struct {
 	// Outputs are the tags with a hold value, in the order in which HOLD writes them. HoldPlan is the digest of their plan.
 	Outputs  []*Tag
 	HoldPlan string
+	// Logic has the interlocks, completeWhen and the sequences. References are its uses of tags.
+	Logic      effective.Logic
+	References []effective.Reference
 	// NotUnderstood is the error of the first part that this version cannot decode, or nil.
 	NotUnderstood error
 	// Published are the tags whose values are published as metrics. Unpublished is the number of selected tags beyond the limit.

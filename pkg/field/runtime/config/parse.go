@@ -12,7 +12,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,16 +52,26 @@ func Parse(data []byte) (*Config, error) {
 	c.noteUnknown("config file", errors.Join(unknown...))
 	c.addModules(file.Modules, file.Profiles)
 	channels := c.channels()
-	c.addTags(file.Tags, channels)
-	c.addSources(file.TagsFrom, channels)
+	if file.Logic != nil {
+		c.noteUnknown("logic", device.Decode(file.Logic, &c.Logic))
+	}
+	c.References = c.Logic.References()
+	planned := effective.Config{Logic: c.Logic}
+	planned.Tags = c.addTags(file.Tags, channels)
+	planned.Sources = c.addSources(file.TagsFrom, channels)
+	c.HoldPlan = planned.HoldPlan(c.specOf).Digest
 	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
 	for i, t := range c.Tags {
 		t.Index = i
 	}
+	for _, r := range c.References {
+		if t := c.Tag(r.Tag); t != nil && r.Condition != nil {
+			t.InCondition = true
+		}
+	}
 	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)
 	for _, text := range c.Unit.KeyValues {
-		controlModule, name, _ := strings.Cut(text, "/")
-		c.KeyValues = append(c.KeyValues, runtimeapi.TagKey{ControlModule: controlModule, Name: name})
+		c.KeyValues = append(c.KeyValues, runtimeapi.ParseTagKey(text))
 	}
 	return c, nil
 }
@@ -129,10 +138,21 @@ func (c *Config) channels() map[string]effective.Channels {
 	return channels
 }
 
-// addTags adds the explicit tags and their hold plan.
-func (c *Config) addTags(entries []json.RawMessage, channels map[string]effective.Channels) {
+// specOf returns the specification of a module that can be used, or nil.
+func (c *Config) specOf(module string) *v1alpha1.IOModuleSpec {
+	if m := c.Module(module); m.Err == nil {
+		return &m.Spec
+	}
+	return nil
+}
+
+// addTags adds the explicit tags. It returns those that belong to the hold plan.
+func (c *Config) addTags(entries []json.RawMessage, channels map[string]effective.Channels) (planned []effective.Tag) {
+	referenced := map[runtimeapi.TagKey]bool{}
+	for _, r := range c.References {
+		referenced[r.Tag] = true
+	}
 	byKey := make(map[runtimeapi.TagKey]*Tag, len(entries))
-	var understood []effective.Tag
 	for _, raw := range entries {
 		var entry effective.Tag
 		err := device.Decode(raw, &entry)
@@ -148,8 +168,8 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]effectiv
 		if err != nil {
 			c.noteUnknown("tag "+entry.Path(), err)
 			t.Problem = "entry in the config file: " + err.Error()
-		} else if t.HoldValue != nil {
-			understood = append(understood, entry)
+		} else if t.HoldValue != nil || referenced[t.TagKey] {
+			planned = append(planned, entry)
 		}
 		byKey[t.TagKey] = t
 		c.Tags = append(c.Tags, t)
@@ -157,16 +177,11 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]effectiv
 			c.Outputs = append(c.Outputs, t)
 		}
 	}
-	c.HoldPlan = effective.HoldPlanOf(understood, func(name string) *v1alpha1.IOModuleSpec {
-		if m := c.Module(name); m.Err == nil {
-			return &m.Spec
-		}
-		return nil
-	}).Digest
+	return planned
 }
 
-// addSources adds the tags of tagsFrom. It skips invalid entries, which only another version of the server can write.
-func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels) {
+// addSources adds the tags of tagsFrom, and returns its entries. It skips invalid ones, which only another version of the server can write.
+func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels) []effective.Source {
 	explicit := make([]runtimeapi.TagKey, len(c.Tags))
 	for i, t := range c.Tags {
 		explicit[i] = t.TagKey
@@ -196,4 +211,5 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective
 		}
 		c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
 	}
+	return sources
 }

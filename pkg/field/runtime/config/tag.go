@@ -18,11 +18,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// defaultPeriod is the period of a tag that sets none. Other periods must be from minPeriod to maxPeriod.
+// The limits of a tag's period.
 const (
-	defaultPeriod = time.Second
-	minPeriod     = 10 * time.Millisecond
-	maxPeriod     = 24 * time.Hour
+	minPeriod = 10 * time.Millisecond
+	maxPeriod = 24 * time.Hour
 )
 
 // Tag is an immutable tag of one of the Unit's ControlModules.
@@ -31,6 +30,8 @@ type Tag struct {
 	IOModule string
 	// Index is the place in Config.Tags.
 	Index int
+	// InCondition is true if an interlock, completeWhen or a step compares the value.
+	InCondition bool
 	*settings
 }
 
@@ -48,6 +49,8 @@ type settings struct {
 	OnDifference v1alpha1.DifferencePolicy
 	// Watchdog tags get a new value in each period.
 	Watchdog bool
+	// Parameter tags can also be written in Idle and Held.
+	Parameter bool
 	// Alarm has the limits of the tag's alarm, or nil.
 	Alarm *v1alpha1.TagAlarm
 	// Problem is the error of an invalid entry. Such a tag is neither read nor written.
@@ -59,8 +62,8 @@ type settings struct {
 // newTag returns the tag for an entry. If the entry is invalid, it sets Tag.Problem.
 func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
-		Period: defaultPeriod, HoldValue: entry.HoldValue, Watchdog: entry.Watchdog, Alarm: entry.Alarm,
-		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
+		Period: effective.DefaultPeriod, HoldValue: entry.HoldValue, Watchdog: entry.Watchdog, Alarm: entry.Alarm,
+		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite), Parameter: entry.Parameter,
 	}}
 	if entry.Period != nil {
 		t.Period = entry.Period.Duration
@@ -87,13 +90,15 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
 	case t.HoldValue != nil && t.Access == driver.AccessRead:
 		t.Problem = "holdValue needs access Write or ReadWrite"
+	case t.Parameter && (t.HoldValue != nil || t.Watchdog):
+		t.Problem = "parameter is not possible with holdValue or watchdog"
 	case t.Watchdog &&
 		(t.Access == driver.AccessRead || t.HoldValue != nil || scaled ||
 			t.Channel.DataType != driver.Bool && !t.Channel.DataType.Integer()):
 		t.Problem = "watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
 	}
 	if t.Period < minPeriod || t.Period > maxPeriod {
-		t.Period = defaultPeriod
+		t.Period = effective.DefaultPeriod
 	}
 	return t
 }

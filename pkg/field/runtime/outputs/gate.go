@@ -8,6 +8,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -51,8 +53,12 @@ type mandate struct {
 	stored bool
 	// stoodDown is true if another pod's runtime is the writer. This one writes nothing until its program ends.
 	stoodDown bool
-	// lastContact is the time of the last order.
-	lastContact time.Time
+	// lastContact is the time of the last order. endRequested is when the program was asked to end, or zero.
+	lastContact, endRequested time.Time
+	// config is nil before the first one. verdict is about the config judged.
+	config, judged *config.Config
+	verdict        conditions.Verdict
+	sequencing
 }
 
 func (m mandate) holds() bool { return m.permission == allowHoldValues }
@@ -80,8 +86,6 @@ type Gate struct {
 	unit    configfile.Unit
 	// inFlight counts the writes that drivers have not finished, by epoch.
 	inFlight map[*epoch]int
-	// endRequested is when the program was asked to end, or zero.
-	endRequested time.Time
 }
 
 // newGate returns a gate with the order and the latch from the state file.
@@ -101,8 +105,16 @@ func newGate(o *Options, s *setpoints) *Gate {
 	g.update(func(m *mandate) {
 		m.order = state.Order
 		m.latch = state.Latch
+		// The former program would have stored its latch before the first step.
+		m.soleWitness = state.Latch == nil && m.names(o.PodUID)
 	})
 	return g
+}
+
+// setConfig sets the config whose sequences are executed from now on.
+func (g *Gate) setConfig(c *config.Config) {
+	g.update(func(m *mandate) { m.config = c })
+	g.options.Conditions.Changes.Notify()
 }
 
 func (g *Gate) mandate() mandate {
@@ -118,27 +130,30 @@ func (g *Gate) update(change func(*mandate)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	m := &g.current
+	before := *m
 	change(m)
+	g.schedule(before, m)
 	order := ptr.Deref(m.order, runtimeapi.Order{})
 	m.skipped = order.SkippedTags()
 	g.options.SetRunning(order.State == isa88.Running)
-	next := &epoch{revision: order.Revision}
-	if !m.stoodDown {
-		next.writePolicy = policyOf(m.order, m.latch, m.fresh, g.options.PodUID)
+	if m.epoch != nil && m.goal.EndsWithHoldValues() && !before.goal.EndsWithHoldValues() && !m.stoodDown {
+		g.options.Store.RememberBeforeHold()
+		g.setpoints.forget()
 	}
+	next := &epoch{writePolicy: m.policy(g.options.PodUID), revision: order.Revision}
 	if former := m.epoch; former != nil {
 		if next.writePolicy == former.writePolicy {
 			return
 		}
 		former.cancel()
 		next.number = former.number + 1
-		if next.permission == allowHoldValues && !m.holds() {
-			g.options.Store.RememberBeforeHold()
-			g.setpoints.forget()
-		}
 	}
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	m.epoch = next
+}
+
+func (g *Gate) schedule(before mandate, m *mandate) {
+	m.schedule(before, g.options.PodUID, len(g.setpoints.listOverwritten()) > 0, g.options.Clock.Now())
 }
 
 // admit registers a write if its epoch is still current. So a later order finds the write and waits until done is called.

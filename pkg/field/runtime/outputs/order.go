@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -38,7 +39,7 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 		g.standDown(o.Writer)
 	}
 	if o.Writer == g.options.PodUID && isa88.Holdable(o.State) {
-		g.setpoints.expect(o, g.options.Clock.Now())
+		g.setpoints.expect(o, previous.stepsOf(o.Started), g.options.Clock.Now())
 	}
 	latch := previous.latch
 	if latch != nil && o.LatchAcknowledged == latch.ID && !isa88.Holdable(o.State) {
@@ -50,8 +51,23 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 	if previous.order == nil || previous.order.State != o.State {
 		g.options.Log.Info("Order", "state", o.State, "revision", o.Revision, "episode", o.Episode)
 	}
-	g.commit(State{Order: &o, Latch: latch}, true)
+	// An interlock that is tripped now must hold the Unit before the order allows any write.
+	current := g.mandate()
+	next := current
+	next.order = &o
+	next.latch = latch
+	next.fresh = true
+	g.schedule(current, &next)
+	g.commit(State{Order: &o, Latch: g.nextLatch(next)}, true)
 	return nil
+}
+
+// stepsOf returns the steps of a sequence in the present config.
+func (m mandate) stepsOf(name v1alpha1.SequenceName) []v1alpha1.Step {
+	if m.config == nil {
+		return nil
+	}
+	return m.config.Logic.Sequences.Steps(name)
 }
 
 // checkUnit refuses a request for another Unit.
@@ -150,35 +166,4 @@ func (g *Gate) SetUnit(unit configfile.Unit) {
 func (g *Gate) standDown(writer string) {
 	g.options.Log.Info("Another runtime takes over; this one stands down", "pod", g.options.PodUID, "writer", writer)
 	g.update(func(m *mandate) { m.stoodDown = true })
-}
-
-// LatchIfDue holds the Unit without the server if there was no order for runtimeapi.Contact, and a required device has failed or the
-// program was asked to end. While the server is in contact, it decides what a failure means.
-// A program that was asked to end also holds if it gets no successor in time.
-func (g *Gate) LatchIfDue(failed []string) {
-	g.orderMu.Lock()
-	defer g.orderMu.Unlock()
-	g.mu.Lock()
-	m := g.current
-	endRequested := g.endRequested
-	g.mu.Unlock()
-	now := g.options.Clock.Now()
-	ending := !endRequested.IsZero()
-	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || ending && now.Sub(endRequested) > runtimeapi.SuccessorLimit
-	// Only the writer has outputs to hold.
-	holdable := m.names(g.options.PodUID) && !m.stoodDown && isa88.Holdable(m.order.State) && m.latch == nil
-	if !holdable || !unsupervised || len(failed) == 0 && !ending {
-		return
-	}
-	latch := &runtimeapi.Latch{ID: g.options.NewID(), At: now, Modules: failed}
-	g.options.Log.Info("No contact with the server: the runtime holds the Unit", "latch", latch.ID, "lost", failed, "ending", ending)
-	g.options.Metrics.Latches.Inc()
-	g.commit(State{Order: m.order, Latch: latch}, m.fresh)
-}
-
-// requestEnd records that the program was asked to end.
-func (g *Gate) requestEnd() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.endRequested = g.options.Clock.Now()
 }

@@ -1,4 +1,4 @@
-// Package outputs writes to the devices of a Unit: users' values, watchdogs and hold values (P-16b, S-11, S-13, S-14).
+// Package outputs writes to the devices of a Unit: users' values, steps, watchdogs and hold values (P-16b, S-11, S-13, S-14, E-02).
 //
 // The Gate decides what may be written. While the Unit holds, each device has one loop:
 //
@@ -11,12 +11,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -29,6 +31,9 @@ type Options struct {
 	Store *values.Store
 	State *StateFile
 	Clock clock.Clock
+	// Conditions judges the interlocks and completeWhen. Failed returns the required devices that have failed.
+	Conditions *conditions.Monitor
+	Failed     func() []string
 	// PodUID is the UID of the runtime's own pod. NewID returns a unique ID.
 	PodUID string
 	NewID  func() string
@@ -51,9 +56,10 @@ type Outputs struct {
 	plan atomic.Pointer[plan]
 }
 
-// plan is a config and a writer for each module with a tag that is written. It does not change.
+// plan is a config, its devices, and a writer for each module with a tag that is written. It does not change.
 type plan struct {
 	config  *config.Config
+	devices map[string]*values.Device
 	writers map[string]*writer
 }
 
@@ -68,7 +74,7 @@ func New(options Options) *Outputs {
 // Apply replaces the hold plan. When it returns, nothing more is sent to former devices.
 func (o *Outputs) Apply(set *values.Set) {
 	former := o.plan.Load()
-	next := &plan{config: set.Config, writers: map[string]*writer{}}
+	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
 	held := config.ByModule(set.Config.Outputs)
 	written := slices.DeleteFunc(slices.Clone(set.Config.Tags), func(t *config.Tag) bool { return !t.Writable() && t.HoldValue == nil })
 	o.setpoints.apply(written, set.Devices)
@@ -81,6 +87,8 @@ func (o *Outputs) Apply(set *values.Set) {
 		next.writers[name] = w
 	}
 	o.plan.Store(next)
+	o.options.Conditions.Apply(set)
+	o.setConfig(set.Config)
 	for name, w := range former.writers {
 		if next.writers[name] == nil {
 			w.stop()
@@ -91,8 +99,17 @@ func (o *Outputs) Apply(set *values.Set) {
 	}
 }
 
-// Stop ends all writing.
+// Run checks the interlocks and executes sequences until ctx ends.
+func (o *Outputs) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { o.runSequences(ctx) })
+	o.supervise(ctx)
+}
+
+// Stop ends all writing, and the extra readings for conditions.
 func (o *Outputs) Stop() {
+	o.options.Conditions.Apply(&values.Set{Config: &config.Config{}})
 	for _, w := range o.plan.Load().writers {
 		w.stop()
 	}
@@ -117,6 +134,21 @@ func (o *Outputs) Report() runtimeapi.Report {
 		HoldPlan:    p.config.HoldPlan,
 		StoodDown:   m.stoodDown && drained,
 		Overwritten: o.setpoints.listOverwritten(),
+		IsWriter:    m.fresh && m.names(o.options.PodUID),
+
+		Interlocks:          m.verdict.Tripped,
+		UndecidedInterlocks: m.verdict.Undecided,
+		ArmedCompletion:     m.verdict.ArmedCompletion,
+	}
+	if m.execution != nil {
+		report.Sequence = &m.execution.SequenceStatus
+	}
+	if m.judged != p.config {
+		// The server must not start the Unit on the verdict about another config.
+		report.UndecidedInterlocks = nil
+		for _, interlock := range p.config.Logic.Interlocks {
+			report.UndecidedInterlocks = append(report.UndecidedInterlocks, interlock.Name)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
 		p.writers[name].report(m, &report)
@@ -124,7 +156,7 @@ func (o *Outputs) Report() runtimeapi.Report {
 	if m.fresh && m.stored && drained && !m.stoodDown {
 		ordered := isa88.Holds(m.order.State)
 		waits := slices.ContainsFunc(report.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
-		report.Applied = ordered == m.holds() && !waits
+		report.Applied = ordered == m.holds() && !waits && !m.unfinished()
 	}
 	return report
 }
@@ -157,5 +189,5 @@ func (o *Outputs) mayEnd() bool {
 	if m.stoodDown || !m.names(o.options.PodUID) || !isa88.Active(m.order.State) {
 		return true
 	}
-	return m.holds() && m.stored && o.drained() && len(o.Report().Outstanding) == 0
+	return m.holds() && !m.due && m.stored && o.drained() && len(o.Report().Outstanding) == 0
 }

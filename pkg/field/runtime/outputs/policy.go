@@ -15,17 +15,19 @@ const (
 	allowUserValues
 	// allowHoldValues: only hold values.
 	allowHoldValues
+	// allowSteps: only the steps of a sequence.
+	allowSteps
 )
 
 // writePolicy defines what may be written. Each change starts a new epoch and cancels earlier writes.
 type writePolicy struct {
 	permission permission
-	// hold identifies the hold. Each hold begins with a write of all hold values.
-	hold string
+	// id identifies the hold or the sequence. Each hold begins with a write of all hold values.
+	id string
 }
 
-// policyOf derives the write policy from the current order, the latch, whether the order came since the program started, and the runtime's
-// own pod. After a restart, an old order still holds the Unit but does not allow users' values.
+// policyOf derives the write policy without steps from the current order, the latch, whether the order came since the program started,
+// and the runtime's own pod. After a restart, an old order still holds the Unit but does not allow users' values.
 func policyOf(order *runtimeapi.Order, latch *runtimeapi.Latch, fresh bool, pod string) writePolicy {
 	if order != nil {
 		if final := isa88.HoldOf(order.State); final != "" {

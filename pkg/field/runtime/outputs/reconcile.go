@@ -63,8 +63,9 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 	defer w.wake.Notify()
 	errs := map[route]error{}
 	for _, r := range due.paths.routes(d) {
-		a := attempt{writer: w, target: target{device: d, path: d.Driver, epoch: m.epoch}, mandate: m}
-		errs[r] = a.take(ctx, r)
+		errs[r] = w.onRoute(ctx, d, r, func(path driver.Device) error {
+			return attempt{writer: w, target: target{device: d, path: path, epoch: m.epoch}, mandate: m}.run(ctx)
+		})
 		if ctx.Err() != nil {
 			return tick
 		}
@@ -97,21 +98,18 @@ type attempt struct {
 	mandate mandate
 }
 
-func (a attempt) take(ctx context.Context, r route) error {
-	d := a.target.device
+// onRoute calls use with the path of a route.
+func (w *writer) onRoute(ctx context.Context, d *values.Device, r route, use func(path driver.Device) error) error {
 	switch {
 	case r == usualRoute && d.Stalled():
 		// Each call would leave another goroutine in the driver.
 		return device.ErrStalled
 	case r == usualRoute:
-		return a.run(ctx)
-	case !a.writer.turn.awaitProbe(ctx, a.writer.options.Clock):
+		return use(d.Driver)
+	case !w.turn.awaitProbe(ctx, w.options.Clock):
 		return ctx.Err()
 	default:
-		return d.OnOtherPath(func(path driver.Device) error {
-			a.target.path = path
-			return a.run(ctx)
-		})
+		return d.OnOtherPath(use)
 	}
 }
 

@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -54,9 +55,15 @@ type setpoint struct {
 	// sentHoldValue is true if this runtime last sent the hold value. After another value, the device may still show it until heldUntil.
 	sentHoldValue bool
 	heldUntil     time.Time
-	// hasSent is true if this runtime has written to the tag. inherited is what users wrote before, until it was compared.
+	// hasSent is true if this runtime has written to the tag. inherited is what was written before, until it was compared.
 	hasSent   bool
-	inherited *string
+	inherited *inheritedWrite
+}
+
+// inheritedWrite is a value that a former runtime wrote, for a user or for a step.
+type inheritedWrite struct {
+	value  string
+	byStep bool
 }
 
 // apply sets the tags that can be written.
@@ -102,8 +109,8 @@ func (s *setpoints) recordAccepted(t *config.Tag, raw any, now time.Time) {
 	}
 }
 
-// expect takes what users wrote through former runtimes from an order.
-func (s *setpoints) expect(o runtimeapi.Order, now time.Time) {
+// expect takes what users wrote through former runtimes from an order. started are the steps with which the Unit became Running.
+func (s *setpoints) expect(o runtimeapi.Order, started []v1alpha1.Step, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.doubled && !o.Doubled {
@@ -118,9 +125,18 @@ func (s *setpoints) expect(o runtimeapi.Order, now time.Time) {
 	var writes []runtimeapi.TagWrite
 	// Ignore invalid JSON: it has no values.
 	_ = json.Unmarshal([]byte(o.Commanded), &writes)
+	last := map[runtimeapi.TagKey]*inheritedWrite{}
+	for _, step := range started {
+		if step.Write != nil {
+			last[runtimeapi.ParseTagKey(step.Write.Tag)] = &inheritedWrite{value: step.Write.Value, byStep: true}
+		}
+	}
 	for _, w := range writes {
-		if p := s.byKey[w.TagKey]; p != nil && !p.hasSent {
-			p.inherited = &w.Value
+		last[w.TagKey] = &inheritedWrite{value: w.Value}
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(last), runtimeapi.TagKey.Compare) {
+		if p := s.byKey[key]; p != nil && !p.hasSent {
+			p.inherited = last[key]
 			s.checkInherited(p)
 		}
 	}
@@ -161,12 +177,16 @@ func (s *setpoints) checkInherited(p *setpoint) {
 	if p.inherited == nil || p.last == nil {
 		return
 	}
-	raw, err := p.tag.Scaling.Raw(*p.inherited, driver.TypeOf(p.last))
+	inherited := p.inherited
 	p.inherited = nil
+	raw, err := p.tag.Scaling.Raw(inherited.value, driver.TypeOf(p.last))
 	if err != nil {
 		return
 	}
-	p.wanted = raw
+	// A device may change the value of a step without an alarm.
+	if !inherited.byStep {
+		p.wanted = raw
+	}
 	if s.doubtful && !config.SameRaw(raw, p.last) && p.tag.IsHoldValue(p.last) {
 		s.addOverwritten(p.tag.TagKey)
 	}

@@ -54,13 +54,17 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 // checkWriteRequest returns why users may not write now, or nil.
 func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m mandate) *wire.Error {
 	switch {
+	case m.latch != nil && m.latch.Interlock != nil:
+		return conflict("interlock %s holds the Unit: %s", m.latch.Interlock.Name, m.latch.Interlock.Message)
+	case m.latch != nil && (m.latch.Sequence != nil || !m.latch.Holds()):
+		return conflict("the Unit is %s: values can be written only while it is Running", m.observedState())
 	case m.latch != nil:
 		return conflict("the runtime holds the Unit because it had no contact with the server (lost devices: %s)",
 			cmp.Or(strings.Join(m.latch.Modules, ", "), "none"))
 	case !m.fresh:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
-	case m.order.State != isa88.Running:
-		return conflict("the Unit is %s: values can be written only while it is Running", m.order.State)
+	case m.order.State != isa88.Running && !(isa88.AcceptsParameters(m.order.State) && o.onlyParameters(request.Writes)):
+		return conflict("the Unit is %s: values can be written only while it is Running, parameters also in Idle and Held", m.order.State)
 	case m.stoodDown || m.order.Writer != o.options.PodUID:
 		return conflict("another runtime of the Unit has taken over; try again")
 	case m.order.Partial:
@@ -69,13 +73,21 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m mandate) 
 		return conflict("the Unit's previous runtime may still write; try again in 15 seconds")
 	case o.options.Clock.Since(m.lastContact) > runtimeapi.Contact:
 		return conflict("the runtime has had no contact with the server for %s", runtimeapi.Contact)
-	case m.permission != allowUserValues:
+	case m.order.State == isa88.Running && m.permission != allowUserValues:
 		return conflict("the Unit is just starting; try again")
 	case request.Revision != 0 && request.Revision < m.revision:
 		return conflict("the Unit has restarted since the request; write again if you still want the values")
 	default:
 		return nil
 	}
+}
+
+// onlyParameters reports whether there are writes, and all are for parameters.
+func (o *Outputs) onlyParameters(writes []runtimeapi.TagWrite) bool {
+	return len(writes) > 0 && !slices.ContainsFunc(writes, func(w runtimeapi.TagWrite) bool {
+		t := o.plan.Load().config.Tag(w.TagKey)
+		return t == nil || !t.Parameter
+	})
 }
 
 // writeUserValue writes one value if the tag, its ranges and the identity of its device allow it.
@@ -102,7 +114,7 @@ func (p *plan) writeUserValue(ctx context.Context, e *epoch, write runtimeapi.Ta
 	if err := d.Verify(ctx, d.Driver); err != nil && e.ctx.Err() == nil {
 		return writeResult{notSent, err}
 	}
-	result := w.write(ctx, target{d, d.Driver, e}, kindUser, t, write.Value)
+	result := w.write(ctx, target{device: d, path: d.Driver, epoch: e, needsContact: true}, kindUser, t, write.Value)
 	if result.response == accepted && e.ctx.Err() == nil {
 		w.options.Store.ForgetBeforeHold(t.TagKey)
 	}

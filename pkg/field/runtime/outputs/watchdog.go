@@ -91,11 +91,15 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 //   - An order since the start of the program names this pod as the writer. A replaced runtime must not vouch for its successor.
 //   - The device answers, and was not exchanged.
 //   - While the Unit holds, each output that would be rewritten has its hold value. Otherwise the device must use its own safe state.
+//   - The device has not missed a command of a failed sequence, for the same reason.
 //
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit. The caller holds the lock.
 func (w *writer) supervises(m mandate) bool {
 	s := w.device.State()
 	if !m.fresh || m.stoodDown || !m.names(w.options.PodUID) || s.Lost() && s.Failing || w.device.Exchanged() != nil {
+		return false
+	}
+	if m.missedCommand(w.config, w.device.Module().Name) && !w.outOfService() {
 		return false
 	}
 	for o, c := range w.compareAll(m) {
@@ -128,7 +132,7 @@ func (w *writer) feedWatchdogs(ctx context.Context, d *values.Device, m mandate)
 	}
 	result := writeResult{notSent, d.VerifyRecent(ctx)}
 	if result.err == nil {
-		result = w.write(ctx, target{d, d.Driver, m.epoch}, kindWatchdog, next.tag, nextValue(next.tag.Channel.DataType, next.count))
+		result = w.write(ctx, target{device: d, path: d.Driver, epoch: m.epoch}, kindWatchdog, next.tag, nextValue(next.tag.Channel.DataType, next.count))
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

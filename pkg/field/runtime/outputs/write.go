@@ -32,6 +32,7 @@ const (
 // Kinds of writes, for metrics.
 const (
 	kindUser     = "user"
+	kindStep     = "step"
 	kindHold     = "hold"
 	kindWatchdog = "watchdog"
 )
@@ -56,6 +57,8 @@ type target struct {
 	device *values.Device
 	path   driver.Device
 	epoch  *epoch
+	// needsContact is true for a write that needs a recent order. Watchdogs do not, because the runtime can still hold the Unit.
+	needsContact bool
 }
 
 // writeResult is the result of a write. err is nil if the device accepted the value.
@@ -125,7 +128,7 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 	if err != nil {
 		return invalid(reasonInvalid, "%q %s", text, err)
 	}
-	done, err := w.begin(ctx, to, kind, t)
+	done, err := w.begin(ctx, to, t)
 	if err != nil {
 		return writeResult{notSent, err}
 	}
@@ -135,7 +138,7 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 		// A driver that hangs keeps the turn, so that it cannot overtake a later write.
 		defer done()
 		err := to.path.Write(ctx, channel, raw)
-		if kind == kindUser && to.device.Module().Shared && driver.MaybeDone(err) {
+		if (kind == kindUser || kind == kindStep) && to.device.Module().Shared && driver.MaybeDone(err) {
 			w.turn.probeBusyUntil.Store(ptr.To(sentAt.Add(max(probeWriteTime, to.device.CallTime(0)))))
 		}
 		if kind == kindUser && err == nil {
@@ -153,7 +156,7 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 }
 
 // begin takes the turn for a write and registers it with the gate. done undoes both.
-func (w *writer) begin(ctx context.Context, to target, kind string, t *config.Tag) (done func(), err error) {
+func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func(), err error) {
 	if !w.turn.acquire(ctx, w.options.Clock, to.device.CallTime(0)) {
 		if to.epoch.ctx.Err() != nil {
 			return nil, errSuperseded
@@ -163,8 +166,7 @@ func (w *writer) begin(ctx context.Context, to target, kind string, t *config.Ta
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if current := w.config.Tag(t.TagKey); w.device == to.device && current != nil && current.SameHold(t) {
-		// Users' values need contact with the server. Watchdogs do not, because the runtime can still hold the Unit.
-		if finish, ok := w.gate.admit(to.epoch, kind == kindUser); ok {
+		if finish, ok := w.gate.admit(to.epoch, to.needsContact); ok {
 			return func() {
 				w.turn.release()
 				finish()

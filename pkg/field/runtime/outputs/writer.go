@@ -299,6 +299,14 @@ func (w *writer) report(m mandate, report *runtimeapi.Report) {
 			report.OutOfRange = append(report.OutOfRange, entryOf(o.tag, problem{reasonOutOfRange, err.Error()}))
 		}
 	}
+	for _, r := range w.config.References {
+		if t := w.config.Tag(r.Tag); r.Write != nil && t != nil && t.IOModule == w.device.Module().Name {
+			limits, _ := w.device.KnownRange(t)
+			if err := checkRange(t, r.Write.Value, limits); err != nil {
+				report.OutOfRange = append(report.OutOfRange, entryOf(t, problem{runtimeapi.ReasonStepOutOfRange, err.Error()}))
+			}
+		}
+	}
 	for _, dog := range w.watchdogs {
 		if dog.failure.reason != "" && w.supervises(m) {
 			report.Watchdogs = append(report.Watchdogs, entryOf(dog.tag, dog.failure))

@@ -158,14 +158,23 @@ func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
 	})
 }
 
-// ReadNow reads tags without scaleFrom on a path, and stores their values.
+// ReadNow reads tags on a path, and stores their values.
 func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config.Tag) error {
 	started := d.options.Clock.Now()
-	samples, err := d.tryRead(ctx, path, channelsOf(tags))
+	batch := reading.NewBatch(pointsOf(tags))
+	samples, err := d.tryRead(ctx, path, batch.Channels)
 	if err == nil {
-		d.options.Store.record(d.source, tags, samples, started)
+		d.options.Store.record(d.source, tags, batch.SamplesOf(samples), started)
 	}
 	return err
+}
+
+func pointsOf(tags []*config.Tag) []*reading.Point {
+	points := make([]*reading.Point, len(tags))
+	for i, t := range tags {
+		points[i] = &t.Point
+	}
+	return points
 }
 
 func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {

@@ -51,11 +51,7 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 		g.tags = append(g.tags, t)
 	}
 	for _, g := range s.groups {
-		points := make([]*reading.Point, len(g.tags))
-		for i, t := range g.tags {
-			points[i] = &t.Point
-		}
-		g.batch = batches.Of(points)
+		g.batch = batches.Of(pointsOf(g.tags))
 	}
 	slices.SortFunc(s.groups, func(a, b *group) int { return int(a.period - b.period) })
 }

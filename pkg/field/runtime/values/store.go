@@ -76,6 +76,8 @@ type Reading struct {
 	Raw any
 	// Value is in engineering units. It does not exist if the quality is Bad.
 	Value reading.Value
+	// Good is true if the value exists and its quality is Good.
+	Good bool
 }
 
 // Current is the state of a tag now.
@@ -96,8 +98,8 @@ func NewStore(c clock.PassiveClock) *Store {
 	return &Store{clock: c, valuesBeforeHold: map[runtimeapi.TagKey]string{}}
 }
 
-// AddObserver adds a function that gets the readings of tags that are writable, have an alarm, or were passed to Observe. Call it before
-// the first read. The function must not block.
+// AddObserver adds a function that gets the readings of tags that are writable, have an alarm, are in a condition, or were passed to
+// Observe. Call it before the first read. The function must not block.
 func (s *Store) AddObserver(observer func([]Reading)) { s.observers = append(s.observers, observer) }
 
 // Observe begins or ends to pass the readings of a tag to the observers. It also ends when an edit invalidates the tag's value.
@@ -198,8 +200,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			continue
 		}
 		value := s.setSample(c, &samples[i], at)
-		if c.observed || c.tag.Alarm != nil || c.tag.Writable() {
-			r := Reading{Tag: c.tag, At: at, Value: value}
+		if c.observed || c.tag.Alarm != nil || c.tag.Writable() || c.tag.InCondition {
+			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good()}
 			if succeeded(samples[i]) {
 				r.Raw = samples[i].Value
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -44,13 +45,21 @@ type Order struct {
 	// Revision increases with every change of the Unit. The runtime refuses an order with a lower revision than the current one with 409,
 	// because it comes from a previous leader.
 	Revision int64 `json:"revision"`
-	// State of the Unit. The runtime accepts users' values only in Running. In Holding, Held, Stopping and Aborting it writes every hold
-	// value and nothing else.
+	// State of the Unit. The runtime accepts users' values only in Running, and parameters also in Idle and Held. A state that ends in -ing
+	// begins with its sequence. In the states of isa88.Holds, the runtime then writes every hold value.
 	State isa88.State `json:"state"`
 	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`
 	// Command is the ID of the last HOLD, STOP or ABORT, or empty. A new one makes the runtime write all hold values again.
 	Command string `json:"command,omitempty"`
+	// Steps limits the sequence of State.
+	Steps StepPolicy `json:"steps,omitempty"`
+	// Started is the sequence with which the Unit became Running, or empty. A new writer compares the outputs with its steps.
+	Started v1alpha1.SequenceName `json:"started,omitempty"`
+	// Bypasses has the end of the bypass of each bypassed interlock, as JSON of a map[string]time.Time.
+	Bypasses string `json:"bypasses,omitempty"`
+	// ArmedCompletion is the last Report.ArmedCompletion of this run, or empty.
+	ArmedCompletion string `json:"armedCompletion,omitempty"`
 	// Skipped has the tags that get no hold value, because their output belongs to another tag, as JSON of a []TagKey.
 	Skipped string `json:"skipped,omitempty"`
 	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
@@ -79,6 +88,26 @@ type Order struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
+// StepPolicy limits the sequence of an order. The zero value does not.
+type StepPolicy string
+
+const (
+	// StepsNone means that the state has no sequence this time, for example after STOP in Idle.
+	StepsNone StepPolicy = "None"
+	// StepsAfterFault means that no command began the hold. So a former runtime may have held the Unit for the same cause.
+	StepsAfterFault StepPolicy = "AfterFault"
+	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
+	StepsExpired StepPolicy = "Expired"
+)
+
+// Bypassed reports whether an interlock is bypassed at a time.
+func (o *Order) Bypassed(interlock string, now time.Time) bool {
+	var ends map[string]time.Time
+	// Ignore invalid JSON: it has no bypasses.
+	_ = json.Unmarshal([]byte(o.Bypasses), &ends)
+	return now.Before(ends[interlock])
+}
+
 // SkippedTags returns the tags in Skipped.
 func (o *Order) SkippedTags() map[TagKey]bool {
 	var keys []TagKey
@@ -93,7 +122,12 @@ func (o *Order) SkippedTags() map[TagKey]bool {
 
 // LetsUsersWrite reports whether the order allows the runtime of a pod to write users' values.
 func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
-	return o.State == isa88.Running && o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
+	return o.State == isa88.Running && o.Entitles(pod, age)
+}
+
+// Entitles reports whether the runtime of a pod is certainly the only one that writes users' values and start, restart and reset steps.
+func (o *Order) Entitles(pod string, age time.Duration) bool {
+	return o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
 }
 
 // SameTask reports whether the runtime does the same for both orders.
@@ -117,7 +151,17 @@ type Report struct {
 	Order *Order `json:"order,omitempty"`
 	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs.
 	Applied bool `json:"applied"`
-	// HoldPlan is the digest of the hold plan in force. It is empty if no tag has a hold value.
+	// IsWriter is true if an order since the start of the program names this pod as the writer. Only then a later order can begin steps.
+	IsWriter bool `json:"isWriter,omitempty"`
+	// Sequence is the progress or the result of the steps for the order or the latch, or nil.
+	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
+	// Interlocks are the tripped interlocks, including bypassed ones, the first to trip first. UndecidedInterlocks are those that a new
+	// runtime has not observed for long enough.
+	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
+	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
+	// ArmedCompletion describes completeWhen if it has been false in this run. Otherwise it is empty.
+	ArmedCompletion string `json:"armedCompletion,omitempty"`
+	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
 	// Confirmed is the number of outputs that show their hold value now.
 	Confirmed int `json:"confirmed,omitempty"`
@@ -127,7 +171,7 @@ type Report struct {
 	Outstanding []HoldWrite `json:"outstanding,omitempty"`
 	// Watchdogs are the watchdog tags whose device answers but rejects their values.
 	Watchdogs []HoldWrite `json:"watchdogs,omitempty"`
-	// OutOfRange are the hold values outside the range that their device reports. HOLD writes them, but START is refused.
+	// OutOfRange are the hold values and the values of steps outside the range that their device reports. START is then refused.
 	OutOfRange []HoldWrite `json:"outOfRange,omitempty"`
 	// Latch is the runtime's own hold, or nil. It survives a restart of the program.
 	Latch *Latch `json:"latch,omitempty"`
@@ -160,8 +204,12 @@ type Alarm struct {
 	Since time.Time `json:"since"`
 }
 
-// Reaches reports whether the runtime reaches every device that another runtime of the Unit reaches.
-func (r Report) Reaches(other Report) bool {
+// CanReplace reports whether the runtime can take over from another one of the Unit without a gap: it reaches every device that the other
+// reaches, it has decided all interlocks, and the other does not execute steps.
+func (r Report) CanReplace(other Report) bool {
+	if len(r.UndecidedInterlocks) > 0 || other.Sequence != nil && other.Sequence.Phase == v1alpha1.SequenceRunning {
+		return false
+	}
 	connected := map[string]bool{}
 	for _, m := range r.Modules {
 		connected[m.UID] = m.Connected
@@ -198,6 +246,9 @@ type RuntimeInfo struct {
 // ReasonNotKept means that the device confirmed a hold value but then reports another one.
 const ReasonNotKept = "NotKept"
 
+// ReasonStepOutOfRange means that the value of a step is outside the range that its device reports.
+const ReasonStepOutOfRange = "StepOutOfRange"
+
 // ReasonSkipped means that the tag is in Order.Skipped.
 const ReasonSkipped = "Skipped"
 
@@ -213,15 +264,24 @@ type HoldWrite struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Latch is a hold by the runtime itself, because it lost a required device while it could not reach the server.
+// Latch is the runtime's own decision to hold or to complete the Unit. Without any cause, the program had to end without a successor.
 type Latch struct {
 	// ID identifies the latch.
 	ID string `json:"id"`
 	// At is the time of the latch by the runtime's clock.
 	At time.Time `json:"at"`
-	// Modules are the lost modules.
+	// Modules are the modules that the runtime lost while it could not reach the server.
 	Modules []string `json:"modules"`
+	// Interlock is the first interlock that tripped, or nil.
+	Interlock *v1alpha1.TrippedInterlock `json:"interlock,omitempty"`
+	// Sequence is the start, restart or reset sequence that failed, or nil.
+	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
+	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
+	Completion string `json:"completion,omitempty"`
 }
+
+// Holds reports whether the latch is a hold. l may be nil.
+func (l *Latch) Holds() bool { return l != nil && l.Completion == "" }
 
 // ModuleConnection is the connection of the runtime to a device.
 type ModuleConnection struct {
@@ -326,6 +386,12 @@ type TagKey struct {
 	Name          string `json:"name"`
 }
 
+// ParseTagKey returns the key for CONTROLMODULE/TAG.
+func ParseTagKey(path string) TagKey {
+	controlModule, name, _ := strings.Cut(path, "/")
+	return TagKey{ControlModule: controlModule, Name: name}
+}
+
 // Path returns CONTROLMODULE/TAG.
 func (k TagKey) Path() string { return k.ControlModule + "/" + k.Name }
 
@@ -335,7 +401,7 @@ func (k TagKey) Compare(other TagKey) int {
 }
 
 // WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current order is for the same UID, its
-// state is Running, and there is no latch.
+// state allows the writes, and there is no latch.
 type WriteRequest struct {
 	UID string `json:"uid"`
 	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request

@@ -1,0 +1,225 @@
+package v1alpha1
+
+import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+// TagCondition compares the value of a tag. Set exactly one of in, above, below and unchangedFor.
+type TagCondition struct {
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
+	// +k8s:required
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
+	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	In []string `json:"in,omitempty" protobuf:"bytes,2,rep,name=in"`
+	// The value is greater than this, in engineering units.
+	// +optional
+	// +k8s:optional
+	Above *float64 `json:"above,omitempty" protobuf:"fixed64,3,opt,name=above"`
+	// The value is less than this, in engineering units.
+	// +optional
+	// +k8s:optional
+	Below *float64 `json:"below,omitempty" protobuf:"fixed64,4,opt,name=below"`
+	// The value has not changed for this long, at most 24h. It must be at least two periods of the tag.
+	// +optional
+	// +k8s:optional
+	UnchangedFor *metav1.Duration `json:"unchangedFor,omitempty" protobuf:"bytes,5,opt,name=unchangedFor"`
+	// How long in, above or below must be true, at most 24h. Default 0s.
+	// +optional
+	// +k8s:optional
+	For *metav1.Duration `json:"for,omitempty" protobuf:"bytes,6,opt,name=for"`
+}
+
+// Interlock holds the Unit while its condition is true, or its tag has no good value. It is not a certified safety function.
+type Interlock struct {
+	// Name of the interlock, such as "overfill".
+	// +k8s:required
+	// +k8s:format=k8s-short-name
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// When the interlock trips.
+	TagCondition `json:",inline" protobuf:"bytes,2,opt,name=tagCondition"`
+	// Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.
+	// +optional
+	// +k8s:optional
+	Armed InterlockArming `json:"armed,omitempty" protobuf:"bytes,3,opt,name=armed,casttype=InterlockArming"`
+	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
+	// +optional
+	// +k8s:optional
+	Bypass *InterlockBypass `json:"bypass,omitempty" protobuf:"bytes,4,opt,name=bypass"`
+}
+
+// InterlockArming defines when an interlock is checked.
+// +enum
+// +k8s:enum
+type InterlockArming string
+
+const (
+	// ArmedAlways: the interlock is checked in every state.
+	ArmedAlways InterlockArming = "Always"
+	// ArmedRunning: the interlock is checked from the end of the start or restart sequence until the Unit holds or completes.
+	ArmedRunning InterlockArming = "Running"
+)
+
+// InterlockBypass takes an interlock out of effect.
+type InterlockBypass struct {
+	// Why the interlock is bypassed. All users who can read the Unit see it.
+	// +k8s:required
+	// +k8s:maxLength=1024
+	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
+	// When the interlock is in effect again, at most 7 days from now.
+	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
+}
+
+// Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
+// stop, abort and complete. The waits and timeouts of each of hold, stop and abort total at most 10s.
+type Sequences struct {
+	// Steps in Starting. If one fails, the Unit is held.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Start []Step `json:"start,omitempty" protobuf:"bytes,1,rep,name=start"`
+	// Steps in Holding.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Hold []Step `json:"hold,omitempty" protobuf:"bytes,2,rep,name=hold"`
+	// Steps in Restarting. If one fails, the Unit is held again.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Restart []Step `json:"restart,omitempty" protobuf:"bytes,3,rep,name=restart"`
+	// Steps in Stopping, except after Idle.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Stop []Step `json:"stop,omitempty" protobuf:"bytes,4,rep,name=stop"`
+	// Steps in Aborting, except after Idle.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Abort []Step `json:"abort,omitempty" protobuf:"bytes,5,rep,name=abort"`
+	// Steps in Completing.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Complete []Step `json:"complete,omitempty" protobuf:"bytes,6,rep,name=complete"`
+	// Steps in Resetting. If one fails, the Unit is held.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	ResetSteps []Step `json:"reset,omitempty" protobuf:"bytes,7,rep,name=reset"` // Reset is a method of each protobuf message.
+}
+
+// Step is one step of a sequence. Set exactly one of write, wait and until.
+type Step struct {
+	// Writes a value once. It is not read back.
+	// +optional
+	// +k8s:optional
+	Write *WriteStep `json:"write,omitempty" protobuf:"bytes,1,opt,name=write"`
+	// Waits for this long, at most 1h.
+	// +optional
+	// +k8s:optional
+	Wait *metav1.Duration `json:"wait,omitempty" protobuf:"bytes,2,opt,name=wait"`
+	// Waits until a condition is true. Only good values that were read after the step began count.
+	// +optional
+	// +k8s:optional
+	Until *UntilStep `json:"until,omitempty" protobuf:"bytes,3,opt,name=until"`
+}
+
+// WriteStep writes a value to a tag.
+type WriteStep struct {
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be writable, and neither a parameter nor a watchdog.
+	// +k8s:required
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
+	// Value in engineering units, as text ("25.5", "true").
+	Value string `json:"value" protobuf:"bytes,2,opt,name=value"`
+}
+
+// UntilStep waits until a condition is true.
+type UntilStep struct {
+	// What the step waits for.
+	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
+	// How long the step may wait before the sequence fails, at most 1h. Required.
+	// +optional
+	// +k8s:optional
+	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
+}
+
+// SequenceName is the name of a field of spec.sequences.
+// +enum
+// +k8s:enum
+type SequenceName string
+
+// The sequences.
+const (
+	SequenceStart    SequenceName = "start"
+	SequenceHold     SequenceName = "hold"
+	SequenceRestart  SequenceName = "restart"
+	SequenceStop     SequenceName = "stop"
+	SequenceAbort    SequenceName = "abort"
+	SequenceComplete SequenceName = "complete"
+	SequenceReset    SequenceName = "reset"
+)
+
+// SequencePhase is how far a sequence is.
+// +enum
+// +k8s:enum
+type SequencePhase string
+
+const (
+	// SequenceRunning: the runtime executes a step.
+	SequenceRunning SequencePhase = "Running"
+	// SequenceDone: all steps have ended.
+	SequenceDone SequencePhase = "Done"
+	// SequenceFailed: a step failed or timed out, or the runtime must not run the steps. The remaining steps are not executed.
+	SequenceFailed SequencePhase = "Failed"
+)
+
+// SequenceStatus is the progress of a sequence.
+type SequenceStatus struct {
+	// Which sequence it is.
+	// +k8s:required
+	Name SequenceName `json:"name" protobuf:"bytes,1,opt,name=name,casttype=SequenceName"`
+	// Running, Done or Failed.
+	// +k8s:required
+	Phase SequencePhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=SequencePhase"`
+	// Number of the current or last step, from 1. It is 0 if no step is known to have begun.
+	// +optional
+	// +k8s:optional
+	Step int32 `json:"step,omitempty" protobuf:"varint,3,opt,name=step"`
+	// Number of all steps.
+	// +optional
+	// +k8s:optional
+	Steps int32 `json:"steps,omitempty" protobuf:"varint,4,opt,name=steps"`
+	// What the step does or waits for, or why the sequence failed.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
+	// When the step began or the sequence ended, by the runtime's clock.
+	// +optional
+	// +k8s:optional
+	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,6,opt,name=since"`
+}
+
+// TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.
+type TrippedInterlock struct {
+	// Name of the interlock.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// Condition and the value that tripped it, for example "tank/level is 93 %, above 90 for 2s".
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,2,opt,name=message"`
+	// When it tripped.
+	// +optional
+	// +k8s:optional
+	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,3,opt,name=since"`
+}

@@ -1,0 +1,142 @@
+package unit
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+)
+
+// The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
+
+const (
+	// maxReportedText limits the texts of a runtime about interlocks and steps.
+	maxReportedText = 768
+	// minTripShown is how long a trip stays in the status. A value that hovers at its limit must not flood the store.
+	minTripShown = 2 * time.Second
+)
+
+// tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
+func (d *draft) tripped() []v1alpha1.TrippedInterlock {
+	if !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+		return nil
+	}
+	var all []v1alpha1.TrippedInterlock
+	for _, reported := range d.runtime.report.Interlocks {
+		if d.interlock(reported.Name) != nil && indexOfTrip(all, reported.Name) < 0 {
+			all = append(all, storableTrip(reported))
+		}
+	}
+	return all
+}
+
+// storableTrip returns a trip from a runtime, which may be manipulated, as a status can store it.
+func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
+	trip.Name = notice.Printable(trip.Name, maxAlarmText)
+	trip.Message = notice.Printable(trip.Message, maxReportedText)
+	if trip.Since != nil {
+		trip.Since = reportedTime(trip.Since.Time)
+	}
+	return trip
+}
+
+func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
+	return slices.IndexFunc(trips, func(trip v1alpha1.TrippedInterlock) bool { return trip.Name == name })
+}
+
+// interlock returns an interlock of the spec, or nil.
+func (d *draft) interlock(name string) *v1alpha1.Interlock {
+	all := d.unit.Spec.Interlocks
+	if i := slices.IndexFunc(all, func(i v1alpha1.Interlock) bool { return i.Name == name }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// inEffect reports whether an interlock is declared and not bypassed.
+func (d *draft) inEffect(name string) bool {
+	interlock := d.interlock(name)
+	return interlock != nil && !interlock.BypassedAt(d.now.Time)
+}
+
+// interlockCauses returns a cause for each tripped interlock that is in effect.
+func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
+	var causes []v1alpha1.UnitHoldCause
+	for _, trip := range d.tripped() {
+		if d.inEffect(trip.Name) {
+			causes = append(causes, causeOfTrip(trip))
+		}
+	}
+	return causes
+}
+
+func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
+	return v1alpha1.UnitHoldCause{
+		Cause: v1alpha1.HoldCauseInterlock, Interlock: trip.Name, At: trip.Since,
+		Message: fmt.Sprintf("interlock %s: %s", trip.Name, trip.Message),
+	}
+}
+
+// setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.
+func (d *draft) setInterlocks() {
+	current := d.tripped()
+	var next []v1alpha1.TrippedInterlock
+	for _, stored := range d.status.Interlocks {
+		switch {
+		case d.interlock(stored.Name) == nil:
+		case !d.runtime.inContact || indexOfTrip(current, stored.Name) >= 0:
+			next = append(next, stored)
+		case !d.stateChanged && stored.Since != nil && !stored.Since.After(d.now.Time) && !d.elapsed(minTripShown, 0, stored.Since):
+			next = append(next, stored)
+		}
+	}
+	for _, trip := range current {
+		if indexOfTrip(next, trip.Name) < 0 {
+			next = append(next, trip)
+		}
+	}
+	d.status.Interlocks = next
+}
+
+// setInterlockBypassed sets or removes the condition, and asks for another decision when a bypass ends.
+func (d *draft) setInterlockBypassed() {
+	var texts []string
+	for _, i := range d.unit.Spec.Interlocks {
+		if i.BypassedAt(d.now.Time) {
+			d.recheckIn(i.Bypass.Until.Sub(d.now.Time))
+			texts = append(texts, fmt.Sprintf("%s until %s (%s)", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339), i.Bypass.Reason))
+		}
+	}
+	if len(texts) == 0 {
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionInterlockBypassed)
+		return
+	}
+	message := notice.Bounded("bypassed interlocks: " + joinSome(texts))
+	previous, _ := d.setCondition(v1alpha1.ConditionInterlockBypassed, metav1.ConditionTrue, v1alpha1.ReasonBypassed, message)
+	if previous == nil || previous.Message != message {
+		d.event(corev1.EventTypeWarning, v1alpha1.ReasonBypassed, "%s", message)
+	}
+}
+
+// bypassesOf returns the bypasses in the format of runtimeapi.Order. The server ends them too, because the runtime's clock may be slow.
+func bypassesOf(unit *v1alpha1.Unit, now time.Time) string {
+	ends := map[string]time.Time{}
+	for _, i := range unit.Spec.Interlocks {
+		if i.BypassedAt(now) {
+			ends[i.Name] = i.Bypass.Until.UTC()
+		}
+	}
+	if len(ends) == 0 {
+		return ""
+	}
+	// Stored times can be encoded.
+	text, _ := json.Marshal(ends)
+	return string(text)
+}

@@ -1,0 +1,46 @@
+package unitruntime
+
+import (
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+// referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit's spec names no tag.
+func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
+	references := slices.Concat(effective.LogicOf(&unit.Spec).References(), effective.KeyValueReferences(&unit.Spec))
+	if len(references) == 0 {
+		return nil
+	}
+	objects := c.objectsOf(unit)
+	errs := effective.Of(objects).CheckReferences(references, func(name string) *v1alpha1.IOModuleSpec {
+		if module := objects.IOModules[name]; module != nil {
+			return &effective.WithProfile(module, c.Profiles.Get(unit.Namespace, effective.ProfileName(&module.Spec))).Spec
+		}
+		return nil
+	})
+	condition := &metav1.Condition{
+		Type: v1alpha1.ConditionReferencesResolved, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonResolved,
+		Message: "all tags that the spec names exist and fit their use",
+	}
+	if len(errs) == 0 {
+		return condition
+	}
+	var messages []string
+	for _, err := range errs {
+		messages = append(messages, err.Error())
+	}
+	condition.Status = metav1.ConditionFalse
+	condition.Reason = v1alpha1.ReasonTagInvalid
+	if errs[0].Type == field.ErrorTypeNotFound {
+		condition.Reason = v1alpha1.ReasonTagNotFound
+	}
+	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(messages, 3, "; "))
+	return condition
+}

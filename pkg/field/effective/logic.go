@@ -1,0 +1,244 @@
+package effective
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+// DefaultPeriod is the period of a tag that sets none.
+const DefaultPeriod = time.Second
+
+// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. Bypasses are not: orders carry them.
+type Logic struct {
+	Interlocks   []v1alpha1.Interlock   `json:"interlocks,omitempty"`
+	CompleteWhen *v1alpha1.TagCondition `json:"completeWhen,omitempty"`
+	Sequences    *v1alpha1.Sequences    `json:"sequences,omitempty"`
+}
+
+// LogicOf returns the logic of a Unit.
+func LogicOf(spec *v1alpha1.UnitSpec) Logic {
+	logic := Logic{Interlocks: slices.Clone(spec.Interlocks), CompleteWhen: spec.CompleteWhen, Sequences: spec.Sequences}
+	for i := range logic.Interlocks {
+		logic.Interlocks[i].Bypass = nil
+	}
+	return logic
+}
+
+// Reference is a use of a tag in the spec of a Unit.
+type Reference struct {
+	// Path is the field that has the name of the tag.
+	Path *field.Path
+	Tag  runtimeapi.TagKey
+	// Condition or Write is the use. A key value has neither.
+	Condition *v1alpha1.TagCondition
+	Write     *v1alpha1.WriteStep
+	// Sequence is set for a step. parent is the field of Condition or Write.
+	Sequence v1alpha1.SequenceName
+	parent   *field.Path
+}
+
+// References returns all uses of tags, in the order of the spec.
+func (l Logic) References() []Reference {
+	var all []Reference
+	add := func(parent *field.Path, tag string, r Reference) {
+		r.parent = parent
+		r.Path = parent.Child("tag")
+		r.Tag = runtimeapi.ParseTagKey(tag)
+		all = append(all, r)
+	}
+	spec := field.NewPath("spec")
+	for i := range l.Interlocks {
+		condition := &l.Interlocks[i].TagCondition
+		add(spec.Child("interlocks").Index(i), condition.Tag, Reference{Condition: condition})
+	}
+	if l.CompleteWhen != nil {
+		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: l.CompleteWhen})
+	}
+	for _, name := range v1alpha1.SequenceNames() {
+		for i, step := range l.Sequences.Steps(name) {
+			path := spec.Child("sequences", string(name)).Index(i)
+			if step.Write != nil {
+				add(path.Child("write"), step.Write.Tag, Reference{Write: step.Write, Sequence: name})
+			}
+			if step.Until != nil {
+				add(path.Child("until"), step.Until.Tag, Reference{Condition: &step.Until.TagCondition, Sequence: name})
+			}
+		}
+	}
+	return all
+}
+
+// Empty reports whether the Unit has no interlock, no completeWhen and no step.
+func (l Logic) Empty() bool {
+	hasSteps := func(name v1alpha1.SequenceName) bool { return len(l.Sequences.Steps(name)) > 0 }
+	return len(l.Interlocks) == 0 && l.CompleteWhen == nil && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+}
+
+// KeyValueReferences returns the tags in spec.keyValues.
+func KeyValueReferences(spec *v1alpha1.UnitSpec) []Reference {
+	var all []Reference
+	for i, tag := range spec.KeyValues {
+		all = append(all, Reference{Path: field.NewPath("spec", "keyValues").Index(i), Tag: runtimeapi.ParseTagKey(tag)})
+	}
+	return all
+}
+
+// SpecLookup returns the specification of an IOModule with its profile, or nil.
+type SpecLookup func(module string) *v1alpha1.IOModuleSpec
+
+// channels returns a function that parses equal channels only once. A module whose profile is missing is unknown.
+func (specOf SpecLookup) channels() func(module string) Channels {
+	byModule := map[string]Channels{}
+	distinct := map[ChannelsKey]Channels{}
+	return func(module string) Channels {
+		channels, known := byModule[module]
+		if known {
+			return channels
+		}
+		if spec := specOf(module); spec != nil && spec.ProfileRef == nil {
+			if channels, known = distinct[ChannelsKeyOf(spec)]; !known {
+				channels = ChannelsOf(spec)
+				distinct[ChannelsKeyOf(spec)] = channels
+			}
+		}
+		byModule[module] = channels
+		return channels
+	}
+}
+
+// findTags returns the tags of references that exist, including those of tagsFrom.
+func (c Config) findTags(references []Reference, channelsOf func(module string) Channels) map[runtimeapi.TagKey]*Tag {
+	found := map[runtimeapi.TagKey]*Tag{}
+	missing := map[runtimeapi.TagKey]bool{}
+	for _, r := range references {
+		missing[r.Tag] = true
+	}
+	for i := 0; i < len(c.Tags) && len(missing) > 0; i++ {
+		if tag := &c.Tags[i]; missing[tag.TagKey] {
+			found[tag.TagKey] = tag
+			delete(missing, tag.TagKey)
+		}
+	}
+	for key := range missing {
+		for _, source := range c.Sources {
+			if tag, ok := channelsOf(source.IOModule).tagFrom(source, key); ok {
+				found[key] = &tag
+				break
+			}
+		}
+	}
+	return found
+}
+
+// CheckReferences returns an error for each reference whose tag does not exist or does not fit its use. The type is
+// field.ErrorTypeNotFound if the tag may come later, because its ControlModule or the IOModule of a tagsFrom does not exist yet.
+func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
+	channelsOf := specOf.channels()
+	tags := c.findTags(references, channelsOf)
+	var errs field.ErrorList
+	for _, r := range references {
+		if tag := tags[r.Tag]; tag == nil {
+			errs = append(errs, c.unknownTag(r, channelsOf))
+		} else if r.Write != nil {
+			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag)...)
+		} else {
+			errs = append(errs, channelsOf(tag.IOModule).checkRead(r, tag)...)
+		}
+	}
+	return errs
+}
+
+func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
+	name := validation.Cut(r.Tag.Path())
+	notYet := func(format string, args ...any) *field.Error {
+		err := field.NotFound(r.Path, name)
+		err.Detail = fmt.Sprintf(format, args...)
+		return err
+	}
+	var names []string
+	for i := range c.Tags {
+		if c.Tags[i].ControlModule == r.Tag.ControlModule {
+			names = append(names, c.Tags[i].Name)
+		}
+	}
+	for _, source := range c.Sources {
+		if source.ControlModule != r.Tag.ControlModule {
+			continue
+		}
+		if channelsOf(source.IOModule).module == nil {
+			return notYet("apply IOModule %s and its profile, or correct the name", source.IOModule)
+		}
+		names = append(names, "those of tagsFrom")
+	}
+	if len(names) == 0 {
+		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", validation.Cut(r.Tag.ControlModule))
+	}
+	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s. For a new tag, apply the ControlModule first",
+		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8)))
+}
+
+func (c Channels) checkWriteStep(r Reference, tag *Tag) field.ErrorList {
+	rule := ""
+	switch {
+	case !tag.writes():
+		rule = "is read-only: set its access to Write or ReadWrite"
+	case tag.Watchdog:
+		rule = "is a watchdog, which no step may write: use another tag"
+	case tag.Parameter:
+		rule = "is a parameter, which no step may write: use another tag, or remove parameter from this one"
+	}
+	if rule != "" {
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(), rule)}
+	}
+	resolved, problem := c.Resolve(tag)
+	if problem != nil {
+		return nil // Its ControlModule reports that.
+	}
+	return c.checkValue(&resolved, r.Write.Value, r.parent.Child("value"))
+}
+
+// checkRead checks the tag of a condition or a key value.
+func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
+	if !tag.reads() {
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is write-only: set its access to ReadWrite, or use another tag")}
+	}
+	resolved, problem := c.Resolve(tag)
+	if r.Condition == nil || problem != nil {
+		return nil
+	}
+	period := DefaultPeriod
+	if tag.Period != nil {
+		period = tag.Period.Duration
+	}
+	hasOrder := resolved.DataType != v1alpha1.DataTypeBool && resolved.DataType != v1alpha1.DataTypeString
+	switch condition := r.Condition; {
+	case condition.UnchangedFor != nil && condition.UnchangedFor.Duration < 2*period:
+		return field.ErrorList{field.Invalid(r.parent.Child("unchangedFor"), condition.UnchangedFor.Duration.String(),
+			fmt.Sprintf("must be at least %s, two periods of tag %s. Raise it, or shorten the period", 2*period, tag.Path()))}
+	case (condition.Above != nil || condition.Below != nil) && !hasOrder:
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
+			fmt.Sprintf("has dataType %s, but above and below need a number: use in", resolved.DataType))}
+	}
+	// A device can report values outside the range for writes.
+	resolved.Limits = nil
+	var errs field.ErrorList
+	for i, value := range r.Condition.In {
+		path := r.parent.Child("in").Index(i)
+		if resolved.ScaleFrom == "" {
+			errs = append(errs, c.checkValue(&resolved, value, path)...)
+		} else if _, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
+			errs = append(errs, field.Invalid(path, validation.Cut(value), "must be a number"))
+		}
+	}
+	return errs
+}

@@ -1,0 +1,48 @@
+package conditions
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// interlock decides whether an interlock is tripped.
+type interlock struct {
+	watch
+	name         string
+	whileRunning bool
+	// badSince is since when the tag has had no usable value, or zero.
+	badSince time.Time
+	// known is true once the interlock was decided.
+	known bool
+	// trip is set while the interlock is tripped. It stays until a verdict has had it, so that a short trip is not lost.
+	trip     *v1alpha1.TrippedInterlock
+	tripAt   time.Time
+	reported bool
+}
+
+func (i *interlock) armed(running bool) bool { return running || !i.whileRunning }
+
+// setTripped trips the interlock, unless it already is. So the message keeps the first value.
+func (i *interlock) setTripped(now time.Time, message string) {
+	if i.trip == nil {
+		since := metav1.NewTime(now).Rfc3339Copy()
+		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, Since: &since}
+		i.tripAt = now
+		i.reported = false
+	}
+}
+
+// recordQuality records whether the tag has a usable value. It returns the time until that trips the interlock.
+func (i *interlock) recordQuality(now time.Time, good bool, faultTime time.Duration) (remaining time.Duration) {
+	if good {
+		i.badSince = time.Time{}
+		return faultTime
+	}
+	if i.badSince.IsZero() {
+		i.badSince = now
+	}
+	return faultTime - now.Sub(i.badSince)
+}

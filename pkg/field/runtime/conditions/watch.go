@@ -1,0 +1,146 @@
+package conditions
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// settleLimit is how long a new watch may observe a comparison that has always been true before it counts as decided.
+const settleLimit = 5 * time.Second
+
+// watch follows one condition. Only a reading makes it true, never the time that has passed since one.
+//
+//	comparison   false | true .................... | false
+//	delay              |--------|
+//	met                         |~~~~~~~~~~~~~~~~~~|
+//	since              ^        ^ due: an extra reading decides
+type watch struct {
+	condition *v1alpha1.TagCondition
+	key       runtimeapi.TagKey
+	// began is the time before which readings do not count.
+	began time.Time
+	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
+	value    reading.Value
+	readAt   time.Time
+	unusable bool
+	// since is the first reading from which the comparison has been true, or zero. For unchangedFor it is the first one with this value.
+	since time.Time
+	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
+	wasFalse bool
+	// requested is the last result of due for which an extra reading was requested.
+	requested time.Time
+}
+
+func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
+	return watch{condition: condition, key: runtimeapi.ParseTagKey(condition.Tag), began: now}
+}
+
+// restart forgets all readings, but not whether the condition was false.
+func (w *watch) restart(now time.Time) {
+	*w = watch{condition: w.condition, key: w.key, began: now, wasFalse: w.wasFalse}
+}
+
+// record records a reading. It returns false if the reading does not count.
+func (w *watch) record(r values.Reading) bool {
+	if r.Tag.TagKey != w.key || r.At.Before(w.began) || r.At.Before(w.readAt) {
+		return false
+	}
+	matches, comparable := compare(w.condition, r.Value)
+	w.unusable = !r.Good || !comparable
+	if w.unusable {
+		return true
+	}
+	changed := w.condition.UnchangedFor != nil && w.value.Exists() && r.Value != w.value
+	switch {
+	case !matches:
+		w.since = time.Time{}
+	case changed || w.since.IsZero():
+		w.since = r.At
+	}
+	w.wasFalse = w.wasFalse || !matches || changed
+	w.value = r.Value
+	w.readAt = r.At
+	return true
+}
+
+// confirms records a reading, and reports whether it ends a step or a run. A value that is not usable begins the delay again.
+func (w *watch) confirms(r values.Reading) bool {
+	if !w.record(r) {
+		return false
+	}
+	if w.unusable {
+		w.since = time.Time{}
+	}
+	return w.met()
+}
+
+// met reports whether the comparison has been true for its delay.
+func (w *watch) met() bool { return !w.since.IsZero() && w.readAt.Sub(w.since) >= w.condition.Delay() }
+
+// decided reports whether the watch knows as much as one that has always run.
+func (w *watch) decided(now time.Time) bool {
+	return w.value.Exists() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
+}
+
+// due returns when an extra reading is needed, or zero: for the first value, and at the end of the delay.
+func (w *watch) due() time.Time {
+	var due time.Time
+	switch {
+	case !w.value.Exists():
+		due = w.began
+	case !w.since.IsZero() && !w.met():
+		due = w.since.Add(w.condition.Delay())
+	}
+	if due.Equal(w.requested) {
+		return time.Time{}
+	}
+	return due
+}
+
+// compare applies in, above or below to a value. comparable is false if the value has the wrong type.
+func compare(c *v1alpha1.TagCondition, value reading.Value) (matches, comparable bool) {
+	number, isNumber := value.Number()
+	switch {
+	case !value.Exists():
+		return false, false
+	case c.UnchangedFor != nil:
+		return true, true
+	case c.Above != nil:
+		return number > *c.Above, isNumber
+	case c.Below != nil:
+		return number < *c.Below, isNumber
+	}
+	for _, text := range c.In {
+		equal, sameType := equals(value, text)
+		matches = matches || equal
+		comparable = comparable || sameType
+	}
+	return matches, comparable
+}
+
+// equals compares a value with its text. Integers are compared with all their digits.
+func equals(value reading.Value, text string) (equal, sameType bool) {
+	const padding = " \x00"
+	shown := value.Text()
+	number, isNumber := value.Number()
+	if !isNumber {
+		return strings.TrimRight(shown, padding) == strings.TrimRight(text, padding), true
+	}
+	text = strings.TrimSpace(text)
+	if shown == "true" || shown == "false" {
+		wanted, err := strconv.ParseBool(strings.ToLower(text))
+		return err == nil && wanted == (number != 0), err == nil
+	}
+	wanted, err := strconv.ParseFloat(text, 64)
+	const exactIntegers = 1 << 53
+	if (number >= exactIntegers || number <= -exactIntegers) && !strings.ContainsAny(shown+text, ".eE") {
+		return shown == strings.TrimPrefix(text, "+"), err == nil
+	}
+	return err == nil && wanted == number, err == nil
+}

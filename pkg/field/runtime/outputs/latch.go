@@ -1,0 +1,128 @@
+package outputs
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// lastSteps is how long after a request to end the program still executes steps. The rest of its time is for the hold values.
+const lastSteps = runtimeapi.EndLimit - 4*time.Second
+
+// supervise holds or completes the Unit when that is due, until ctx ends.
+func (g *Gate) supervise(ctx context.Context) {
+	changed, cancel := g.options.Conditions.Changes.Subscribe()
+	defer cancel()
+	for g.options.Conditions.Wait(ctx, tick, changed) {
+		g.latchIfDue()
+		if m := g.mandate(); m.executes() && m.endsFor(g.options.Clock.Now()) > lastSteps {
+			g.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end")
+		}
+	}
+}
+
+func (g *Gate) latchIfDue() {
+	g.orderMu.Lock()
+	defer g.orderMu.Unlock()
+	m := g.mandate()
+	if latch := g.nextLatch(m); latch != m.latch {
+		g.commit(State{Order: m.order, Latch: latch}, m.fresh)
+	}
+}
+
+// nextLatch judges the conditions for a mandate, and returns its latch or a new one. The caller holds orderMu.
+func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
+	verdict := g.options.Conditions.Judge(m.observedState(), ptr.Deref(m.order, runtimeapi.Order{}).ArmedCompletion)
+	var latch *runtimeapi.Latch
+	// Only the writer has outputs to hold.
+	writer := m.names(g.options.PodUID) && !m.stoodDown
+	now := g.options.Clock.Now()
+	if writer && m.exposed() {
+		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
+	}
+	soleWitness := m.soleWitness || writer && latch == nil && m.latch == nil && (verdict.Settled || !isa88.Holdable(m.order.State))
+	if soleWitness != m.soleWitness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
+		// A verdict does not change what may be written, and must not wake the loops of all devices.
+		g.mu.Lock()
+		g.current.verdict = verdict
+		g.current.judged = m.config
+		g.current.soleWitness = soleWitness
+		g.mu.Unlock()
+		g.options.Changes.Notify()
+	}
+	if latch == nil {
+		return m.latch
+	}
+	latch.ID = g.options.NewID()
+	latch.At = now
+	g.logLatch(latch)
+	return latch
+}
+
+// exposed reports whether an interlock or a lost device holds the Unit now.
+func (m mandate) exposed() bool {
+	switch m.goal {
+	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
+		return m.executes() || m.failedToStart()
+	default:
+		return m.latch == nil && isa88.Holdable(m.order.State)
+	}
+}
+
+// causeOfLatch returns a latch without ID and time, or nil. failed are the required devices that have failed.
+// While the server is in contact, it decides what a failed device means. A program that was asked to end holds without that contact, or if
+// it gets no successor in time.
+func (m mandate) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
+	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.order.Bypassed(i.Name, now) })
+	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.SuccessorLimit
+	switch {
+	case first >= 0:
+		return &runtimeapi.Latch{Interlock: &verdict.Tripped[first]}
+	case m.failedToStart():
+		return &runtimeapi.Latch{Sequence: &m.execution.SequenceStatus}
+	case unsupervised && (len(failed) > 0 || !m.endRequested.IsZero()):
+		return &runtimeapi.Latch{Modules: failed}
+	case verdict.Completion != "":
+		return &runtimeapi.Latch{Completion: verdict.Completion}
+	default:
+		return nil
+	}
+}
+
+func (g *Gate) logLatch(latch *runtimeapi.Latch) {
+	log := g.options.Log.WithValues("latch", latch.ID)
+	switch {
+	case latch.Interlock != nil:
+		log.Info("An interlock holds the Unit", "interlock", latch.Interlock.Name, "message", latch.Interlock.Message)
+	case latch.Sequence != nil:
+		log.Info("A failed sequence holds the Unit", "sequence", latch.Sequence.Name)
+	case latch.Holds():
+		log.Info("No contact with the server: the runtime holds the Unit", "lost", latch.Modules, "ending", len(latch.Modules) == 0)
+		g.options.Metrics.Latches.Inc()
+	default:
+		log.Info("The run is complete", "message", latch.Completion)
+	}
+}
+
+// requestEnd records that the program was asked to end.
+func (g *Gate) requestEnd() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.current.endRequested = g.options.Clock.Now()
+}
+
+// endsFor returns the time since the program was asked to end, or 0.
+func (m mandate) endsFor(now time.Time) time.Duration {
+	if m.endRequested.IsZero() {
+		return 0
+	}
+	return now.Sub(m.endRequested)
+}

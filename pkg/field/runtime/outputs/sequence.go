@@ -1,0 +1,205 @@
+package outputs
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// No step is repeated, because a sequence begins only at a change that this pod saw as the writer. All others write the hold values.
+
+// Why a runtime does not execute a sequence.
+const (
+	refusalInherited = "a former runtime may have begun it, and no step is repeated"
+	refusalDoubled   = "the former runtime may still run and execute it, and no step is repeated"
+	refusalExpired   = "it did not begin within 10s of the command"
+)
+
+// sequencing is the part of a mandate that decides about steps.
+type sequencing struct {
+	// goal is the sequence that the order or the latch asks for, or "". It also stays in the state after the sequence.
+	goal v1alpha1.SequenceName
+	// due is true until the sequence of goal begins or is not needed. refusal is why this runtime must not execute it, or "".
+	due     bool
+	refusal string
+	// afterHold is true while a stop sequence waits for the steps and the hold values of a hold. Only ABORT interrupts a hold.
+	afterHold bool
+	// execution is the current or last sequence for goal, or nil. executions counts them.
+	execution  *execution
+	executions int
+	// soleWitness is true if no former runtime can have held or completed the present run without the server knowing.
+	soleWitness bool
+}
+
+// execution is a sequence and its progress. It is replaced but never changed.
+type execution struct {
+	v1alpha1.SequenceStatus
+	steps []v1alpha1.Step
+}
+
+// advanced returns the execution with another progress. step counts from 1.
+func (e execution) advanced(phase v1alpha1.SequencePhase, step int32, message string, now time.Time) *execution {
+	e.Phase = phase
+	e.Step = step
+	e.Message = message
+	e.Since = new(metav1.NewTime(now).Rfc3339Copy())
+	return &e
+}
+
+// executes reports whether steps are being executed.
+func (s sequencing) executes() bool {
+	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceRunning
+}
+
+func (s sequencing) failed() bool {
+	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed
+}
+
+// failedToStart reports whether a start, restart or reset sequence has failed.
+func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Name.EndsWithHoldValues() }
+
+// unfinished reports whether steps keep the state from ending.
+func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
+
+// missedCommand reports whether a failed sequence has left out a write to a module that no hold value makes up for.
+func (s sequencing) missedCommand(c *config.Config, module string) bool {
+	if !s.failed() || !s.execution.Name.EndsWithHoldValues() {
+		return false
+	}
+	return slices.ContainsFunc(s.execution.steps[max(s.execution.Step-1, 0):], func(step v1alpha1.Step) bool {
+		if step.Write == nil {
+			return false
+		}
+		t := c.Tag(runtimeapi.ParseTagKey(step.Write.Tag))
+		return t != nil && t.IOModule == module && t.HoldValue == nil
+	})
+}
+
+// goalOf returns the sequence that an order and a latch ask for, and whether the latch does. Both may be nil.
+func goalOf(order *runtimeapi.Order, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
+	if order == nil {
+		return "", false
+	}
+	switch final := isa88.HoldOf(order.State); {
+	case final == isa88.Aborted:
+		return v1alpha1.SequenceAbort, false
+	case final == isa88.Stopped:
+		return v1alpha1.SequenceStop, false
+	case final == isa88.Held:
+		return v1alpha1.SequenceHold, false
+	case latch.Holds():
+		return v1alpha1.SequenceHold, true
+	case final == isa88.Complete:
+		return v1alpha1.SequenceComplete, false
+	case latch != nil:
+		return v1alpha1.SequenceComplete, true
+	default:
+		return v1alpha1.UnitState(order.State).Sequence(), false
+	}
+}
+
+// schedule ends and begins sequences after a change of the mandate. overwritten is true if a former runtime seems to have held the Unit.
+func (m *mandate) schedule(before mandate, pod string, overwritten bool, now time.Time) {
+	goal, byLatch := goalOf(m.order, m.latch)
+	if goal != m.goal {
+		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.order.State != isa88.Held
+		if !m.afterHold {
+			m.execution = nil
+		}
+		m.goal = goal
+		m.due = goal != ""
+		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten)
+	}
+	if !m.due || m.config == nil {
+		return
+	}
+	steps := m.stepsOf(goal)
+	// The writer may still execute the hold sequence after STOP.
+	writerHasSteps := len(steps) > 0 || goal == v1alpha1.SequenceStop && len(m.stepsOf(v1alpha1.SequenceHold)) > 0
+	switch {
+	case !byLatch && (!isa88.Transient(m.order.State) || m.order.Steps == runtimeapi.StepsNone):
+		m.due = false
+	case writerHasSteps && !m.names(pod):
+		// Hold values must not overtake the steps of the writer.
+		m.afterHold = false
+	case len(steps) == 0:
+		m.due = false
+	case m.afterHold && m.refusal == "":
+	default:
+		m.begin(steps, now)
+	}
+}
+
+// begin begins the sequence of the goal, or fails it if it is refused.
+func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
+	m.due = false
+	m.executions++
+	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps}
+	if m.refusal != "" {
+		m.execution = e.advanced(v1alpha1.SequenceFailed, 0, m.refusal, now)
+		return
+	}
+	m.execution = e.advanced(v1alpha1.SequenceRunning, 1, steps[0].Describe(), now)
+}
+
+// refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
+func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool) string {
+	switch {
+	case m.goal == "":
+		return ""
+	case !before.names(pod), m.goal == v1alpha1.SequenceComplete && !byLatch:
+		return refusalInherited
+	case !m.goal.EndsWithHoldValues() && !before.fresh:
+		return refusalInherited
+	case !m.goal.EndsWithHoldValues() && m.order.Steps == runtimeapi.StepsExpired:
+		return refusalExpired
+	case !byLatch && m.order.Steps != runtimeapi.StepsAfterFault:
+		return ""
+	case !m.soleWitness || overwritten:
+		return refusalInherited
+	case m.order.Doubled && m.config != nil && len(m.config.Outputs) > 0:
+		// Without hold values, the steps are all that protects the equipment.
+		return refusalDoubled
+	default:
+		return ""
+	}
+}
+
+// policy returns what may be written.
+func (m *mandate) policy(pod string) writePolicy {
+	switch {
+	case m.stoodDown:
+		return writePolicy{}
+	case m.executes():
+		return writePolicy{allowSteps, strconv.Itoa(m.executions)}
+	case m.due && !m.afterHold:
+		return writePolicy{}
+	default:
+		return policyOf(m.order, m.latch, m.fresh, pod)
+	}
+}
+
+// observedState returns the state as the runtime knows it, which can be ahead of the server.
+func (m *mandate) observedState() isa88.State {
+	switch {
+	case m.order == nil:
+		return ""
+	case isa88.Holds(m.order.State):
+		return m.order.State
+	case m.latch.Holds():
+		return isa88.Holding
+	case m.latch != nil:
+		return isa88.Completing
+	case (m.goal == v1alpha1.SequenceStart || m.goal == v1alpha1.SequenceRestart) && !m.unfinished():
+		return isa88.Running
+	default:
+		return m.order.State
+	}
+}

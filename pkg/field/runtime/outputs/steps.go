@@ -1,0 +1,234 @@
+package outputs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+const (
+	// A step that waits reads its tag every minPoll at first. The pause grows with the time that it has waited, up to maxPoll.
+	minPoll   = 100 * time.Millisecond
+	maxPoll   = time.Second
+	pollShare = 20
+	// firstAttempts is how long a stop sequence waits for the hold values of a hold that has just begun.
+	firstAttempts = 3 * time.Second
+)
+
+// runSequences executes each sequence that the gate begins, until ctx ends.
+func (o *Outputs) runSequences(ctx context.Context) {
+	ordered, cancel := o.mandates.Subscribe()
+	defer cancel()
+	for ctx.Err() == nil {
+		m := o.mandate()
+		during, end := m.bind(ctx)
+		switch {
+		case m.permission == allowSteps && m.stored:
+			o.execute(during, m)
+		case m.due && m.afterHold && m.holds():
+			o.awaitHoldValues(during, m)
+		default:
+			notify.Wait(ctx, o.options.Clock, idleWait, ordered)
+		}
+		end()
+	}
+}
+
+// awaitHoldValues lets a stop sequence begin when each hold value was tried.
+func (o *Outputs) awaitHoldValues(ctx context.Context, m mandate) {
+	o.await(ctx, firstAttempts, func() bool {
+		return !slices.ContainsFunc(o.Report().Outstanding, func(w runtimeapi.HoldWrite) bool { return w.Reason == "" })
+	})
+	o.update(func(current *mandate) { current.afterHold = current.afterHold && current.epoch != m.epoch })
+}
+
+// execute executes the steps of a mandate. Unless ctx ends, it ends the mandate's epoch.
+func (o *Outputs) execute(ctx context.Context, m mandate) {
+	// A user's value or a step of an interrupted sequence must not arrive after the first step.
+	o.await(ctx, DrainTime, o.drained)
+	e := m.execution
+	closing := e.Name.EndsWithHoldValues()
+	if closing {
+		ctx = driver.ForHold(ctx)
+	}
+	for i := range e.steps {
+		step := &e.steps[i]
+		number := int32(i + 1)
+		if ctx.Err() != nil || !o.advance(m.epoch, v1alpha1.SequenceRunning, number, step.Describe()) {
+			return
+		}
+		var err error
+		switch {
+		case step.Write != nil:
+			err = o.writeStep(ctx, m.epoch, step.Write, closing)
+		case step.Wait != nil:
+			notify.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
+		case step.Until != nil && step.Until.Timeout != nil:
+			err = o.untilStep(ctx, step.Until, closing)
+		default:
+			err = errors.New("set write, wait, or until with a timeout")
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			o.advance(m.epoch, v1alpha1.SequenceFailed, number, step.Describe()+": "+err.Error())
+			return
+		}
+	}
+	o.advance(m.epoch, v1alpha1.SequenceDone, e.Steps, "")
+}
+
+// advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before.
+func (g *Gate) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string) (current bool) {
+	var status v1alpha1.SequenceStatus
+	g.update(func(m *mandate) {
+		if current = m.epoch == e; current {
+			m.execution = m.execution.advanced(phase, step, message, g.options.Clock.Now())
+			status = m.execution.SequenceStatus
+		}
+	})
+	if current {
+		g.options.Log.Info("Sequence", "name", status.Name, "phase", phase, "step", step, "message", message)
+		// The end of a start sequence arms interlocks, and its failure holds the Unit.
+		g.options.Conditions.Changes.Notify()
+	}
+	return current
+}
+
+// source returns a tag of a step and its device.
+func (p *plan) source(name string) (*config.Tag, *values.Device, error) {
+	t := p.config.Tag(runtimeapi.ParseTagKey(name))
+	switch {
+	case t == nil:
+		return nil, nil, errors.New("the Unit does not have this tag")
+	case t.Problem != "":
+		return nil, nil, errors.New(t.Problem)
+	case p.devices[t.IOModule] == nil:
+		return nil, nil, fmt.Errorf("IOModule %s cannot be used", t.IOModule)
+	default:
+		return t, p.devices[t.IOModule], nil
+	}
+}
+
+// stepRoutes returns the paths to try. Only a sequence that ends with hold values takes the other one.
+func stepRoutes(d *values.Device, closing bool) []route {
+	if closing {
+		return (&paths{}).routes(d)
+	}
+	return []route{usualRoute}
+}
+
+// writeStep writes the value of a step. It tries another path only if the value has certainly not been sent.
+func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteStep, closing bool) error {
+	p := o.plan.Load()
+	t, d, err := p.source(step.Tag)
+	if err != nil {
+		return err
+	}
+	if !t.Writable() || t.Watchdog || t.Parameter {
+		return errors.New("the tag is read-only, a watchdog or a parameter")
+	}
+	limits, _ := d.KnownRange(t)
+	if closing {
+		// A silent device must not keep the others from their hold values for long.
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 2*d.HoldCallTime(0))
+		defer cancel()
+	} else {
+		limits = d.Range(ctx, t)
+		// A server that has just started contests its first order.
+		if !o.await(ctx, runtimeapi.KeepAlive, o.mayStart) {
+			return errors.New("the runtime has no recent order of the server")
+		}
+	}
+	if err := checkRange(t, step.Value, slices.Concat(t.Limits, limits)); err != nil {
+		return err
+	}
+	w := p.writers[t.IOModule]
+	var result writeResult
+	for _, r := range stepRoutes(d, closing) {
+		result = writeResult{response: notSent}
+		result.err = w.onRoute(ctx, d, r, func(path driver.Device) error {
+			if err := verify(ctx, d, r, path); err != nil {
+				return err
+			}
+			result = w.write(ctx, target{device: d, path: path, epoch: e, needsContact: !closing}, kindStep, t, step.Value)
+			return result.err
+		})
+		if result.response != notSent || ctx.Err() != nil {
+			break
+		}
+	}
+	switch {
+	case result.response == accepted:
+		return nil
+	case result.uncertain():
+		return fmt.Errorf("the device may or may not have the value (%s)", result.problem().reason)
+	default:
+		return errors.New(result.problem().message)
+	}
+}
+
+// verify returns an error if a write on a route might reach an exchanged device.
+func verify(ctx context.Context, d *values.Device, r route, path driver.Device) error {
+	if r == usualRoute {
+		return d.VerifyRecent(ctx)
+	}
+	return d.Verify(ctx, path)
+}
+
+// mayStart reports whether the order allows the writes of a start, restart or reset sequence.
+func (g *Gate) mayStart() bool {
+	m := g.mandate()
+	return m.order != nil && m.order.Entitles(g.options.PodUID, g.options.Clock.Since(m.lastContact))
+}
+
+// untilStep waits until the condition of a step is true. It reads the tag more often than its period.
+func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closing bool) error {
+	condition := o.options.Conditions.BeginStep(&step.TagCondition)
+	began := o.options.Clock.Now()
+	ctx, cancel := context.WithTimeout(ctx, step.Timeout.Duration)
+	defer cancel()
+	for {
+		t, d, err := o.plan.Load().source(step.Tag)
+		if err != nil {
+			return err
+		}
+		asked := o.options.Clock.Now()
+		readForStep(ctx, d, t, closing)
+		// Others need the line, too.
+		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
+		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
+		select {
+		case <-condition.Met():
+			return nil
+		default:
+		}
+		if !inTime {
+			return errors.New(condition.Observed())
+		}
+	}
+}
+
+// readForStep reads a tag on the first path that works. The store passes the reading on. Errors show in the quality of the tag.
+func readForStep(ctx context.Context, d *values.Device, t *config.Tag, closing bool) {
+	read := func(path driver.Device) error { return d.ReadNow(ctx, path, []*config.Tag{t}) }
+	for _, r := range stepRoutes(d, closing) {
+		switch {
+		case d.Exchanged() != nil, ctx.Err() != nil:
+			return
+		case r == otherRoute && d.OnOtherPath(read) == nil, r == usualRoute && !d.Stalled() && read(d.Driver) == nil:
+			return
+		}
+	}
+}

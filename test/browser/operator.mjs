@@ -27,7 +27,7 @@ await run(async page => {
 
   // The alarm and the trend of a tag come from its runtime.
   await page.locator('.panel.urgent2', { hasText: 'mixing/speed is above 1000. Reduce the speed.' }).waitFor()
-  await page.getByRole('button', { name: /^Last hour of mixing\/speed: .* to 1200, now 1200/ }).waitFor()
+  await page.getByRole('button', { name: /^Trend of mixing\/speed, .*: .* to 1200, now 1200/ }).waitFor()
   await picture(page, 'alarm-of-tag')
 
   // HOLD is one click.

@@ -8,5 +8,5 @@ await run(async page => {
   assert.deepEqual(await page.locator('main').locator('button, .button').allTextContents(), ['START'])
   await page.locator('.unit').getByRole('link', { name: 'drying' }).click()
   await page.locator('.title', { hasText: 'drying' }).waitFor()
-  assert.equal(await page.locator('main').locator('button:not(.trend), .button').count(), 0)
+  assert.equal(await page.locator('main').locator('button:not(.trend, .chart *), .button').count(), 0)
 })

@@ -1,4 +1,4 @@
-// The trends of a Unit's tags: small ones in the rows, large ones on demand, and only for tags on the screen.
+// The trends of a Unit's tags: small ones in the rows, a large chart, and only for tags on the screen.
 import assert from 'node:assert/strict'
 import { accessible, picture, run, scroll, step } from './page.mjs'
 
@@ -20,25 +20,45 @@ await run(async page => {
   await picture(page, 'alarms-of-tags')
 
   await go('unit/drying')
-  const small = page.getByRole('button', { name: 'Last hour of drying/outlet: ' })
-  await small.locator('path.last').waitFor()
-  // A gap in the values is a gap in the line.
-  assert.equal((await small.locator('path.last').getAttribute('d')).split('M').length, 3)
-  await page
-    .getByRole('button', { name: 'Last hour of drying/flow: ' })
-    .getByText(/^from \d\d:\d\d$/)
-    .waitFor()
-  await small.focus()
-  await page.keyboard.press('Enter')
-  const large = page.locator('.large')
-  await large.getByText(/^Last hour: .* to .* °C, now .* °C/).waitFor()
-  await large.getByText('high 90').waitFor()
-  await page.keyboard.press('Tab') // The button that writes the tag.
-  await page.keyboard.press('Tab')
-  await page.keyboard.press('ArrowLeft')
-  await large.getByText(/^\d\d:\d\d:\d\d: .* to .* °C, last /).waitFor()
-  await page.getByRole('button', { name: 'Last hour of drying/flow: ' }).click()
-  await large.getByText(/Recording began at/).waitFor()
+  const chart = page.getByRole('group', { name: 'Chart' })
+  const small = name => page.getByRole('button', { name: `Trend of ${name},` })
+  const lineOf = picture => picture.locator('path.last').last()
+  const fills = async picture => {
+    const part = await lineOf(picture).evaluate(line => line.getBBox().width)
+    assert.ok(part > 85, `the curve has ${part} % of the axis`)
+  }
+
+  // The chart begins with the key values. Each unit has its own scale.
+  await chart.getByText('Last 10 min').waitFor()
+  await chart.getByText(/drying\/outlet .* to .* °C, now .* °C/).waitFor()
+  await chart.getByText('high 90').waitFor()
+  assert.equal(await chart.locator('.lane').count(), 2)
+
+  // A gap in the values is a gap in the line. An axis begins with the first value.
+  await page.getByLabel('1 h', { exact: true }).check()
+  await chart.getByText('Last 1 h').waitFor()
+  for (const picture of [small('drying/outlet'), chart.locator('.plot').first()])
+    assert.equal((await lineOf(picture).getAttribute('d')).split('M').length, 3)
+  await small('drying/flow').getByText('10 min').waitFor()
+  await fills(small('drying/flow'))
+
+  // The keyboard adds tags, and reads values. Tags with the same unit share a scale, and differ by their line.
+  for (const name of ['drying/inlet', 'drying/fan']) await small(name).press('Enter')
+  assert.equal(await chart.locator('.lane').count(), 3)
+  const dashes = await chart
+    .locator('.plot')
+    .first()
+    .locator('path.last')
+    .evaluateAll(lines => lines.map(line => getComputedStyle(line).strokeDasharray))
+  assert.equal(new Set(dashes).size, 2)
+  const time = page.getByLabel('Time in the chart')
+  for (let i = 0; i < 12; i++) await time.press('ArrowLeft')
+  await chart.getByText(/drying\/outlet .* to .* °C, last /).waitFor()
+  assert.match(await time.getAttribute('aria-valuetext'), /^At .*; drying\/flow .* m³\/h/)
+  const { width } = await time.boundingBox()
+  await time.hover({ position: { x: width * 0.53, y: 100 } })
+  await chart.getByText('drying/outlet no value').waitFor()
+  await time.hover({ position: { x: width * 0.9, y: 100 } })
   for (const colorScheme of ['light', 'dark']) {
     await page.emulateMedia({ colorScheme })
     await picture(page, `trends-${colorScheme}`)
@@ -49,17 +69,27 @@ await run(async page => {
   await picture(page, 'trends-390', { fullPage: true })
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390)
   await page.setViewportSize({ width: 1280, height: 800 })
-  await small.click()
-  await page.getByRole('button', { name: 'Last hour of drying/flow: ' }).click()
-  await large.waitFor({ state: 'detached' })
 
-  // Live values continue the trend.
-  const length = () => small.getAttribute('aria-label')
-  const before = await length()
-  await page.waitForFunction(
-    before => document.querySelector('[aria-label^="Last hour of drying/outlet"]').getAttribute('aria-label') !== before,
-    before,
-  )
+  // Live values continue the trend with each second. The runtime has only 7 intervals for a minute.
+  await page.getByLabel('1 min', { exact: true }).check()
+  await chart.getByText('Last 1 min').waitFor()
+  await page.waitForFunction(() => document.querySelectorAll('.plot')[1].querySelector('.last').getAttribute('d').split('L').length > 14)
+  await picture(page, 'trends-minute')
+
+  // A tag without a history has an axis of seconds.
+  for (const name of ['outlet', 'inlet', 'flow']) await page.getByLabel(`Remove drying/${name} from the chart`).click()
+  await chart.getByText('There are no earlier values.').waitFor()
+  await chart.getByText(/^Last \d+ s$/).waitFor()
+  await small('drying/fan').click()
+  await chart.waitFor({ state: 'detached' })
+
+  // The curve of a Bad tag ends with its last usable value.
+  await go('unit/mixing')
+  await page.getByLabel('10 min', { exact: true }).check()
+  await chart.getByText(/mixing\/pump-speed .*no present value/).waitFor()
+  const end = await lineOf(small('mixing/pump-speed')).evaluate(line => line.getBBox().x + line.getBBox().width)
+  assert.ok(end < 75, `the curve ends at ${end} % of the axis`)
+  await picture(page, 'trends-held')
 
   await go('unit/tank-farm')
   await page.locator('.trend path.last').first().waitFor()

@@ -11,7 +11,7 @@ await run(async page => {
     if (path.startsWith('devices')) await page.getByRole('button', { name: 'Make a tag' }).waitFor()
     await page.waitForTimeout(1000)
     await picture(page, `viewer-${path.split('/')[0]}`)
-    const actions = await page.locator('main').locator('button:not(.trend), .button').allTextContents()
+    const actions = await page.locator('main').locator('button:not(.trend, .chart *), .button').allTextContents()
     // This one only shows a manifest.
     assert.deepEqual(actions, path.startsWith('devices') ? ['Make a tag'] : [], `a viewer is offered these on ${path}`)
   }

@@ -99,7 +99,12 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 		return nil, maintain(ctx, t, a.Maintain.Module, a.Maintain.Reason, env.Clock.Now().Add(time.Duration(a.Maintain.Hours)*time.Hour),
 			a.Maintain.Hours > 0)
 	case a.Channels != nil:
-		return devices.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
+		channels, err := devices.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
+		if err != nil {
+			return nil, err
+		}
+		explainChannels(channels.Items)
+		return channels, nil
 	case a.Add != nil:
 		return devices.Add(ctx, env, t, a.Add.Scan, a.Add.Device, a.Add.Create)
 	case a.Trends != nil:

@@ -376,6 +376,7 @@ func overridden(unit *physical.Unit, module string) bool {
 func (a *alarms) addMachines(s *snapshot) {
 	var waiting, rebooting []string
 	var waits, reboots Alarm
+	deadNodes := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(s.machines)) {
 		machine := s.machines[name]
 		switch summary := machines.Summarize(machine); {
@@ -392,6 +393,17 @@ func (a *alarms) addMachines(s *snapshot) {
 				Link:     "machines/" + name,
 			})
 			alarm.since(summary.Since)
+		case deadSince(machine) != nil:
+			deadNodes[cmp.Or(machine.Status.NodeName, summary.Name)] = true
+			a.add(&Alarm{
+				key:      "machine/" + name,
+				Priority: priorityMedium,
+				Subject:  summary.Name,
+				What:     "does not answer.",
+				Todo:     "Check power and network of the machine.",
+				Since:    milliseconds(deadSince(machine)),
+				Link:     "machines/" + name,
+			})
 		case summary.AwaitsReboot:
 			rebooting = append(rebooting, summary.Name)
 			reboots.since(summary.Since)
@@ -415,6 +427,9 @@ func (a *alarms) addMachines(s *snapshot) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.controllers)) {
 		controller := s.controllers[name]
+		if deadNodes[controller.Status.NodeName] {
+			continue // The alarm of the machine names the cause.
+		}
 		if !devices.ControllerReady(controller) && controller.Status.Phase == physical.ControllerNotReady {
 			found := meta.FindStatusCondition(controller.Status.Conditions, physical.ConditionReady)
 			alarm := a.add(&Alarm{

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
@@ -35,6 +36,10 @@ func plantOf(objects ...metav1.Object) *snapshot {
 			resource = resourceControlModules
 		case *physical.DeviceScan:
 			resource = resourceScans
+		case *physical.Controller:
+			resource = resourceControllers
+		case *talos.TalosCluster:
+			resource = resourceClusters
 		default:
 			resource = resourceMachines
 		}

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 )
@@ -27,6 +30,10 @@ type MachineRow struct {
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	Failed   bool     `json:"failed,omitempty"`
 	Problem  string   `json:"problem,omitempty"`
+	// Dead is true if the machine ran and no longer answers.
+	Dead bool `json:"dead,omitempty"`
+	// Finding is a short sentence about a problem that a sweep has found.
+	Finding string `json:"finding,omitempty"`
 	// MayAct is true if the user may approve the machine, or reboot it.
 	MayAct bool `json:"mayAct,omitempty"`
 
@@ -60,27 +67,15 @@ func machineRows(s *snapshot) []MachineRow {
 		rows = append(rows, machineRowOf(s, s.machines[name]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
-		if discovery := s.talosClusters[name].Status.Discovery; discovery != nil {
-			for _, weak := range discovery.Weak {
-				rows = append(rows, MachineRow{
-					Name:     weak.Address,
-					Title:    cmp.Or(weak.Identity.Serial, "no serial number"),
-					Address:  weak.Address,
-					Hardware: weak.Manufacturer,
-					Cluster:  name,
-					Since:    milliseconds(weak.SeenAt),
-					Problem:  sentence(weak.Hint),
-				})
-			}
-		}
+		rows = withFindings(rows, s, s.talosClusters[name])
 	}
 	rank := func(row MachineRow) int {
 		switch {
 		case row.WaitsFor == WaitsForApproval:
 			return 0
-		case row.Failed:
+		case row.Failed || row.Dead:
 			return 1
-		case row.WaitsFor != "" || row.Problem != "":
+		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "":
 			return 2
 		default:
 			return 3
@@ -88,6 +83,15 @@ func machineRows(s *snapshot) []MachineRow {
 	}
 	slices.SortStableFunc(rows, func(x, y MachineRow) int { return cmp.Compare(rank(x), rank(y)) })
 	return rows
+}
+
+// deadSince returns the time since when a running machine does not answer, or nil.
+func deadSince(machine *talos.TalosMachine) *metav1.Time {
+	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
+	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable {
+		return nil
+	}
+	return &ready.LastTransitionTime
 }
 
 func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
@@ -104,9 +108,10 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Role:     string(machine.Spec.Role),
 		Node:     machine.Status.NodeName,
 		Failed:   summary.Failed,
+		Dead:     deadSince(machine) != nil,
 	}
 	if machine.Spec.Rejected != nil {
-		row.Problem = "rejected: " + sentence(machine.Spec.Rejected.Reason)
+		row.Problem = "It was rejected: " + sentence(machine.Spec.Rejected.Reason)
 	}
 	switch {
 	case summary.AwaitsReboot:
@@ -120,6 +125,9 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.Version = machines.Version(machine)
 		row.Shared = sentence(machines.SharedWith(machine))
 		row.Renewal = machines.NeedsRenewal(machine)
+		if row.Renewal {
+			row.Finding = "It is in maintenance mode again."
+		}
 		row.MayAct = s.permissions.allow(rightApprove, machine.Name)
 		if hardware := machine.Status.Hardware; hardware != nil {
 			for i := range hardware.Disks {

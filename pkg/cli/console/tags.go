@@ -21,7 +21,8 @@ type TagValue struct {
 	Text    string `json:"text,omitempty"`
 	Unit    string `json:"unit,omitempty"`
 	Quality string `json:"quality,omitempty"`
-	// Status, Message and At explain a value that is not Good. At is the time of the value.
+	// Problem is a short sentence about a value that is not Good. Status and Message are its details. At is the time of the value.
+	Problem string   `json:"problem,omitempty"`
 	Status  string   `json:"status,omitempty"`
 	Message string   `json:"message,omitempty"`
 	At      int64    `json:"at,omitempty"`
@@ -60,6 +61,7 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 	// The time of a good value changes with each read, and the page does not show it.
 	if tag.Quality != physical.QualityGood {
 		v.Quality = string(tag.Quality)
+		v.Problem = qualityProblem(tag.Quality, tag.Status, tag.Message)
 		v.Status = tag.Status
 		v.Message = tag.Message
 		if tag.SourceTime != nil {

@@ -30,6 +30,8 @@ type UnitHead struct {
 	Grouped []*Alarm       `json:"groupedAlarms,omitempty" tstype:"Alarm[]"`
 	Devices []DeviceChain  `json:"devices,omitempty"`
 	History []HistoryEntry `json:"history,omitempty"`
+	// KeyValues are the tags that the chart shows at first.
+	KeyValues []string `json:"keyValues,omitempty"`
 	// TagsCurrent is false while the values may be old. TagsProblem is the reason if there are none.
 	TagsCurrent bool   `json:"tagsCurrent"`
 	TagsProblem string `json:"tagsProblem,omitempty"`

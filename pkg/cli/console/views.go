@@ -29,12 +29,16 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		tags, live := stream.Tags()
 		head.TagsCurrent = live
 		head.TagsProblem = stream.problem()
-		return viewOf(head, tagRows(cmp.Or(current.units[s.place.Item], &physical.Unit{}), tags, current.declarations(s.place.Item)),
-			func(tag TagValue) string { return tag.Name })
+		unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
+		declared := current.declarations(s.place.Item)
+		for _, tag := range keyValuesOf(unit, tags, declared) {
+			head.KeyValues = append(head.KeyValues, tag.Name)
+		}
+		return viewOf(head, tagRows(unit, tags, declared), func(tag TagValue) string { return tag.Name })
 	case PageAlarms:
 		return alarmView(a)
 	case PageMachines:
-		return viewOf(nil, machineRows(current), func(row MachineRow) string { return row.Name })
+		return viewOf(sweepsOf(current), machineRows(current), func(row MachineRow) string { return row.Name })
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:

@@ -146,6 +146,9 @@ func Explain(module *v1alpha1.IOModule) Explanation {
 	return e
 }
 
+// ExplainReason returns the end of a sentence about a device that has a reason, or "" if the reason is unknown.
+func ExplainReason(reason string) string { return explanations[reason].What }
+
 // forModule replaces HOST, MODULE and NAMESPACE in a text of an Explanation.
 func forModule(text string, module *v1alpha1.IOModule) string {
 	return strings.NewReplacer("HOST", cmp.Or(Host(module), "the device"), "MODULE", module.Name, "NAMESPACE", module.Namespace).

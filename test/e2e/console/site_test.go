@@ -426,6 +426,7 @@ func dayShift(t testing.TB) *site {
 			},
 			declared{name: "flow", value: "3.2", unit: "m³/h", low: 0, high: 8}, declared{name: "fan", value: "true"},
 			declared{name: "burner", value: "72", unit: "%", low: 0, high: 100, writable: true},
+			declared{name: "inlet", value: "70.0", unit: "°C"},
 			declared{name: "recipe", value: "7"}),
 		s.equip("boiler", "feed-valve", declared{
 			name: "valve", value: "41", unit: "%", low: 0, high: 100, quality: physical.QualityUncertain,

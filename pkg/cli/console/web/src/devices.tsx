@@ -3,7 +3,7 @@ import { useEffect } from 'preact/hooks'
 import { act, frame, head, order, row } from './connection'
 import { List, narrow } from './list'
 import type { DeviceRow, IOModuleChannels, ModuleChannel, ScanRow } from './model'
-import { Act, Mark, reveal, Value } from './parts'
+import { Act, Cause, Mark, reveal, Value } from './parts'
 import { route, to } from './route'
 import { Scans } from './scans'
 import { clock, since } from './text'
@@ -65,7 +65,7 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
         {device.mark && device.since ? <small>for {since(device.since)}</small> : null}
       </span>
       <span class="text">
-        {device.what || device.product}
+        {device.what?.replace(/^(?=[a-z])/, 'It ') || device.product}
         <small class="dim">{device.endpoint}</small>
       </span>
     </div>
@@ -321,6 +321,7 @@ function Channels({ device }: { device: DeviceRow }) {
 }
 
 function ChannelRow({ channel, read }: { channel: ModuleChannel; read?: ModuleChannel }) {
+  const { problem, status, message } = read ?? channel
   return (
     <div class="channel">
       <span class="name">
@@ -335,14 +336,14 @@ function ChannelRow({ channel, read }: { channel: ModuleChannel; read?: ModuleCh
             text: read.text,
             unit: channel.unit,
             quality: read.quality === 'Good' ? undefined : read.quality,
-            status: read.status,
           }}
           old={false}
         />
       ) : (
         <span>{[channel.dataType || channel.deviceType, channel.unit].filter(part => part).join(', ')}</span>
       )}
-      <span class="dim">{channel.problem || (channel.access === 'Read' ? 'read-only' : '')}</span>
+      <span class="dim">{channel.access === 'Read' ? 'read-only' : ''}</span>
+      {problem && <Cause what={problem} details={[status, message]} />}
     </div>
   )
 }

@@ -1,6 +1,6 @@
 import { computed, signal, useSignalEffect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 
 const media = matchMedia('(max-width: 760px)')
 export const narrow = signal(media.matches)
@@ -23,7 +23,7 @@ addEventListener('resize', () => {
 
 type Props = {
   keys: string[]
-  // size returns the height of a row in pixels.
+  // size returns the least height of a row in pixels. A row grows with its text.
   size: (key: string) => number
   // sight is called with the keys of the rows that can be seen.
   sight?: (keys: string[]) => void
@@ -37,11 +37,28 @@ export function List({ keys, size, sight, label, children }: Props) {
   const offset = useMemo(() => signal(0), [])
   const input = useMemo(() => signal({ keys, size }), [])
   input.value = { keys, size }
+  // grown has the heights of the rows that need more than their size.
+  const grown = useMemo(() => signal(new Map<string, number>()), [])
+  const observer = useMemo(() => {
+    const measure = () => {
+      const heights = new Map(grown.value)
+      let changed = false
+      for (const item of box.current?.querySelectorAll<HTMLElement>(':scope > li') ?? []) {
+        const key = item.dataset.key!
+        if (item.offsetHeight > input.value.size(key)) heights.set(key, item.offsetHeight)
+        else heights.delete(key)
+        changed ||= heights.get(key) !== grown.value.get(key)
+      }
+      if (changed) grown.value = heights
+    }
+    // An observer must not add rows while it reports.
+    return new ResizeObserver(() => requestAnimationFrame(measure))
+  }, [])
   const layout = useMemo(
     () =>
       computed(() => {
         let end = 0
-        const ends = input.value.keys.map(key => (end += input.value.size(key)))
+        const ends = input.value.keys.map(key => (end += Math.max(input.value.size(key), grown.value.get(key) ?? 0)))
         return { ends, end }
       }),
     [],
@@ -70,6 +87,10 @@ export function List({ keys, size, sight, label, children }: Props) {
     clearTimeout(report.current)
     report.current = window.setTimeout(() => sight?.(seen ? seen.split('\n') : []), 150)
   }, [seen])
+  useEffect(() => {
+    for (const item of box.current!.children) observer.observe(item)
+    return () => observer.disconnect()
+  }, [seen])
 
   return (
     <ul class="list" ref={box} aria-label={label} style={{ height: `${end}px` }}>
@@ -81,7 +102,7 @@ export function List({ keys, size, sight, label, children }: Props) {
             data-key={key}
             aria-setsize={keys.length}
             aria-posinset={index + 1}
-            style={{ transform: `translateY(${ends[index - 1] ?? 0}px)`, height: `${size(key)}px` }}
+            style={{ transform: `translateY(${ends[index - 1] ?? 0}px)`, minHeight: `${size(key)}px` }}
           >
             {children(key)}
           </li>

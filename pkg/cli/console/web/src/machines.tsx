@@ -1,9 +1,9 @@
 import { useSignal } from '@preact/signals'
-import { act, frame, order, row } from './connection'
-import type { MachineRow } from './model'
+import { act, frame, head, order, row } from './connection'
+import type { MachineRow, Sweep } from './model'
 import { Act, reveal } from './parts'
 import { openIfStillHere, route, to } from './route'
-import { since } from './text'
+import { clock, since } from './text'
 
 export function Machines() {
   const { site } = frame.value!
@@ -13,6 +13,7 @@ export function Machines() {
       <>
         <h1 class="hidden">Machines</h1>
         <p class="empty">This site has no machines.</p>
+        <Sweeps />
       </>
     )
   return (
@@ -35,18 +36,33 @@ export function Machines() {
             ))}
           </tbody>
         </table>
+        <Sweeps />
       </section>
       {chosen && <Details key={chosen.name} machine={chosen} site={site} />}
     </div>
   )
 }
 
+// Sweeps shows the last search of each cluster for machines.
+const Sweeps = () => (
+  <div class="sweeps">
+    {(head.value as Sweep[] | null)?.map(sweep => (
+      <p key={sweep.cluster} class={sweep.problem ? 'warning long' : 'dim'}>
+        Cluster {sweep.cluster}
+        {sweep.ended ? `, last sweep at ${clock(sweep.ended)}` : ''}: {sweep.what} {sweep.problem}
+      </p>
+    ))}
+  </div>
+)
+
 const state = (machine: MachineRow) =>
-  machine.waitsFor === 'approval'
-    ? 'Waits for approval'
-    : machine.waitsFor === 'reboot'
-      ? 'Waits for a reboot'
-      : machine.phase || 'Cannot be approved'
+  machine.dead
+    ? 'Does not answer'
+    : machine.waitsFor === 'approval'
+      ? 'Waits for approval'
+      : machine.waitsFor === 'reboot'
+        ? 'Waits for a reboot'
+        : machine.phase || 'Cannot be approved'
 
 function Row({ name, site, chosen }: { name: string; site: string; chosen: boolean }) {
   const machine = row<MachineRow>(name)?.value
@@ -62,7 +78,8 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
       <td class="time">{machine.address}</td>
       <td>{machine.hardware}</td>
       <td>
-        {machine.waitsFor || machine.failed ? <b>{state(machine)}</b> : state(machine)}
+        {machine.waitsFor || machine.failed || machine.dead || !machine.phase ? <b>{state(machine)}</b> : state(machine)}
+        {machine.finding && <small>{machine.finding}</small>}
         {machine.problem && !machine.waitsFor && machine.phase && <small class="dim">{machine.problem}</small>}
       </td>
       <td class="time">{since(machine.since)}</td>
@@ -94,7 +111,10 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
           </>
         )}
       </dl>
-      {!machine.waitsFor && machine.phase && machine.phase !== 'Rejected' && <Progress phase={machine.phase} node={machine.node} />}
+      {!machine.waitsFor && !machine.dead && machine.phase && machine.phase !== 'Rejected' && (
+        <Progress phase={machine.phase} node={machine.node} />
+      )}
+      {machine.finding && <p class="strong">{machine.finding}</p>}
       {!machine.phase && <h3>Make it ready for approval</h3>}
       {machine.problem && <p class="long">{machine.problem}</p>}
       {machine.waitsFor === 'reboot' && machine.mayAct && (

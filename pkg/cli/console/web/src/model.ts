@@ -143,6 +143,8 @@ export interface MachineRow {
   waitsFor?: WaitsFor
   failed?: boolean
   problem?: string
+  dead?: boolean
+  finding?: string
   mayAct?: boolean
   version?: string
   hostname?: string
@@ -178,6 +180,9 @@ export interface UnitRow {
   values?: TagValue[]
   old?: boolean
 }
+
+//////////
+// source: quality.go
 
 //////////
 // source: reasons.go
@@ -240,6 +245,16 @@ export interface Reply {
 // source: snapshot.go
 
 //////////
+// source: sweeps.go
+
+export interface Sweep {
+  cluster: string
+  what?: string
+  ended?: number /* int64 */
+  problem?: string
+}
+
+//////////
 // source: tagalarms.go
 
 //////////
@@ -251,6 +266,7 @@ export interface TagValue {
   text?: string
   unit?: string
   quality?: string
+  problem?: string
   status?: string
   message?: string
   at?: number /* int64 */
@@ -286,6 +302,7 @@ export interface UnitHead extends UnitRow {
   groupedAlarms?: Alarm[]
   devices?: DeviceChain[]
   history?: HistoryEntry[]
+  keyValues?: string[]
   tagsCurrent: boolean
   tagsProblem?: string
 }

@@ -36,6 +36,20 @@ export const Sentence = ({ subject, what, todo }: { subject?: string; what?: str
   </span>
 )
 
+// Cause is a short sentence about a problem. It opens to show the details.
+export function Cause({ what, details }: { what: string; details: (string | undefined)[] }) {
+  const known = details.filter(part => part)
+  if (!known.length) return <span class="cause">{what}</span>
+  return (
+    <details class="cause">
+      <summary>{what}</summary>
+      {known.map(part => (
+        <small>{part}</small>
+      ))}
+    </details>
+  )
+}
+
 // Value is a measured value. An old or bad one is hatched and has its age, so that it does not look current.
 export function Value({ tag, old, label }: { tag: TagValue; old: boolean; label?: string }) {
   const stale = old || outage.value !== null || tag.quality !== undefined
@@ -49,7 +63,7 @@ export function Value({ tag, old, label }: { tag: TagValue; old: boolean; label?
           ? 'old'
           : ''
   return (
-    <span class={`value${stale ? ' hatched' : ''}`} title={tag.message || tag.status}>
+    <span class={`value${stale ? ' hatched' : ''}`} title={tag.problem}>
       {tag.alarm ? <Priority of={tag.alarm} /> : null}
       <Gauge tag={tag} />
       <span>

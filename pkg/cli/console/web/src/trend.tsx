@@ -1,205 +1,220 @@
-import { type Signal, useSignal } from '@preact/signals'
-import { useEffect, useMemo } from 'preact/hooks'
-import type { Interval, TagValue } from './model'
+import { useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
+import { row } from './connection'
+import { type Curve, formatValue, limitsOf, merge, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
+import { narrow } from './list'
+import type { TagValue } from './model'
 import { clock } from './text'
-import { begin, end, hour, latest, step } from './trends'
+import { type Axis, axisOf, hour, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
 
-// useTrend returns the last hour of a tag while it is on the screen.
-export function useTrend(tag: string) {
-  const intervals = useMemo(() => begin(tag), [tag])
-  useEffect(() => () => end(tag, intervals), [intervals])
-  return intervals
+// mostCurves is the number of kinds of lines.
+export const mostCurves = 6
+
+// lengthOf returns a time in its largest unit.
+function lengthOf(time: number) {
+  if (time < minute) return `${Math.floor(time / second)} s`
+  const minutes = Math.round(time / minute)
+  return minutes < 60 ? `${minutes} min` : '1 h'
 }
 
-// merge joins intervals, so that a small picture has less to draw.
-function merge(intervals: Interval[], size: number) {
-  const out: Interval[] = []
-  for (const [at, min, max, last] of intervals) {
-    const from = at - (at % size),
-      before = out.at(-1)
-    if (before?.[0] === from) out[out.length - 1] = [from, Math.min(before[1], min), Math.max(before[2], max), last]
-    else out.push([from, min, max, last])
-  }
-  return out
-}
+// Periods is the choice of the time that all pictures show.
+export const Periods = () => (
+  <fieldset class="periods">
+    <legend class="hidden">Time of the trends</legend>
+    {[minute, 10 * minute, hour].map(time => (
+      <label key={time}>
+        <input
+          type="radio"
+          name="period"
+          checked={period.value === time}
+          onChange={() => {
+            period.value = time
+          }}
+        />
+        {lengthOf(time)}
+      </label>
+    ))}
+  </fieldset>
+)
 
-// scaleOf returns the lowest and the highest value of a picture: it shows all values and limits.
-function scaleOf(tag: TagValue, intervals: Interval[], limits: (number | undefined)[]) {
-  const values = [
-    ...intervals.flatMap(([, min, max]) => [min, max]),
-    ...(tag.type === 'bool' ? [0, 1] : limits.filter(limit => limit !== undefined)),
-  ]
-  const low = Math.min(...values),
-    high = Math.max(...values)
-  const margin = (high - low) * 0.08 || Math.abs(high) * 0.1 || 1
-  return { low: low - margin, high: high + margin }
-}
+// held is the time at which the Unit was held. old is true if the present values may be out of date.
+export type TrendProps = { held?: number; old: boolean; toggle: (tag: string) => void }
 
-type Scale = ReturnType<typeof scaleOf>
-
-const height = ({ low, high }: Scale, value: number) => Math.round(((high - value) / (high - low)) * 1000) / 10
-
-// Chart draws the band between the lowest and the highest values, the last values as a line, and the limits of the alarm.
-// Time without a value is empty.
-function Chart({ tag, intervals, scale, size, mark }: { tag: TagValue; intervals: Interval[]; scale: Scale; size: number; mark?: number }) {
-  const start = latest.value - hour,
-    width = size / 1000
-  let band = '',
-    line = '',
-    back = '',
-    next = 0
-  for (const [at, min, max, last] of merge(intervals, size)) {
-    const x = Math.round((at - start) / 1000)
-    if (at === next) {
-      line += `V${height(scale, last)}h${width}`
-      band += `V${height(scale, max)}h${width}`
-    } else {
-      line += `M${x} ${height(scale, last)}h${width}`
-      band += `${back}M${x} ${height(scale, max)}h${width}`
-      back = 'Z'
-    }
-    back = `V${height(scale, min)}h-${width}${back}`
-    next = at + size
-  }
-  const limits = [tag.alarmLow, tag.alarmHigh].map(limit => (limit === undefined ? '' : `M0 ${height(scale, limit)}H3600`)).join('')
-  return (
-    <svg viewBox="0 0 3600 100" preserveAspectRatio="none" aria-hidden="true">
-      <path class="band" d={band + back} />
-      {limits && <path class="limit" d={limits} />}
-      {mark && mark > start ? <path class="held" d={`M${Math.round((mark - start) / 1000)} 0V100`} /> : null}
-      <path class="last" d={line} />
-    </svg>
-  )
-}
-
-// formatValue returns the text that the tag has for a value, or the number with at least four digits.
-function formatValue(tag: TagValue, value: number) {
-  const digits = Math.max(0, 3 - Math.floor(Math.log10(Math.abs(value) || 1)))
-  return tag.texts?.[value] ?? (tag.type === 'bool' ? String(value === 1) : String(Number(value.toFixed(Math.min(20, digits)))))
-}
-
-function spanOf(tag: TagValue, intervals: Interval[]) {
-  const low = Math.min(...intervals.map(([, min]) => min)),
-    high = Math.max(...intervals.map(([, , max]) => max))
-  const span = low === high ? formatValue(tag, low) : `${formatValue(tag, low)} to ${formatValue(tag, high)}`
-  return tag.unit ? `${span} ${tag.unit}` : span
-}
-
-const presentOf = (tag: TagValue) =>
-  tag.quality ? 'no present value' : `now ${tag.text || tag.value}${tag.unit && !tag.text ? ` ${tag.unit}` : ''}`
-
-type Props = { tag: TagValue; trend: Signal<Interval[]>; held?: number }
-
-// SmallTrend is the last hour in a row. It opens the large one.
-export function SmallTrend({ tag, trend, held, open, toggle }: Props & { open: boolean; toggle: () => void }) {
-  const start = latest.value - hour
-  const intervals = trend.value.filter(([at]) => at >= start)
-  if (tag.type === 'string') return <span />
-  const text = intervals.length ? `${spanOf(tag, intervals)}, ${presentOf(tag)}` : 'no values yet'
-  const from = intervals.length && intervals[0][0] > start + hour / 2 ? `from ${clock(intervals[0][0]).slice(0, -3)}` : ''
+// SmallTrend is the trend in a row, with the length of its axis. It adds the tag to the large chart, or removes it.
+export function SmallTrend({ tag, held, old, chosen, toggle }: TrendProps & { tag: TagValue; chosen: boolean }) {
+  const [trend] = useTrends([tag.name])
+  const axis = axisOf([trend])
+  const length = axis.end - axis.start
+  const curve = { tag, pieces: merge(piecesOf(trend, axis), length / 90) }
   return (
     <button
       type="button"
       class="trend"
-      aria-expanded={open}
-      aria-label={`Last hour of ${tag.name}: ${text}${from && `, ${from}`}`}
-      onClick={toggle}
+      aria-pressed={chosen}
+      aria-label={`Trend of ${tag.name}, ${lengthOf(length)}: ${summaryOf(curve, old)}`}
+      title={chosen ? 'Remove from the chart' : 'Add to the chart'}
+      onClick={() => toggle(tag.name)}
     >
-      {intervals.length > 0 && (
-        <Chart
-          tag={tag}
-          intervals={intervals}
-          scale={scaleOf(tag, intervals, [tag.alarmLow ?? tag.low, tag.alarmHigh ?? tag.high])}
-          size={4 * step}
-          mark={held}
-        />
-      )}
-      {from && <small>{from}</small>}
+      <small>{lengthOf(length)}</small>
+      {curve.pieces.length > 0 && <Plot curves={[curve]} axis={axis} scale={scaleOf([curve])} held={held} />}
     </button>
   )
 }
 
-// marksOf returns round values for the scale.
-function marksOf(tag: TagValue, { low, high }: Scale) {
-  if (tag.type === 'bool') return [0, 1]
-  const rough = (high - low) / 4,
-    power = 10 ** Math.floor(Math.log10(rough))
-  const distance = Math.max([1, 2, 5, 10].find(factor => factor * power >= rough)! * power, tag.texts ? 1 : 0)
+// multiples returns the multiples of a distance from low to high.
+function multiples(distance: number, low: number, high: number) {
   const first = Math.ceil(low / distance)
-  return Array.from({ length: Math.floor(high / distance) - first + 1 }, (_, index) => (first + index) * distance)
+  return Array.from({ length: Math.floor(high / distance) - first + 1 }, (_, index) => Number(((first + index) * distance).toPrecision(14)))
 }
 
-// LargeTrend has scales, and shows the values of the time that the user points to.
-// The time is a slider, so that keyboards and screen readers reach it.
-export function LargeTrend({ tag, trend, held }: Props) {
-  const chosen = useSignal<number | null>(null)
-  const stop = latest.value,
-    start = stop - hour
-  const intervals = trend.value.filter(([at]) => at >= start)
-  if (!intervals.length) return <p class="large dim">There are no values yet.</p>
-  const scale = scaleOf(tag, intervals, [tag.alarmLow, tag.alarmHigh])
-  const at = chosen.value === null ? null : Math.min(stop - step, Math.max(start, chosen.value))
-  const found = at === null ? undefined : intervals.find(([from]) => from <= at && at < from + step)
-  const text =
-    at === null
-      ? `Last hour: ${spanOf(tag, intervals)}, ${presentOf(tag)}`
-      : `${clock(at)}: ${found ? `${spanOf(tag, [found])}, last ${formatValue(tag, found[3])}` : 'no value'}`
-  const place = (time: number) => `${((time - start) / hour) * 100}%`
-  const times = Array.from({ length: 6 }, (_, index) => ((Math.ceil(start / (hour / 6)) + index) * hour) / 6)
-  const limits = [
-    [tag.alarmHigh, 'high'],
-    [tag.alarmLow, 'low'],
-  ] as const
-  const point = (event: PointerEvent) => {
-    const box = (event.currentTarget as HTMLElement).getBoundingClientRect()
-    const time = start + ((event.clientX - box.left) / box.width) * hour
-    chosen.value = time - (time % step)
+// valueMarks returns some round values of a scale, with their labels.
+function valueMarks(tag: TagValue, { low, high }: Scale, most: number) {
+  const rough = (high - low) / most
+  const power = 10 ** Math.floor(Math.log10(rough))
+  const distance = [1, 2, 2.5, 5, 10].map(factor => factor * power).find(distance => distance >= rough) ?? rough
+  const states = tag.type === 'bool' || tag.texts
+  return multiples(states ? Math.ceil(distance) : distance, low, high).map(value => {
+    const text = states ? formatValue(tag, value) : ''
+    return { value, label: text && text.length <= 10 ? text : String(value) }
+  })
+}
+
+// timeMarks returns some round times of an axis, with their labels.
+function timeMarks({ start, end }: Axis, most: number) {
+  const distances = [2, 5, 10, 20, 30, 60, 120, 300, 600, 1200].map(seconds => seconds * second)
+  const distance = distances.find(distance => distance * most >= end - start) ?? hour
+  return multiples(distance, start, end).map(time => ({ time, label: clock(time).slice(-8, distance < minute ? undefined : -3) }))
+}
+
+// readingOf returns the values of a curve at a time.
+function readingOf({ tag, pieces }: Curve, time: number) {
+  const piece = pieces.find(({ from, to }) => from <= time && time <= to)
+  if (!piece) return 'no value'
+  return piece.min === piece.max ? spanOf(tag, [piece]) : `${spanOf(tag, [piece])}, last ${formatValue(tag, piece.last)}`
+}
+
+// lanesOf groups the curves that have the same unit. Each other curve has a lane of its own.
+function lanesOf(curves: Curve[]) {
+  const lanes = new Map<string, Curve[]>()
+  for (const curve of curves) {
+    const { unit, name, type, texts } = curve.tag
+    const key = unit && type !== 'bool' && !texts ? `unit ${unit}` : `tag ${name}`
+    lanes.set(key, [...(lanes.get(key) ?? []), curve])
+  }
+  return [...lanes].map(([key, curves]) => {
+    const scale = scaleOf(curves)
+    const empty = curves.every(curve => !curve.pieces.length)
+    return { key, curves, scale, marks: empty ? [] : valueMarks(curves[0].tag, scale, lanes.size > 2 ? 4 : 6) }
+  })
+}
+
+// Chart shows tags over one time axis, in a lane for each unit. Its legends have the values of the time that the user points to.
+// That time is a slider, so that keyboards and screen readers reach it.
+export function Chart({ names, held, old, toggle }: TrendProps & { names: string[] }) {
+  const trends = useTrends(names)
+  const box = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    void read()
+    if (box.current!.getBoundingClientRect().bottom < 0) box.current!.scrollIntoView()
+  }, [trends])
+  // pointer is a part of the axis, from 0 to 1.
+  const pointer = useSignal<number | null>(null)
+  const axis = axisOf(trends)
+  const length = axis.end - axis.start
+  const curves = names.map((name, index) => ({ tag: row<TagValue>(name)!.value, pieces: piecesOf(trends[index], axis) }))
+  const lanes = lanesOf(curves)
+  const times = timeMarks(axis, narrow.value ? 3 : 7)
+  const at = pointer.value === null ? null : axis.start + pointer.value * length
+  const when = at === null ? `Last ${lengthOf(length)}` : `At ${clock(at)}`
+  const textOf = (curve: Curve) => (at === null ? summaryOf(curve, old) : readingOf(curve, at))
+  const steps = Math.round(length / resolutionOf(axis))
+  const widest = Math.max(3, ...lanes.flatMap(lane => lane.marks.map(mark => mark.label.length)))
+  const leave = () => {
+    pointer.value = null
   }
   return (
-    <div class="large">
+    <div class="chart" ref={box} role="group" aria-label="Chart">
       <p>
-        {text}
-        {intervals[0][0] > start + hour / 60 && <span class="dim"> Recording began at {clock(intervals[0][0])}.</span>}
+        <b>{when}</b>
+        {at === null && length < period.value && <span class="dim"> There are no earlier values.</span>}
       </p>
-      <div class="chart">
-        <Chart tag={tag} intervals={intervals} scale={scale} size={step} mark={held} />
-        {marksOf(tag, scale).map(value => (
-          <span key={value} class="value-mark" style={{ top: `${height(scale, value)}%` }}>
-            {formatValue(tag, value)}
+      <div class="lanes" style={{ marginLeft: `${widest + 1}ch` }}>
+        {lanes.map(({ key, curves, scale, marks }) => (
+          <div key={key} class={curves[0].tag.type === 'bool' ? 'lane flat' : 'lane'}>
+            <ul class="legend">
+              {curves.map((curve, index) => (
+                <li key={curve.tag.name}>
+                  <svg viewBox="0 0 30 10" aria-hidden="true">
+                    <path class={`last line${index}`} d="M0 5H30" />
+                  </svg>
+                  <span>
+                    <b>{curve.tag.name}</b> {textOf(curve)}
+                  </span>
+                  <button
+                    type="button"
+                    class="plain"
+                    aria-label={`Remove ${curve.tag.name} from the chart`}
+                    onClick={() => toggle(curve.tag.name)}
+                  >
+                    ×
+                  </button>
+                </li>
+              ))}
+            </ul>
+            <div class="plot">
+              <Plot
+                curves={curves}
+                axis={axis}
+                scale={scale}
+                held={held}
+                grid={[
+                  ...marks.map(({ value }) => `M0 ${yOf(scale, value)}H100`),
+                  ...times.map(({ time }) => `M${xOf(axis, time)} 0V100`),
+                ].join('')}
+              />
+              {marks.map(({ value, label }) => (
+                <span key={value} class="value-mark" style={{ top: `${yOf(scale, value)}%` }}>
+                  {label}
+                </span>
+              ))}
+              {curves.flatMap(({ tag }) =>
+                limitsOf(tag)
+                  .filter(({ value }) => marks.length && value > scale.low && value < scale.high)
+                  .map(({ name, value }) => (
+                    <span class="limit-mark" style={{ top: `${yOf(scale, value)}%` }}>
+                      {curves.length > 1 && `${tag.name} `}
+                      {name} {formatValue(tag, value)}
+                    </span>
+                  )),
+              )}
+              {at !== null && <i style={{ left: `${xOf(axis, at)}%` }} />}
+            </div>
+          </div>
+        ))}
+        {times.map(({ time, label }) => (
+          <span key={time} class="time-mark" style={{ left: `${xOf(axis, time)}%` }}>
+            {label}
           </span>
         ))}
-        {limits.map(
-          ([limit, name]) =>
-            limit !== undefined && (
-              <span key={name} class="limit-mark" style={{ top: `${height(scale, limit)}%` }}>
-                {name} {formatValue(tag, limit)}
-              </span>
-            ),
-        )}
-        {times.map(time => (
-          <span key={time} class="time-mark" style={{ left: place(time) }}>
-            {clock(time).slice(-8, -3)}
-          </span>
-        ))}
-        {at !== null && <i style={{ left: place(at + step / 2) }} />}
         <input
           type="range"
-          aria-label={`Time in the trend of ${tag.name}`}
-          aria-valuetext={text}
-          min={start}
-          max={stop - step}
-          step={step}
-          value={at ?? stop - step}
+          aria-label="Time in the chart"
+          aria-valuetext={[when, ...curves.map(curve => `${curve.tag.name} ${textOf(curve)}`)].join('; ')}
+          min={0}
+          max={steps}
+          value={Math.round((pointer.value ?? 1) * steps)}
           onInput={event => {
-            chosen.value = Number(event.currentTarget.value)
+            pointer.value = Number(event.currentTarget.value) / steps
           }}
-          onPointerMove={point}
-          onPointerLeave={() => {
-            chosen.value = null
+          onPointerMove={event => {
+            const { left, width } = event.currentTarget.getBoundingClientRect()
+            pointer.value = Math.min(1, Math.max(0, (event.clientX - left) / width))
           }}
-          onBlur={() => {
-            chosen.value = null
+          onPointerLeave={event => {
+            // A finger leaves at the end of each tap.
+            if (event.pointerType !== 'touch') leave()
           }}
+          onBlur={leave}
         />
       </div>
     </div>

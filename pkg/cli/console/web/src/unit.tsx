@@ -3,10 +3,10 @@ import { useEffect, useRef } from 'preact/hooks'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
 import { List, narrow } from './list'
 import type { Alarm, DeviceChain, AllowedCommand, Obstacle, TagValue, UnitHead } from './model'
-import { Act, Mark, Priority, Sentence, Value } from './parts'
+import { Act, Cause, Mark, Priority, Sentence, Value } from './parts'
 import { openIfStillHere, route, to } from './route'
 import { clock, since } from './text'
-import { LargeTrend, SmallTrend, useTrend } from './trend'
+import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
 import { read } from './trends'
 
 export function Unit() {
@@ -53,7 +53,7 @@ export function Unit() {
         </section>
       )}
       <div class="columns">
-        <Tags unit={unit} />
+        <Tags key={unit.name} unit={unit} />
         <div>
           <Devices devices={unit.devices ?? []} site={site} />
           <section class="panel">
@@ -228,8 +228,17 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
 
 function Tags({ unit }: { unit: UnitHead }) {
   const search = useSignal('')
-  // open has the tags with a large trend.
-  const open = useSignal<string[]>([])
+  // The chart has the key values until the user chooses.
+  const chosen = useSignal<string[] | null>(null)
+  const known = new Set(order.value)
+  const charted = (chosen.value ?? unit.keyValues ?? []).filter(key => known.has(key) && row<TagValue>(key)!.peek().type !== 'string')
+  const trends = {
+    held: unit.state === 'Held' ? unit.since : undefined,
+    old: !unit.tagsCurrent || outage.value !== null,
+    toggle: (tag: string) => {
+      chosen.value = charted.includes(tag) ? charted.filter(key => key !== tag) : [...charted, tag].slice(-mostCurves)
+    },
+  }
   const text = search.value.toLowerCase()
   const keys = text ? order.value.filter(key => key.toLowerCase().includes(text)) : order.value
   const held = order.value.filter(key => row<TagValue>(key)?.value.before !== undefined)
@@ -244,10 +253,9 @@ function Tags({ unit }: { unit: UnitHead }) {
     })
   return (
     <section class="panel">
-      <div class="line">
-        <h2>
-          Tags <span class="dim">and their last hour</span>
-        </h2>
+      <div class="line wraps">
+        <h2>Tags</h2>
+        {order.value.length > 0 && <Periods />}
         <span class="space" />
         {writes && held.length > 0 && (
           <Act run={restore}>Restore {held.length === 1 ? 'the value' : `${held.length} values`} from before the hold</Act>
@@ -271,58 +279,48 @@ function Tags({ unit }: { unit: UnitHead }) {
       )}
       {unit.tagsProblem && <p class="warning">{unit.tagsProblem}</p>}
       {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the runtime of the Unit.'}</p>}
-      <List keys={keys} size={key => (narrow.value ? 92 : 42) + (open.value.includes(key) ? 240 : 0)} sight={read} label="Tags">
-        {key => <TagRow name={key} unit={unit} writes={writes} open={open} />}
+      {charted.length > 0 && <Chart names={charted} {...trends} />}
+      <List keys={keys} size={() => (narrow.value ? 80 : 42)} sight={read} label="Tags">
+        {key => <TagRow name={key} unit={unit} writes={writes} charted={charted.includes(key)} trends={trends} />}
       </List>
     </section>
   )
 }
 
-function TagRow({ name, unit, writes, open }: { name: string; unit: UnitHead; writes: boolean; open: Signal<string[]> }) {
+type RowProps = { name: string; unit: UnitHead; writes: boolean; charted: boolean; trends: TrendProps }
+
+function TagRow({ name, unit, writes, charted, trends }: RowProps) {
   const tag = row<TagValue>(name)?.value
-  const trend = useTrend(name)
   const edits = useSignal(false)
   if (!tag) return null
   const close = () => {
     edits.value = false
   }
-  const opened = open.value.includes(name)
-  const toggle = () => {
-    open.value = opened ? open.value.filter(key => key !== name) : [...open.value, name]
-  }
-  const held = unit.state === 'Held' ? unit.since : undefined
-  const note = tag.quality
-    ? `${tag.quality}: ${tag.message || tag.status || ''}`
-    : tag.before !== undefined
-      ? `hold value, was ${tag.before}`
-      : tag.outside
+  const note = tag.before !== undefined ? `hold value, was ${tag.before}` : tag.outside
   return (
-    <>
-      <div class="tag">
-        <span class="name">{name}</span>
-        <SmallTrend tag={tag} trend={trend} held={held} open={opened} toggle={toggle} />
-        {edits.value && writes ? (
-          <Setpoint tag={tag} unit={unit.name} close={close} />
-        ) : (
-          <>
-            <Value tag={tag} old={!unit.tagsCurrent} />
-            <span class="dim">{note}</span>
-            {writes && tag.writable && (
-              <button
-                type="button"
-                aria-label={`Write ${name}`}
-                onClick={() => {
-                  edits.value = true
-                }}
-              >
-                Write
-              </button>
-            )}
-          </>
-        )}
-      </div>
-      {opened && <LargeTrend tag={tag} trend={trend} held={held} />}
-    </>
+    <div class="tag">
+      <span class="name">{name}</span>
+      {tag.type === 'string' ? <span /> : <SmallTrend tag={tag} chosen={charted} {...trends} />}
+      {edits.value && writes ? (
+        <Setpoint tag={tag} unit={unit.name} close={close} />
+      ) : (
+        <>
+          <Value tag={tag} old={!unit.tagsCurrent} />
+          <div class="remark dim">{tag.problem ? <Cause what={tag.problem} details={[tag.status, tag.message]} /> : note}</div>
+          {writes && tag.writable && (
+            <button
+              type="button"
+              aria-label={`Write ${name}`}
+              onClick={() => {
+                edits.value = true
+              }}
+            >
+              Write
+            </button>
+          )}
+        </>
+      )}
+    </div>
   )
 }
 

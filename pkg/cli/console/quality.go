@@ -1,0 +1,60 @@
+package console
+
+import (
+	"strings"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/devices"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// shortSentence is the greatest length of a message that the page shows as the problem of a value.
+const shortSentence = 60
+
+// qualityProblem returns a short sentence about a value that is not Good. The page shows the status and the message on demand.
+func qualityProblem(quality physical.TagQuality, status, message string) string {
+	// The message about a lost device begins with the reason of the driver.
+	reason, _, _ := strings.Cut(message, ": ")
+	if what := devices.ExplainReason(reason); what != "" {
+		return "The device " + what + "."
+	}
+	if strings.HasPrefix(message, "the ") && len(message) <= shortSentence && !strings.Contains(message, ":") {
+		return sentence(message)
+	}
+	switch status {
+	case driver.StatusBadNoCommunication.String():
+		return "The device sends no current value."
+	case driver.StatusBadWaitingForInitialData.String():
+		return "The value is not read yet."
+	case driver.StatusBadNotReadable.String():
+		return "The value cannot be read."
+	case driver.StatusUncertainLastUsableValue.String():
+		return "The value is old."
+	case driver.StatusBadConfigurationError.String():
+		return "The device refuses the address, or a setting is wrong."
+	case driver.StatusBadDeviceFailure.String():
+		return "The device reports a failure."
+	case driver.StatusBadSensorFailure.String():
+		return "The sensor has failed."
+	case driver.StatusBadNoData.String():
+		return "The device has no value."
+	}
+	if quality == physical.QualityUncertain {
+		return "The device reports an uncertain value."
+	}
+	return "The device has no usable value."
+}
+
+// explainChannels sets the problem of each channel that is refused or not Good to a short sentence.
+func explainChannels(channels []physical.ModuleChannel) {
+	for i := range channels {
+		channel := &channels[i]
+		switch {
+		case channel.Problem != "":
+			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Answered: true})
+			channel.Problem = qualityProblem(physical.QualityBad, status.String(), channel.Message)
+		case channel.Quality != "" && channel.Quality != physical.QualityGood:
+			channel.Problem = qualityProblem(channel.Quality, channel.Status, channel.Message)
+		}
+	}
+}

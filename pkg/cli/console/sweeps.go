@@ -1,0 +1,119 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+)
+
+// Sweep is the last search of a TalosCluster for machines.
+type Sweep struct {
+	Cluster string `json:"cluster"`
+	What    string `json:"what,omitempty"`
+	// Ended is 0 during a sweep.
+	Ended int64 `json:"ended,omitempty"`
+	// Problem is the reason why the server does not sweep, or cannot register what it finds.
+	Problem string `json:"problem,omitempty"`
+}
+
+// sweepsOf returns the sweeps of the clusters that declare addresses.
+func sweepsOf(s *snapshot) []Sweep {
+	var sweeps []Sweep
+	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
+		status := &s.talosClusters[name].Status
+		sweep := Sweep{Cluster: name}
+		ready := meta.FindStatusCondition(status.Conditions, talos.ConditionDiscoveryReady)
+		if ready != nil && ready.Status == metav1.ConditionFalse && ready.Reason != talos.ReasonNoRanges {
+			sweep.Problem = "The sweep does not work: " + cmp.Or(ready.Message, ready.Reason) + "."
+		}
+		if found := status.Discovery; found != nil && found.CompletedAt != nil {
+			sweep.What = fmt.Sprintf("%d of %d addresses answered in maintenance mode.", found.Answered, found.Candidates)
+			sweep.Ended = milliseconds(found.CompletedAt)
+		} else if found != nil && found.StartedAt != nil {
+			sweep.What = fmt.Sprintf("A sweep has asked %d of %d addresses.", found.Asked, found.Candidates)
+		}
+		if sweep.What != "" || sweep.Problem != "" {
+			sweeps = append(sweeps, sweep)
+		}
+	}
+	return sweeps
+}
+
+// withFindings adds what the sweeps of a cluster have found. A finding about a registered machine is in the row of that machine.
+func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) []MachineRow {
+	found := cluster.Status.Discovery
+	if found == nil {
+		return rows
+	}
+	rowOf := func(address string, identity talos.MachineIdentity, seenAt *metav1.Time) MachineRow {
+		// One address can have several findings, also of several clusters.
+		name := address
+		for i := 2; slices.ContainsFunc(rows, func(row MachineRow) bool { return row.Name == name }); i++ {
+			name = fmt.Sprintf("%s-%d", address, i)
+		}
+		return MachineRow{
+			Name:    name,
+			Title:   cmp.Or(identity.Serial, "no serial number"),
+			Serial:  identity.Serial,
+			Address: address,
+			Cluster: cluster.Name,
+			Since:   milliseconds(seenAt),
+		}
+	}
+	for _, weak := range found.Weak {
+		row := rowOf(weak.Address, weak.Identity, weak.SeenAt)
+		row.Hardware = weak.Manufacturer
+		row.Finding = weakIdentity(weak.Missing)
+		row.Problem = sentence(weak.Hint)
+		rows = append(rows, row)
+	}
+	for _, collision := range found.Collisions {
+		registered := slices.IndexFunc(rows, func(row MachineRow) bool { return row.Name == collision.Identity.UUID })
+		if collision.Reason == talos.FindingSharesHardware && registered >= 0 {
+			rows[registered].Finding = collidingIdentity(s, collision)
+			continue
+		}
+		row := rowOf(collision.Address, collision.Identity, collision.SeenAt)
+		row.Finding = collidingIdentity(s, collision)
+		row.Problem = sentence(collision.Message)
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+func weakIdentity(missing []string) string {
+	words := map[string]string{"uuid": "UUID", "serial": "serial number", "macAddresses": "MAC address"}
+	text := ""
+	for i, part := range missing {
+		if i > 0 {
+			text += " or "
+		}
+		text += cmp.Or(words[part], part)
+	}
+	return "It has no usable " + cmp.Or(text, "identity") + "."
+}
+
+func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {
+	other := "another machine"
+	if machine := s.machines[collision.MachineName]; machine != nil {
+		other = machines.Summarize(machine).Name
+		if machine.Spec.Endpoint != "" {
+			other += " at " + machine.Spec.Endpoint
+		}
+	}
+	switch collision.Reason {
+	case talos.FindingSharesHardware:
+		return "It has the serial number or a MAC address of " + other + "."
+	case talos.FindingIdentityClaimed:
+		return "It has the UUID of a machine in another site."
+	default:
+		return "It has the UUID of " + other + "."
+	}
+}

@@ -1,0 +1,81 @@
+package console
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+func swept(name string, found *talos.DiscoveryStatus, conditions ...metav1.Condition) *talos.TalosCluster {
+	return &talos.TalosCluster{ObjectMeta: named(name), Status: talos.TalosClusterStatus{Discovery: found, Conditions: conditions}}
+}
+
+// Req: U-03
+func TestEachFindingOfSweepHasRow(t *testing.T) {
+	machine := plugintest.PendingMachine()
+	machine.Spec.Endpoint = "192.0.2.1"
+	weak := []talos.WeakCandidate{{Address: "192.0.2.7", Missing: []string{"uuid", "serial"}}}
+	collisions := []talos.IdentityCollision{
+		{Address: "192.0.2.7", Reason: talos.FindingIdentityCollision, MachineName: machine.Name, Identity: machine.Spec.Identity},
+		{Address: "192.0.2.8", Reason: talos.FindingIdentityClaimed},
+		{Address: "192.0.2.1", Reason: talos.FindingSharesHardware, Identity: talos.MachineIdentity{UUID: machine.Name}},
+		{Address: "192.0.2.9", Reason: talos.FindingSharesHardware, Identity: talos.MachineIdentity{UUID: "deleted"}},
+	}
+	s := plantOf(machine,
+		swept("a", &talos.DiscoveryStatus{Weak: weak, Collisions: collisions}),
+		swept("b", &talos.DiscoveryStatus{Weak: weak}))
+	assert.Equal(t, []string{
+		machine.Name + " It has the serial number or a MAC address of another machine.",
+		"192.0.2.7 It has no usable UUID or serial number.",
+		"192.0.2.7-2 It has the UUID of 7MK1J33 at 192.0.2.1.",
+		"192.0.2.8 It has the UUID of a machine in another site.",
+		"192.0.2.9 It has the serial number or a MAC address of another machine.",
+		"192.0.2.7-3 It has no usable UUID or serial number.",
+	}, names(machineRows(s), func(row MachineRow) string { return row.Name + " " + row.Finding }))
+}
+
+// Req: U-03
+func TestSweepsShowProgressResultAndProblem(t *testing.T) {
+	notReady := func(reason, message string) metav1.Condition {
+		return metav1.Condition{Type: talos.ConditionDiscoveryReady, Status: metav1.ConditionFalse, Reason: reason, Message: message}
+	}
+	at := plugintest.Ago(time.Minute)
+	s := plantOf(
+		swept("done", &talos.DiscoveryStatus{StartedAt: at, CompletedAt: at, Candidates: 254, Answered: 6}),
+		swept("empty", nil, notReady(talos.ReasonNoRanges, "")),
+		swept("paused", nil, notReady(talos.ReasonPaused, "spec.paused stops discovery")),
+		swept("running", &talos.DiscoveryStatus{StartedAt: at, Candidates: 254, Asked: 30}))
+	assert.Equal(t, []Sweep{
+		{Cluster: "done", What: "6 of 254 addresses answered in maintenance mode.", Ended: at.UnixMilli()},
+		{Cluster: "paused", Problem: "The sweep does not work: spec.paused stops discovery."},
+		{Cluster: "running", What: "A sweep has asked 30 of 254 addresses."},
+	}, sweepsOf(s))
+}
+
+// Req: U-02
+func TestDeadMachineIsOneAlarm(t *testing.T) {
+	machine := &talos.TalosMachine{ObjectMeta: named("edge-1")}
+	machine.Status.Phase = talos.MachineRunning
+	machine.Status.NodeName = "node-1"
+	machine.Status.Conditions = []metav1.Condition{{Type: talos.ConditionReady, Status: metav1.ConditionTrue}}
+	assert.Empty(t, alarmsOf(plantOf(machine), now).list)
+
+	machine.Status.Conditions[0].Status = metav1.ConditionUnknown
+	machine.Status.Conditions[0].Reason = talos.ReasonUnreachable
+	controller := &physical.Controller{ObjectMeta: named("cabinet")}
+	controller.Status.Phase = physical.ControllerNotReady
+	controller.Status.NodeName = "node-1"
+	require.Len(t, alarmsOf(plantOf(controller), now).list, 1)
+
+	s := plantOf(machine, controller)
+	have := names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject + " " + alarm.What })
+	assert.Equal(t, []string{"edge-1 does not answer."}, have)
+	assert.True(t, machineRows(s)[0].Dead)
+}

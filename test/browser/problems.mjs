@@ -1,0 +1,41 @@
+// Problems are whole sentences at each width, also with long names, and the page shows all findings of a sweep.
+import { accessible, complete, picture, run } from './page.mjs'
+
+await run(async page => {
+  const go = path =>
+    page.evaluate(path => {
+      location.hash = `#/site-a/${path}`
+    }, path)
+  const check = async name => {
+    await complete(page, name)
+    await accessible(page, name)
+    await picture(page, `problems-${name}`)
+    await page.setViewportSize({ width: 390, height: 800 })
+    await complete(page, name, [390])
+    await picture(page, `problems-${name}-390`, { fullPage: true })
+    await page.setViewportSize({ width: 1280, height: 800 })
+  }
+
+  await page.locator('.notices li', { hasText: 'edge-1 does not answer.' }).waitFor()
+  await page.getByText('conductivity-of-the-return-flow').waitFor()
+  await check('plant')
+
+  await go('unit/clean-in-place-of-the-second-filling-line')
+  await page.getByText('The device refuses the connection.').click()
+  await page.getByText('connect: connection refused').waitFor()
+  await page.getByText('The device gets no password').click()
+  await check('unit')
+
+  await go('devices/doser')
+  await page.locator('.device', { hasText: 'It gets no password' }).waitFor()
+  await check('devices')
+
+  await go('machines')
+  await page.getByText('5 of 254 addresses answered').waitFor()
+  await page.locator('tr', { hasText: '192.0.2.7' }).getByText('It has no usable serial number.').waitFor()
+  await page.locator('tr', { hasText: '192.0.2.8' }).getByText('It has the UUID of ADV2345001 at 192.0.2.1.').waitFor()
+  await page.locator('tr', { hasText: 'edge-1' }).getByText('Does not answer').waitFor()
+  await page.getByRole('link', { name: 'ADV9000001' }).click()
+  await page.getByText('The serial number differs.').waitFor()
+  await check('machines')
+})

@@ -103,7 +103,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Address:  machine.Spec.Endpoint,
 		Hardware: machines.Product(machine),
 		Cluster:  machine.Spec.ClusterRef.Name,
-		Since:    milliseconds(cmp.Or(summary.Since, &machine.CreationTimestamp)),
+		Since:    milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
 		Phase:    string(machine.Status.Phase),
 		Role:     string(machine.Spec.Role),
 		Node:     machine.Status.NodeName,

@@ -76,6 +76,6 @@ func TestDeadMachineIsOneAlarm(t *testing.T) {
 
 	s := plantOf(machine, controller)
 	have := names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject + " " + alarm.What })
-	assert.Equal(t, []string{"edge-1 does not answer."}, have)
+	assert.Equal(t, []string{"node-1 does not answer."}, have)
 	assert.True(t, machineRows(s)[0].Dead)
 }

@@ -152,7 +152,7 @@ func (s *site) serve(t testing.TB) string {
 			}, nil
 		},
 	})
-	command.SetArgs(nil)
+	command.SetArgs([]string{})
 	ended := make(chan error, 1)
 	go func() { ended <- command.Execute() }()
 	t.Cleanup(func() {

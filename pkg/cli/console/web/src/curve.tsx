@@ -5,13 +5,16 @@ import type { Axis, Piece } from './trends'
 export type Curve = { tag: TagValue; pieces: Piece[] }
 export type Scale = { low: number; high: number }
 
+// A tag that gets its type from the device has no declared one.
+export const isBool = ({ type, value }: TagValue) => type === 'bool' || value === 'true' || value === 'false'
+
 const percent = (part: number) => Math.round(part * 10_000) / 100
 export const xOf = ({ start, end }: Axis, time: number) => percent((time - start) / (end - start))
 export const yOf = ({ low, high }: Scale, value: number) => percent((high - value) / (high - low))
 
 // scaleOf returns a scale that fits the values, and the limits of alarms that are near them.
 export function scaleOf(curves: Curve[]): Scale {
-  if (curves[0].tag.type === 'bool') return { low: -0.25, high: 1.25 }
+  if (isBool(curves[0].tag)) return { low: -0.25, high: 1.25 }
   const values = curves.flatMap(({ pieces }) => pieces.flatMap(({ min, max }) => [min, max]))
   if (!values.length) return { low: 0, high: 1 }
   const low = Math.min(...values)
@@ -48,7 +51,7 @@ export function merge(pieces: Piece[], size: number) {
 
 // pathsOf returns the line of the last values, and the band between the lowest and the highest. States and setpoints change in steps.
 function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
-  const steps = tag.type === 'bool' || tag.texts || tag.writable
+  const steps = isBool(tag) || tag.texts || tag.writable
   let line = ''
   let band = ''
   let back = ''
@@ -88,7 +91,7 @@ export function Plot({ curves, axis, scale, grid, held }: { curves: Curve[]; axi
 // formatValue returns the text that the tag has for a value, or the number with at least four digits.
 export function formatValue(tag: TagValue, value: number) {
   const digits = Math.max(0, 3 - Math.floor(Math.log10(Math.abs(value) || 1)))
-  return tag.texts?.[value] ?? (tag.type === 'bool' ? String(value === 1) : String(Number(value.toFixed(Math.min(20, digits)))))
+  return tag.texts?.[value] ?? (isBool(tag) ? String(value === 1) : String(Number(value.toFixed(Math.min(20, digits)))))
 }
 
 // spanOf returns the lowest and the highest value of some pieces.

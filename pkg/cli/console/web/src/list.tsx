@@ -39,21 +39,22 @@ export function List({ keys, size, sight, label, children }: Props) {
   input.value = { keys, size }
   // grown has the heights of the rows that need more than their size.
   const grown = useMemo(() => signal(new Map<string, number>()), [])
-  const observer = useMemo(() => {
-    const measure = () => {
-      const heights = new Map(grown.value)
-      let changed = false
-      for (const item of box.current?.querySelectorAll<HTMLElement>(':scope > li') ?? []) {
-        const key = item.dataset.key!
-        if (item.offsetHeight > input.value.size(key)) heights.set(key, item.offsetHeight)
-        else heights.delete(key)
-        changed ||= heights.get(key) !== grown.value.get(key)
-      }
-      if (changed) grown.value = heights
+  const measure = () => {
+    const items = [...(box.current?.children ?? [])] as HTMLElement[]
+    // A button must not move away under the pointer, so the rows above it wait.
+    const pointed = items.findIndex(item => item.querySelector(':is(button, .button):hover'))
+    const heights = new Map(grown.value)
+    let changed = false
+    for (const item of items.slice(Math.max(0, pointed))) {
+      const key = item.dataset.key!
+      if (item.offsetHeight > input.value.size(key)) heights.set(key, item.offsetHeight)
+      else heights.delete(key)
+      changed ||= heights.get(key) !== grown.value.get(key)
     }
-    // An observer must not add rows while it reports.
-    return new ResizeObserver(() => requestAnimationFrame(measure))
-  }, [])
+    if (changed) grown.value = heights
+  }
+  // An observer must not add rows while it reports.
+  const measureSoon = () => requestAnimationFrame(measure)
   const layout = useMemo(
     () =>
       computed(() => {
@@ -88,12 +89,13 @@ export function List({ keys, size, sight, label, children }: Props) {
     report.current = window.setTimeout(() => sight?.(seen ? seen.split('\n') : []), 150)
   }, [seen])
   useEffect(() => {
+    const observer = new ResizeObserver(measureSoon)
     for (const item of box.current!.children) observer.observe(item)
     return () => observer.disconnect()
   }, [seen])
 
   return (
-    <ul class="list" ref={box} aria-label={label} style={{ height: `${end}px` }}>
+    <ul class="list" ref={box} aria-label={label} onPointerOut={measureSoon} style={{ height: `${end}px` }}>
       {drawn.map(key => {
         const index = place.get(key)!
         return (

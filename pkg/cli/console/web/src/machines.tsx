@@ -93,11 +93,11 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
       <h2>{machine.title}</h2>
       <dl class="facts">
         <dt>Serial number</dt>
-        <dd>{machine.serial}</dd>
+        <dd>{machine.serial || 'unknown'}</dd>
         <dt>Address</dt>
         <dd>{machine.address}</dd>
         <dt>Hardware</dt>
-        <dd>{machine.hardware}</dd>
+        <dd>{machine.hardware || 'unknown'}</dd>
         {machine.node && (
           <>
             <dt>Node</dt>
@@ -115,7 +115,6 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
         <Progress phase={machine.phase} node={machine.node} />
       )}
       {machine.finding && <p class="strong">{machine.finding}</p>}
-      {!machine.phase && <h3>Make it ready for approval</h3>}
       {machine.problem && <p class="long">{machine.problem}</p>}
       {machine.waitsFor === 'reboot' && machine.mayAct && (
         <>

@@ -48,7 +48,7 @@ const Notices = ({ of }: { of: Alarm[] }) =>
 // size returns the height of a row: a Unit with an alarm has more text.
 function size(key: string) {
   const unit = row<UnitRow>(key)?.value
-  if (narrow.value) return unit?.priority ? 254 : unit?.what ? 182 : 132
+  if (narrow.value) return unit?.priority ? 196 : unit?.what ? 160 : 132
   return !unit?.priority ? 64 : unit.priority < 3 ? 124 : 92
 }
 

@@ -1,7 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { row } from './connection'
-import { type Curve, formatValue, limitsOf, merge, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
+import { type Curve, formatValue, isBool, limitsOf, merge, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
 import { narrow } from './list'
 import type { TagValue } from './model'
 import { clock } from './text'
@@ -72,7 +72,7 @@ function valueMarks(tag: TagValue, { low, high }: Scale, most: number) {
   const rough = (high - low) / most
   const power = 10 ** Math.floor(Math.log10(rough))
   const distance = [1, 2, 2.5, 5, 10].map(factor => factor * power).find(distance => distance >= rough) ?? rough
-  const states = tag.type === 'bool' || tag.texts
+  const states = isBool(tag) || tag.texts
   return multiples(states ? Math.ceil(distance) : distance, low, high).map(value => {
     const text = states ? formatValue(tag, value) : ''
     return { value, label: text && text.length <= 10 ? text : String(value) }
@@ -97,8 +97,8 @@ function readingOf({ tag, pieces }: Curve, time: number) {
 function lanesOf(curves: Curve[]) {
   const lanes = new Map<string, Curve[]>()
   for (const curve of curves) {
-    const { unit, name, type, texts } = curve.tag
-    const key = unit && type !== 'bool' && !texts ? `unit ${unit}` : `tag ${name}`
+    const { unit, name, texts } = curve.tag
+    const key = unit && !isBool(curve.tag) && !texts ? `unit ${unit}` : `tag ${name}`
     lanes.set(key, [...(lanes.get(key) ?? []), curve])
   }
   return [...lanes].map(([key, curves]) => {
@@ -136,11 +136,11 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
     <div class="chart" ref={box} role="group" aria-label="Chart">
       <p>
         <b>{when}</b>
-        {at === null && length < period.value && <span class="dim"> There are no earlier values.</span>}
+        {at === null && lengthOf(length) !== lengthOf(period.value) && <span class="dim"> There are no earlier values.</span>}
       </p>
       <div class="lanes" style={{ marginLeft: `${widest + 1}ch` }}>
         {lanes.map(({ key, curves, scale, marks }) => (
-          <div key={key} class={curves[0].tag.type === 'bool' ? 'lane flat' : 'lane'}>
+          <div key={key} class={isBool(curves[0].tag) ? 'lane flat' : 'lane'}>
             <ul class="legend">
               {curves.map((curve, index) => (
                 <li key={curve.tag.name}>
@@ -182,7 +182,7 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
                   .filter(({ value }) => marks.length && value > scale.low && value < scale.high)
                   .map(({ name, value }) => (
                     <span class="limit-mark" style={{ top: `${yOf(scale, value)}%` }}>
-                      {curves.length > 1 && `${tag.name} `}
+                      {curves.length > 1 && `${tag.name.split('/').at(-1)} `}
                       {name} {formatValue(tag, value)}
                     </span>
                   )),

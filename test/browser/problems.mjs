@@ -30,6 +30,16 @@ await run(async page => {
   await page.locator('.device', { hasText: 'It gets no password' }).waitFor()
   await check('devices')
 
+  // On a telephone, the channels are far below the screen. They appear when the screen gets wide.
+  await page.setViewportSize({ width: 390, height: 400 })
+  await go('devices/mixer')
+  await page.getByText('1 channel').waitFor()
+  await page.evaluate(() => scrollTo(0, 0))
+  await page.locator('.channel').waitFor({ state: 'detached' })
+  await page.setViewportSize({ width: 1280, height: 400 })
+  await page.locator('.channel').waitFor()
+  await page.setViewportSize({ width: 1280, height: 800 })
+
   await go('machines')
   await page.getByText('5 of 254 addresses answered').waitFor()
   await page.locator('tr', { hasText: '192.0.2.7' }).getByText('It has no usable serial number.').waitFor()

@@ -39,7 +39,12 @@ export function List({ keys, size, sight, label, children }: Props) {
   input.value = { keys, size }
   // grown has the heights of the rows that need more than their size.
   const grown = useMemo(() => signal(new Map<string, number>()), [])
+  const locate = () => {
+    if (box.current) offset.value = box.current.getBoundingClientRect().top + scrollY
+  }
   const measure = () => {
+    // Another width can move the whole list.
+    locate()
     const items = [...(box.current?.children ?? [])] as HTMLElement[]
     // A button must not move away under the pointer, so the rows above it wait.
     const pointed = items.findIndex(item => item.querySelector(':is(button, .button):hover'))
@@ -64,9 +69,7 @@ export function List({ keys, size, sight, label, children }: Props) {
       }),
     [],
   )
-  useLayoutEffect(() => {
-    if (box.current) offset.value = box.current.getBoundingClientRect().top + scrollY
-  })
+  useLayoutEffect(locate)
   const { ends, end } = layout.value
   const from = top.value - offset.value,
     margin = 400
@@ -90,7 +93,7 @@ export function List({ keys, size, sight, label, children }: Props) {
   }, [seen])
   useEffect(() => {
     const observer = new ResizeObserver(measureSoon)
-    for (const item of box.current!.children) observer.observe(item)
+    for (const item of [box.current!, ...box.current!.children]) observer.observe(item)
     return () => observer.disconnect()
   }, [seen])
 

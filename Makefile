@@ -53,6 +53,11 @@ format: ## Format Go, TypeScript and CSS.
 reference: ## Generate the pages of docs/reference that come from the code.
 	@$(DEV) go run ./hack/reference
 
+picture: build-test ## Take docs/console.png from the simulated plant. Needs Chromium and Node.js.
+	@$(DEV) cd test && FIELDPLANE_SCREENSHOTS=$(LOCAL)/pictures go test -tags extended -count=1 \
+		-run TestPrintedLinkShowsTheLivingPlant ./cmd/fieldplane-local
+	@cp $(LOCAL)/pictures/overfill.png docs/console.png
+
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.

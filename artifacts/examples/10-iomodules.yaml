@@ -1,4 +1,4 @@
-# The devices of a site: four Modbus devices, an OPC UA server, an EtherNet/IP controller and a simulation. The shared probe of the
+# The devices of a site: five Modbus devices, an OPC UA server, an EtherNet/IP controller and a simulation. The shared probe of the
 # namespace checks all devices on the network. The pump and the valve are two units behind one gateway, and share one connection to it.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
@@ -38,6 +38,8 @@ spec:
   - name: level
     address: input:0
     dataType: uint16
+    scaling:
+      factor: 0.1
     unit: l
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -63,6 +65,17 @@ spec:
     endpoint: tcp://127.0.51.3:5020
     unitID: 2
     maxConnections: 1
+---
+# The drive of a fan.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: IOModule
+metadata:
+  name: fan
+  namespace: site-a
+spec:
+  protocol: modbus
+  modbus:
+    endpoint: tcp://127.0.51.6:5020
 ---
 # The press is an OPC UA server. The probe trusts only the certificate with this thumbprint. To see and trust the certificate of a new
 # server: kubectl fieldplane trust press -n site-a. The server lists its channels: kubectl fieldplane channels press -n site-a
@@ -112,10 +125,10 @@ spec:
   simulation:
     seed: 1
   channels:
-  - name: speed
-    address: speed
-    dataType: float32
-    unit: m/s
+  - name: load
+    address: load
+    dataType: uint16
+    unit: kg
   - name: running
     address: running
     dataType: bool

@@ -3,10 +3,7 @@ import assert from 'node:assert/strict'
 import { accessible, picture, run, step } from './page.mjs'
 
 await run(async page => {
-  // docs/console.png is this one.
   await page.locator('.unit .value').first().waitFor()
-  await page.waitForTimeout(1000)
-  await picture(page, 'readme', { clip: { x: 0, y: 0, width: 1280, height: 600 } })
   const pages = {
     plant: 'plant',
     unit: 'unit/mixing',

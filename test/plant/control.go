@@ -17,11 +17,14 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
+// requestLimit limits a request to the control API.
+const requestLimit = 30 * time.Second
+
 type command struct {
 	Name string `json:"name"`
 	// Mode is the fault to inject.
 	Mode string `json:"mode,omitempty"`
-	// With is an additional argument: a patch, a UUID or the name of another member.
+	// With is an additional argument: an action, a patch, a UUID or the name of another member.
 	With string `json:"with,omitempty"`
 }
 
@@ -55,6 +58,12 @@ func (p *Plant) Handler() http.Handler {
 	get("/v1/configs", func() any { return p.Configurations() })
 	post("/v1/fault", func(c command) error { return p.Fault(c.Name, c.Mode) })
 	post("/v1/heal", func(c command) error { return p.Heal(c.Name) })
+	post("/v1/do", func(c command) error {
+		ctx, cancel := context.WithTimeout(context.Background(), requestLimit)
+		defer cancel()
+
+		return p.Do(ctx, c.Name, c.With)
+	})
 	post("/v1/wipe", func(c command) error { return p.Wipe(c.Name) })
 	post("/v1/power", func(c command) error { return p.PowerCycle(c.Name) })
 	post("/v1/patch", func(c command) error { return p.Patch(c.Name, c.With) })
@@ -140,7 +149,7 @@ func Connect(address string) *Remote {
 	}
 
 	return &Remote{address: address, client: &http.Client{
-		Timeout: 10 * time.Second,
+		Timeout: requestLimit,
 		Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -176,6 +185,11 @@ func (r *Remote) Fault(ctx context.Context, name, mode string) error {
 // Heal calls Plant.Heal.
 func (r *Remote) Heal(ctx context.Context, name string) error {
 	return r.do(ctx, http.MethodPost, "/v1/heal", command{Name: name}, nil)
+}
+
+// Do calls Plant.Do.
+func (r *Remote) Do(ctx context.Context, name, action string) error {
+	return r.do(ctx, http.MethodPost, "/v1/do", command{Name: name, With: action}, nil)
 }
 
 // Wipe calls Plant.Wipe.

@@ -5,6 +5,7 @@ package plant
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+	"github.com/fieldplane/fieldplane/test/plant/process"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
@@ -22,6 +24,8 @@ type Plant struct {
 	names   []string
 	nodes   map[string]*talosnode.Node
 	devices map[string]device
+	// process is nil unless this is the example plant.
+	process *process.Process
 }
 
 // Status describes a member of the plant.
@@ -104,6 +108,14 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 		}
 	}
 
+	if spec.process {
+		p.process = process.Run(process.Devices{
+			Mixer: p.Modbus("mixer").Unit(1), Tank: p.Modbus("tank").Unit(1), Fan: p.Modbus("fan").Unit(1),
+			Pump: p.Modbus("gateway").Unit(1), Valve: p.Modbus("gateway").Unit(2),
+			Packer: p.EtherNetIP("packer"), Press: p.OPCUA("press"),
+		})
+	}
+
 	return nil
 }
 
@@ -136,6 +148,10 @@ func (p *Plant) registerName(name string) error {
 
 // Close stops all members of the plant and waits for them.
 func (p *Plant) Close() {
+	if p.process != nil {
+		p.process.Close()
+	}
+
 	var wait sync.WaitGroup
 
 	for _, node := range p.nodes {
@@ -241,6 +257,18 @@ func (p *Plant) Heal(name string) error {
 	}
 
 	return p.unknown(name)
+}
+
+// Equipment returns the true state of the equipment of the example plant.
+func (p *Plant) Equipment() process.State { return p.process.State() }
+
+// Do acts at the equipment of the example plant. For example, it drains the tank.
+func (p *Plant) Do(ctx context.Context, name, action string) error {
+	if p.process == nil {
+		return errors.New("this plant has no process: only the example plant has one")
+	}
+
+	return p.process.Do(ctx, name+" "+action)
 }
 
 // Wipe returns a Talos node to maintenance mode.

@@ -19,6 +19,9 @@ type Spec struct {
 	Modbus     []ModbusSpec     `json:"modbus,omitempty"`
 	OPCUA      []OPCUASpec      `json:"opcua,omitempty"`
 	EtherNetIP []EtherNetIPSpec `json:"ethernetip,omitempty"`
+
+	// process is true for the example plant, whose values move.
+	process bool
 }
 
 // TalosSpec describes a Talos node that starts in maintenance mode.
@@ -149,8 +152,8 @@ func Load(path string) (Spec, error) {
 }
 
 // Example returns the example plant of the project. It has a future control plane and two future workers, a virtual
-// machine without a serial number, two machines with the same UUID, three Modbus devices, an OPC UA server and an
-// EtherNet/IP controller.
+// machine without a serial number, two machines with the same UUID, four Modbus devices, an OPC UA server and an
+// EtherNet/IP controller. A process moves the values of the devices.
 func Example() Spec { return ExampleAt(50) }
 
 // ExampleAt returns the example plant with Talos nodes in 127.0.<third>.0/24 and devices in the next network. Tests use
@@ -215,6 +218,7 @@ func ExampleAt(third int) Spec {
 	}
 
 	return Spec{
+		process: true,
 		Talos: []TalosSpec{
 			{Name: "control-1", Address: talos(1), Hardware: box(uuid(1), "ADV2345001", "c4:00:ad:10:50:01", "S64KNX0T100001")},
 			{Name: "worker-1", Address: talos(2), Hardware: box(uuid(2), "ADV2345002", "c4:00:ad:10:50:02", "S64KNX0T100002")},
@@ -232,6 +236,7 @@ func ExampleAt(third int) Spec {
 			{Name: "mixer", Address: device(1), Units: []ModbusUnit{line(1, "Mixer", 215, 1480, 0, 37)}},
 			{Name: "tank", Address: device(2), Units: []ModbusUnit{line(1, "Tank", 642, 88, 1, 0)}},
 			{Name: "gateway", Address: device(3), Units: []ModbusUnit{line(1, "Pump", 55, 1), line(2, "Valve", 100, 0)}},
+			{Name: "fan", Address: device(6), Units: []ModbusUnit{line(1, "Drive", 0)}},
 		},
 		OPCUA: []OPCUASpec{{
 			Name: "press", Address: fmt.Sprintf("127.0.%d.4:4840", third+1), Product: "Press", Variables: pressVariables(),
@@ -276,6 +281,11 @@ func packerTags() []EtherNetIPTag {
 		{Name: "Rejects", Type: "DINT", Size: 8},
 		{Name: "Program:Packing.Step", Type: "INT"},
 		{Name: "Program:Packing.Cartons", Type: "DINT", ReadOnly: true},
+		{Name: "Program:Packing.StateCurrent", Type: "DINT", ReadOnly: true},
+		{Name: "Program:Packing.Heartbeat", Type: "DINT", ReadOnly: true},
+		{Name: "Program:Packing.CntrlCmd", Type: "DINT"},
+		{Name: "Program:Packing.BatchSize", Type: "DINT"},
+		{Name: "Program:Packing.Watchdog", Type: "DINT"},
 	}
 	for i := range 6 {
 		tags = append(tags,

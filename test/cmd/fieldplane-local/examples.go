@@ -32,7 +32,7 @@ const (
 )
 
 // applyExamples creates the secrets bundle of the examples, applies the
-// examples, and waits until they show the state of the plant.
+// examples, waits until they show the state of the plant, and starts Units.
 func applyExamples(ctx context.Context, paths localPaths, cluster *localcluster.Cluster, server *installation.Installation) error {
 	began := time.Now()
 	if err := ensureBundle(ctx, cluster); err != nil {
@@ -49,10 +49,18 @@ func applyExamples(ctx context.Context, paths localPaths, cluster *localcluster.
 	if err != nil {
 		return err
 	}
-	if err := waitPlant(ctx, cluster, modules); err != nil {
+	client, err := versioned.NewForConfig(cluster.AdminConfig())
+	if err != nil {
+		return err
+	}
+	if err := waitPlant(ctx, client, modules); err != nil {
 		return err
 	}
 	progress("every module Online, a machine Pending, a Unit's runtime in contact", time.Since(began))
+
+	began = time.Now()
+	startUnits(ctx, client.PhysicalV1alpha1().Units(exampleNamespace))
+	progress("Units started", time.Since(began))
 	return nil
 }
 
@@ -98,13 +106,9 @@ func exampleModules(path string) ([]string, error) {
 
 // waitPlant waits until every module of the examples is Online, a machine is
 // known, and the Unit's runtime is connected.
-func waitPlant(ctx context.Context, cluster *localcluster.Cluster, modules []string) error {
-	client, err := versioned.NewForConfig(cluster.AdminConfig())
-	if err != nil {
-		return err
-	}
+func waitPlant(ctx context.Context, client versioned.Interface, modules []string) error {
 	missing := modules
-	err = wait.PollUntilContextCancel(ctx, 100*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+	err := wait.PollUntilContextCancel(ctx, 100*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		online, err := client.PhysicalV1alpha1().IOModules(exampleNamespace).List(ctx, metav1.ListOptions{
 			FieldSelector: physicalv1alpha1.IOModuleState + "=" + string(physicalv1alpha1.ModuleOnline),
 		})

@@ -12,7 +12,32 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/test/browser"
 )
+
+// make picture takes the picture of the README from this test.
+func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
+	paths := copyCheckout(t)
+	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{
+		"overfill": func() error {
+			command := exec.Command("sh", "-ec", "kubectl fieldplane start mixing -n site-a; plant do tank overfill")
+			command.Env = environment(paths)
+			return command.Run()
+		},
+	})
+}
+
+func TestUnitsRunAgainAfterDownAndUp(t *testing.T) {
+	paths := copyCheckout(t)
+	for _, name := range []string{"new cluster", "kept cluster"} {
+		t.Run(name, func(t *testing.T) {
+			startLocal(t, paths)
+			units := shell(t, paths, "kubectl get units -n site-a")
+			assert.Equal(t, 4, strings.Count(units, " Running "), units)
+		})
+	}
+}
 
 // Req: I-10
 func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,8 +30,11 @@ func followQuickstart(t *testing.T, paths localPaths) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(paths.repo, "docs", "quickstart.md"))
 	require.NoError(t, err)
-	startLocal(t, paths)
-	showing := regexp.MustCompile(`(?m)^kubectl (get|fieldplane tags) .*`)
+	console, err := http.Get(startLocal(t, paths))
+	require.NoError(t, err, "the printed link does not lead to the console")
+	console.Body.Close()
+	assert.Equal(t, http.StatusOK, console.StatusCode)
+	showing := regexp.MustCompile(`(?m)^kubectl (get|fieldplane tags|fieldplane status) .*`)
 	var commands, output string
 	for _, block := range regexp.MustCompile("(?s)\n```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		switch kind, content := block[1], block[2]; {
@@ -49,19 +53,25 @@ func followQuickstart(t *testing.T, paths localPaths) {
 	}
 }
 
-// missingLine describes the first documented line whose first two words are not in the output, or returns "".
+// missingLine describes the first documented line whose first two words are not in the output, or returns "". A number with a
+// decimal point is a measured value, and may differ.
 func missingLine(documented, output string) string {
+	measured := regexp.MustCompile(`^\d+\.\d+$`)
 	compact := strings.Join(strings.Fields(output), " ")
 	for line := range strings.Lines(documented) {
-		if words := strings.Fields(line); len(words) > 1 && !strings.Contains(compact, words[0]+" "+words[1]) {
+		words := strings.Fields(line)
+		if len(words) < 2 {
+			continue
+		}
+		if !strings.Contains(compact, words[0]+" "+measured.ReplaceAllString(words[1], "")) {
 			return fmt.Sprintf("docs/quickstart.md promises %q; the output is:\n%s", strings.TrimSpace(line), output)
 		}
 	}
 	return ""
 }
 
-// startLocal starts the same system as make run, and stops it when the test ends.
-func startLocal(t *testing.T, paths localPaths) {
+// startLocal starts the same system as make run, and stops it when the test ends. It returns the printed link of the console.
+func startLocal(t *testing.T, paths localPaths) (link string) {
 	t.Helper()
 	if server, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", installation.Port)); err == nil {
 		server.Close()
@@ -78,6 +88,10 @@ func startLocal(t *testing.T, paths localPaths) {
 	t.Cleanup(func() {
 		shell(t, paths, "fieldplane-local down")
 		<-process.Done()
+		if link != "" {
+			_, err := http.Get(link)
+			assert.Error(t, err, "the console still runs")
+		}
 		assert.Zero(t, process.ExitCode(), "fieldplane-local failed:\n%s", child.Tail(log.Name(), 30))
 	})
 	for {
@@ -86,7 +100,7 @@ func startLocal(t *testing.T, paths localPaths) {
 			t.Fatal("fieldplane-local ended")
 		case <-time.After(200 * time.Millisecond):
 			if _, err := os.Stat(paths.ready); err == nil {
-				return
+				return consoleLink.FindString(child.Tail(log.Name(), 100))
 			}
 		}
 	}

@@ -81,8 +81,14 @@ func run(ctx context.Context, paths localPaths) error {
 	if err := applyExamples(starting, paths, cluster, server); err != nil {
 		return err
 	}
-	fmt.Printf("\nReady after %s. The logs are in %s.\n%s",
-		time.Since(began).Round(100*time.Millisecond), paths.logs, suggestedCommands(paths, devices.Node("control-1").Fingerprint()))
+	console, link, err := startConsole(paths)
+	if err != nil {
+		return err
+	}
+	defer console.Stop(context.Background(), time.Second)
+
+	fmt.Printf("\nReady after %s. The logs are in %s.\n", time.Since(began).Round(100*time.Millisecond), paths.logs)
+	fmt.Print(suggestedCommands(paths, link, devices.Node("control-1").Fingerprint()))
 	if kept {
 		fmt.Print(`
 The cluster holds what it held before. The plant is new: machines that were configured are back in maintenance mode.
@@ -133,22 +139,27 @@ func startPlant(ctx context.Context, paths localPaths) (*plant.Plant, error) {
 	return devices, nil
 }
 
-// suggestedCommands returns commands for the user to try. fingerprint belongs to machine control-1.
-func suggestedCommands(paths localPaths, fingerprint string) string {
+// suggestedCommands returns the link of the console, and commands for the user to try. fingerprint belongs to machine control-1.
+func suggestedCommands(paths localPaths, link, fingerprint string) string {
 	return fmt.Sprintf(`
-  export KUBECONFIG=%s PATH=%s:$PATH
+Open the console: %s
 
-  kubectl get iomodules,units,talosmachines -A
+The link works once. For another one, run the first two of these commands. docs/quickstart.md explains what to try.
+
+  export KUBECONFIG=%s PATH=%s:$PATH
   kubectl fieldplane console -n site-a
+
+  kubectl fieldplane status -n site-a
+  kubectl fieldplane start mixing -n site-a && kubectl fieldplane tags mixing -n site-a -w
+  plant do tank overfill
+  plant fault fan closed && kubectl get units -n site-a -w
   kubectl fieldplane channels press -n site-a -o wide
   kubectl fieldplane pending -A
-  kubectl fieldplane start mixing -n site-a && kubectl fieldplane tags mixing -n site-a -w
-  plant fault mixer closed && kubectl get units -n site-a -w
   kubectl fieldplane approve machine -n site-a 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c01 --role controlplane --install-disk /dev/nvme0n1 \
     --fingerprint '%s'
   kubectl explain iomodule.spec
 
 The fingerprint is from the console of control-1. plant list shows the current fingerprint of each machine, and plant --help
 lists the faults to simulate. docs/howto/approve-machines.md explains every step of a machine.
-`, paths.kubeconfig, filepath.Clean(paths.bin), fingerprint)
+`, link, paths.kubeconfig, filepath.Clean(paths.bin), fingerprint)
 }

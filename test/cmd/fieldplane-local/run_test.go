@@ -8,7 +8,7 @@ import (
 
 // Req: T-18
 func TestApprovalExampleUsesFingerprint(t *testing.T) {
-	text := suggestedCommands(localPaths{}, "FINGERPRINT=")
+	text := suggestedCommands(localPaths{}, "", "FINGERPRINT=")
 	assert.Contains(t, text, "--fingerprint 'FINGERPRINT='\n")
 	assert.NotContains(t, text, "--accept-unverified")
 }

@@ -220,3 +220,17 @@ func (n *node) browse(d *ua.BrowseDescription) *ua.BrowseResult {
 	}
 	return result
 }
+
+// Set sets the variable at a path. The variable must exist, and the value must have a built-in type of OPC UA.
+func (s *Server) Set(path string, value any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.nodes[ua.NewStringNodeID(1, path).String()].value = ua.MustVariant(value)
+}
+
+// Value returns the value of the variable at a path. The variable must exist.
+func (s *Server) Value(path string) any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nodes[ua.NewStringNodeID(1, path).String()].value.Value()
+}

@@ -29,6 +29,7 @@ const usage = `Usage: plant [flags] VERB
   list                 show the simulated machines and devices with their state
   fault NAME MODE      simulate a fault, see below
   heal NAME            end the fault
+  do NAME ACTION       act at the equipment of the example plant, see below
   wipe NAME            take a Talos node back to maintenance mode
   power NAME           switch a Talos node off and on again
   patch NAME PATCH     change the configuration of a Talos node, bypassing fieldplane:
@@ -36,6 +37,13 @@ const usage = `Usage: plant [flags] VERB
   uuid NAME [TEXT]     override a Talos node's UUID in META; without TEXT, end the override
   swap NAME OTHER      exchange the addresses of two Talos nodes
   configs [NAME]       list the configurations that Talos nodes received: time, size, role and answer
+
+Actions:
+  tank overfill        fill the tank to the brim with a hose
+  tank drain           empty the tank by hand
+  packer hold          press HOLD at the panel of the packer
+  packer halt          halt the program of its PLC, which still answers; packer run continues it
+  fan overload         trip the drive of the fan
 
 Faults of devices: closed, silent, slow, reset; Modbus devices also have exception. Faults of Talos nodes:
 %s
@@ -141,6 +149,12 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) error {
 		}
 
 		return remote.Heal(ctx, rest[0])
+	case "do":
+		if err := need(2); err != nil {
+			return err
+		}
+
+		return remote.Do(ctx, rest[0], rest[1])
 	case "wipe":
 		if err := need(1); err != nil {
 			return err

@@ -87,6 +87,8 @@ func TestVerbsControlPlant(t *testing.T) {
 		{"fault board", "!"},
 		{"fault nobody silent", "!"},
 		{"heal", "!"},
+		{"do tank", "!"},
+		{"do tank drain", "!"}, // only the example plant has a process
 		{"dance", "!"},
 		{"", "!"},
 		{"run", "!"}, // a plant already runs

@@ -1,0 +1,68 @@
+# A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
+# This one doses a batch of 60 l into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: Unit
+metadata: {name: mixing, namespace: site-a}
+spec:
+  keyValues: [tank/level, dosing/flow, dosing/valve-position, mixer-drive/temperature]
+  interlocks:
+  - {name: overfill, tag: tank/level, above: 90}
+  - {name: dry-run, tag: dosing/flow, below: 1, for: 5s, armed: Running}
+  completeWhen: {tag: dosing/dosed, above: 60}
+  sequences:
+    start: &open
+    - write: {tag: dosing/valve, value: "100"}
+    - until: {tag: dosing/valve-position, above: 95, timeout: 10s}
+    - write: {tag: dosing/pump-running, value: "true"}
+    - write: {tag: tank/heater, value: "true"}
+    restart: *open
+    hold: &close
+    - write: {tag: dosing/pump-running, value: "false"}
+    - until: {tag: dosing/flow, below: 1, timeout: 8s}
+    - write: {tag: dosing/valve, value: "0"}
+    stop: *close
+    complete: *close
+    reset:
+    - write: {tag: tank/drain, value: "true"}
+    - until: {tag: tank/level, below: 0.1, timeout: 20s}
+    - write: {tag: tank/drain, value: "false"}
+---
+# The gateway of pump and valve allows one connection. The probe uses it, and reads and writes for the runtime.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: dosing, namespace: site-a}
+spec:
+  unitRef: {name: mixing}
+  tags:
+  - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
+  # Users can write a parameter before the start.
+  - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, parameter: true,
+     unit: "%", range: {low: 10, high: 100}}
+  - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
+     unit: l/min, range: {low: 0, high: 400}}
+  # The meter counts from the time when the tank was drained.
+  - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, unit: l}
+  - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
+     unit: "%", range: {low: 0, high: 100}}
+  - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16, unit: "%", range: {low: 0, high: 100}}
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: tank, namespace: site-a}
+spec:
+  unitRef: {name: mixing}
+  tags:
+  # A tag inherits the data type, scaling and unit of its channel.
+  - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}}
+  - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
+  - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
+---
+# No step writes the speed of the mixer. Users set it while the Unit runs, and HOLD sets it to the hold value.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: mixer-drive, namespace: site-a}
+spec:
+  unitRef: {name: mixing}
+  tags:
+  - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
+  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0"}

@@ -1,0 +1,32 @@
+# A press with an OPC UA server. It works while it has a setpoint. One of its cylinders is too warm, which raises an alarm.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: Unit
+metadata: {name: pressing, namespace: site-a}
+spec:
+  keyValues: [press/oil-temperature, press/force, press/cycles]
+  interlocks:
+  - {name: door-open, tag: press/door-closed, in: ["false"]}
+  sequences:
+    start: &work
+    - write: {tag: press/setpoint, value: "815"}
+    restart: *work
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: press, namespace: site-a}
+spec:
+  unitRef: {name: pressing}
+  tags:
+  - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
+     access: ReadWrite, holdValue: "0", unit: kN}
+  - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
+     unit: kN, range: {low: 0, high: 1000}}
+  - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64}
+  - {name: door-closed, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Doors/Front/Closed", dataType: bool}
+  - name: oil-temperature
+    ioModuleRef: {name: press}
+    address: "nsu=urn:fieldplane:plant;s=Press/Cylinders/3/Temperature"
+    dataType: float64
+    unit: "°C"
+    range: {low: 0, high: 100}
+    alarm: {high: 60, deadband: 2, delay: 1s, priority: Medium, response: Clean the oil cooler of cylinder 3.}

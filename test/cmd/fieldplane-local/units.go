@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+)
+
+// unitsLimit limits the start of the Units.
+const unitsLimit = time.Minute
+
+// startUnits starts all Units of the examples except that of the quickstart. A Unit that does not start is only reported, because the
+// user may have changed it.
+func startUnits(ctx context.Context, units typed.UnitInterface) {
+	ctx, cancel := context.WithTimeout(ctx, unitsLimit)
+	defer cancel()
+	var started sync.WaitGroup
+	for _, name := range []string{"conveying", "cooling", "packing", "pressing"} {
+		started.Go(func() {
+			if err := startUnit(ctx, units, name); err != nil {
+				fmt.Printf("  Unit %s did not start. To see why: kubectl fieldplane status %s -n %s\n", name, name, exampleNamespace)
+			}
+		})
+	}
+	started.Wait()
+}
+
+// startUnit brings a Unit from any state to a new run. The devices are new, so a run from before cannot go on.
+func startUnit(ctx context.Context, units typed.UnitInterface, name string) error {
+	wasIdle := false
+	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
+		unit, err := units.Get(ctx, name, metav1.GetOptions{})
+		if err != nil || !reachesDevices(unit) {
+			return false, nil
+		}
+		var command v1alpha1.UnitCommandName
+		switch unit.Status.State {
+		case v1alpha1.UnitIdle:
+			wasIdle = true
+			command = v1alpha1.CommandStart
+		case v1alpha1.UnitRunning:
+			if wasIdle {
+				return true, nil
+			}
+			command = v1alpha1.CommandStop
+		case v1alpha1.UnitHeld, v1alpha1.UnitPaused:
+			command = v1alpha1.CommandStop
+		case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
+			command = v1alpha1.CommandReset
+		default:
+			return false, nil
+		}
+		// If the server refuses the command, the next round repeats it.
+		spec := v1alpha1.UnitCommandSpec{Command: command, Reason: "start of the demo"}
+		_, _ = units.Command(ctx, name, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
+		return false, nil
+	})
+}
+
+func reachesDevices(unit *v1alpha1.Unit) bool {
+	return meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) &&
+		meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeDevicesConnected)
+}

@@ -1,0 +1,199 @@
+package units
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/plant/process"
+)
+
+// lastExample numbers the plants of the examples. They use the networks from 127.0.101.0/24 to 127.0.120.0/24.
+var lastExample atomic.Int32
+
+// example is a Unit of artifacts/examples with a plant of its own.
+type example struct {
+	site
+
+	t     *testing.T
+	unit  string
+	plant *plant.Plant
+}
+
+// startExample applies the file of a Unit and the IOModules that it names. moves are pairs of an address in the files and its replacement.
+func startExample(t *testing.T, unit string, moves ...string) example {
+	t.Helper()
+	network := 101 + int(lastExample.Add(1))%20
+	spec := plant.ExampleAt(network - 1)
+	spec.Talos = nil
+	devices, err := plant.Start(spec, nil)
+	require.NoError(t, err)
+	t.Cleanup(devices.Close)
+	e := example{site: newSite(t), t: t, unit: unit, plant: devices}
+
+	manifest := readExample(t, "3?-"+unit+".yaml")
+	name := regexp.MustCompile(`name: [\w-]+`)
+	for module := range strings.SplitSeq(readExample(t, "10-iomodules.yaml"), "\n---\n") {
+		if strings.Contains(manifest, "ioModuleRef: {"+name.FindString(module)+"}") {
+			manifest = module + "\n---\n" + manifest
+		}
+	}
+	moves = append(moves, "site-a", e.name, "127.0.51.", fmt.Sprintf("127.0.%d.", network))
+	env.MustKubectl(t, strings.NewReplacer(moves...).Replace(manifest), "apply", "-f", "-")
+	e.ready(t, unit)
+	return e
+}
+
+func readExample(t *testing.T, pattern string) string {
+	t.Helper()
+	files, err := filepath.Glob("../../../artifacts/examples/" + pattern)
+	require.NoError(t, err)
+	require.Len(t, files, 1, pattern)
+	text, err := os.ReadFile(files[0])
+	require.NoError(t, err)
+	return string(text)
+}
+
+// send runs a command of the plugin, which waits for the result.
+func (e example) send(verb string, args ...string) {
+	e.t.Helper()
+	output, err := e.try(verb, args...)
+	require.NoError(e.t, err, "%s: %s", verb, output)
+}
+
+func (e example) try(verb string, args ...string) (string, error) {
+	output, err := env.Plugin(e.t.Context(), e.name, append([]string{verb, e.unit}, args...)...).CombinedOutput()
+	return string(output), err
+}
+
+func (e example) do(equipment, action string) {
+	e.t.Helper()
+	require.NoError(e.t, e.plant.Do(e.t.Context(), equipment, action))
+}
+
+func (e example) waitForInterlock(name string) {
+	e.t.Helper()
+	hold := e.waitForState(e.t, settleLimit, e.unit, v1alpha1.UnitHeld).Status.Hold
+	require.NotEmpty(e.t, hold.Causes)
+	require.Equal(e.t, name, hold.Causes[0].Interlock, "%+v", hold.Causes)
+}
+
+// commandMachine sends a command to the Unit. When the plugin ends, the machine must be in a state.
+func (e example) commandMachine(verb string, want process.MachineState) {
+	e.t.Helper()
+	e.send(verb)
+	require.Equal(e.t, want, e.plant.Equipment().Packer.State, "the machine after %s", verb)
+}
+
+func TestHowToShowsOnlyTheTestedExamples(t *testing.T) {
+	t.Parallel()
+	howto, err := os.ReadFile("../../../docs/howto/run-equipment.md")
+	require.NoError(t, err)
+	sections := regexp.MustCompile("(?s)artifacts/examples/(3[^)]+)\\).*?```yaml\n(.*?)```").FindAllStringSubmatch(string(howto), -1)
+	assert.Len(t, sections, strings.Count(string(howto), "```yaml"))
+	for _, section := range sections {
+		assert.Contains(t, readExample(t, section[1]), section[2])
+	}
+}
+
+// Req: E-03, E-04
+func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
+	t.Parallel()
+	e := startExample(t, "packing")
+	e.commandMachine("start", process.Execute)
+	watchdog := e.plant.Equipment().Packer.Watchdog
+	e.do("packer", "hold")
+	e.waitForInterlock("local-hold")
+
+	size := e.plant.Equipment().Packer.Cartons + 6
+	e.send("write", fmt.Sprint("plc/batch-size=", size))
+	e.send("restart")
+	e.waitForState(t, settleLimit, e.unit, v1alpha1.UnitComplete)
+	machine := e.plant.Equipment().Packer
+	assert.Equal(t, process.Complete, machine.State)
+	assert.Equal(t, size, machine.Cartons)
+	assert.NotEqual(t, watchdog, machine.Watchdog)
+	e.commandMachine("reset", process.Idle)
+}
+
+// Req: E-02, E-04
+func TestEachCommandSendsItsOwnPackMLCode(t *testing.T) {
+	t.Parallel()
+	e := startExample(t, "packing")
+	e.commandMachine("start", process.Execute)
+	e.commandMachine("hold", process.Held)
+	e.commandMachine("stop", process.Stopped)
+	e.commandMachine("abort", process.Aborted)
+	e.commandMachine("reset", process.Idle)
+
+	e.do("packer", "halt")
+	harness.GetUntil(t, settleLimit, e.unit, e.units().Get, func(unit *v1alpha1.Unit) string {
+		if len(unit.Status.Interlocks) == 0 {
+			return "has no tripped interlock"
+		}
+		return ""
+	})
+	output, err := e.try("start")
+	assert.Error(t, err)
+	assert.Contains(t, output, "plc-halted")
+}
+
+// Req: E-01, E-02
+func TestValveClosesOnlyAfterTheFlowEnds(t *testing.T) {
+	t.Parallel()
+	e := startExample(t, "mixing")
+	e.send("write", "dosing/pump-speed=100")
+	e.send("start")
+	harness.Within(settleLimit).For(t, "the pump has its full flow", func() bool { return e.plant.Equipment().Tank.Flow > 300 })
+	e.do("tank", "overfill")
+	e.waitForInterlock("overfill")
+	output, err := e.try("restart")
+	assert.Error(t, err)
+	assert.Contains(t, output, "overfill")
+
+	harness.Within(settleLimit).For(t, "the valve is closed", func() bool { return e.plant.Equipment().Tank.Valve == 0 })
+	tank := e.plant.Equipment().Tank
+	assert.Zero(t, tank.Flow)
+	assert.Zero(t, tank.Surges)
+}
+
+// Req: E-01, E-02
+func TestDriveRunsTripsAndIsReset(t *testing.T) {
+	t.Parallel()
+	e := startExample(t, "cooling")
+	e.runDrive(func() float64 { return e.plant.Equipment().Fan.Speed }, func() { e.do("fan", "overload") })
+}
+
+// runDrive takes the Unit cooling through a hold and a fault. speed and trip work directly at the drive.
+func (e example) runDrive(speed func() float64, trip func()) {
+	reaches := func(rpm float64) {
+		e.t.Helper()
+		harness.Within(settleLimit).For(e.t, fmt.Sprint("the speed is ", rpm), func() bool { return speed() == rpm })
+	}
+	e.send("write", "drive/setpoint=600")
+	e.send("start")
+	reaches(600)
+	e.send("hold")
+	require.Less(e.t, speed(), 1.0, "the Unit is Held while the motor turns")
+	e.send("restart")
+	reaches(600)
+
+	trip()
+	e.waitForInterlock("drive-fault")
+	e.send("stop")
+	e.send("reset")
+	e.send("start")
+	reaches(600)
+	e.send("abort")
+	require.Less(e.t, speed(), 1.0, "the Unit is Aborted while the motor turns")
+}

@@ -1,0 +1,210 @@
+// Package process moves the values of the example plant. It has a tank with a pump and a valve, a PackML machine, a drive and a press.
+// Each is a small model that advances by one scan. Process connects the models to the simulated devices.
+package process
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+)
+
+// scan is the cycle of all models. A model does not see a value that is overwritten within one scan.
+const scan = 100 * time.Millisecond
+
+// Devices are the devices that the process reads and sets.
+type Devices struct {
+	Mixer, Tank, Pump, Valve, Fan *modbustest.Unit
+	Packer                        *ethernetiptest.Device
+	Press                         *opcuatest.Server
+}
+
+// State is the true state of the equipment.
+type State struct {
+	Tank   Tank
+	Packer Machine
+	Fan    Drive
+}
+
+// Process is a running process.
+type Process struct {
+	devices Devices
+	stop    context.CancelFunc
+	running sync.WaitGroup
+
+	mu    sync.Mutex
+	state State
+	// seconds is the time since the start, in whole scans.
+	seconds float64
+	strokes float64
+}
+
+// Run puts the devices at rest, and runs the process until Close.
+func Run(d Devices) *Process {
+	d.Mixer.SetHolding(1, 0)
+	d.Tank.SetCoil(0, false, false)
+	d.Pump.SetCoil(0, false).SetHolding(0, 20)
+	d.Valve.SetHolding(0, 0)
+	d.Fan.SetHolding(controlWord, 0).SetHolding(speedSetpoint, 1200)
+	d.Packer.Set(packing+"BatchSize", int32(100_000))
+	d.Press.Set("Press/Force/Setpoint", 0.0)
+
+	ctx, stop := context.WithCancel(context.Background())
+	p := &Process{devices: d, stop: stop, state: State{Tank: Tank{Temperature: ambient}, Packer: Machine{State: Idle}}}
+	p.scan()
+	p.running.Go(func() {
+		ticker := time.NewTicker(scan)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				p.scan()
+			}
+		}
+	})
+	return p
+}
+
+// Close ends the process and waits for it.
+func (p *Process) Close() {
+	p.stop()
+	p.running.Wait()
+}
+
+// State returns the present state.
+func (p *Process) State() State {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state
+}
+
+// Do acts at the equipment, for example "tank overfill". It returns when the tank is no longer filled or drained by hand.
+func (p *Process) Do(ctx context.Context, action string) error {
+	actions := map[string]func(*State){
+		"tank overfill": func(s *State) { s.Tank.byHand = overfilling },
+		"tank drain":    func(s *State) { s.Tank.byHand = draining },
+		"packer hold":   func(s *State) { s.Packer.execute(Hold) },
+		"packer halt":   func(s *State) { s.Packer.halted = true },
+		"packer run":    func(s *State) { s.Packer.halted = false },
+		"fan overload":  func(s *State) { s.Fan.State = Fault },
+	}
+	act, ok := actions[action]
+	if !ok {
+		return fmt.Errorf("no action %q, only %s", action, strings.Join(slices.Sorted(maps.Keys(actions)), ", "))
+	}
+	p.mu.Lock()
+	act(&p.state)
+	p.mu.Unlock()
+	for p.State().Tank.byHand != untouched {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(scan):
+		}
+	}
+	return nil
+}
+
+func (p *Process) scan() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.seconds += scan.Seconds()
+	p.scanTank()
+	p.scanPacker()
+	p.scanFan()
+	p.scanPress()
+}
+
+func (p *Process) scanTank() {
+	d := p.devices
+	tank := &p.state.Tank
+	tank.step(tankOutputs{
+		pump:   d.Pump.Coil(0),
+		speed:  float64(d.Pump.Holding(0)),
+		valve:  float64(d.Valve.Holding(0)),
+		heater: d.Tank.Coil(0),
+		drain:  d.Tank.Coil(1),
+	})
+	d.Pump.SetInput(0, tenths(tank.Flow), tenths(tank.Dosed))
+	d.Valve.SetInput(0, uint16(tank.Valve)).SetDiscrete(0, tank.Valve == 0)
+	d.Tank.SetInput(0, tenths(tank.Level))
+	d.Mixer.SetHolding(0, tenths(tank.Temperature))
+}
+
+// packing is the program of the packer that has the PackML tags.
+const packing = "Program:Packing."
+
+func (p *Process) scanPacker() {
+	plc := p.devices.Packer
+	machine := &p.state.Packer
+	if machine.halted {
+		return
+	}
+	read := func(tag string) int32 { return int32(binary.LittleEndian.Uint32(plc.Bytes(packing + tag))) }
+	if command := Command(read("CntrlCmd")); command != 0 {
+		plc.Set(packing+"CntrlCmd", int32(0))
+		machine.execute(command)
+	}
+	machine.step(read("BatchSize"), read("Watchdog"))
+	plc.Set(packing+"StateCurrent", int32(machine.State))
+	plc.Set(packing+"Cartons", machine.Cartons)
+	plc.Set(packing+"Heartbeat", int32(p.seconds*2))
+}
+
+// Holding registers of the fan's drive. They are those of an Altivar ATV320.
+const (
+	controlWord   = 8501
+	speedSetpoint = 8602
+	statusWord    = 3201
+	motorCurrent  = 3204
+	actualSpeed   = 8604
+)
+
+func (p *Process) scanFan() {
+	device := p.devices.Fan
+	drive := &p.state.Fan
+	drive.step(device.Holding(controlWord), float64(device.Holding(speedSetpoint)))
+	device.SetHolding(statusWord, drive.status())
+	device.SetHolding(actualSpeed, uint16(drive.Speed*p.wave(0.004, 7)))
+	device.SetHolding(motorCurrent, tenths(drive.Speed/200*p.wave(0.08, 23)))
+}
+
+// scanPress lets the press work while it has a setpoint. The oil of cylinder 3 is too warm, so the demo has an alarm.
+func (p *Process) scanPress() {
+	const cycleTime = 4.2
+	press := p.devices.Press
+	setpoint, _ := press.Value("Press/Force/Setpoint").(float64)
+	state := "Stopped"
+	if setpoint > 0 {
+		state = "Running"
+		p.strokes += scan.Seconds() / cycleTime
+	}
+	press.Set("Press/State", state)
+	press.Set("Press/Cycles", math.Floor(p.strokes))
+	press.Set("Press/Force", math.Round(setpoint*p.wave(0.03, 17)))
+	press.Set("Press/Cylinders/3/Temperature", math.Round(670*p.wave(0.04, 90))/10)
+}
+
+// wave returns a factor that swings around 1, with a period in seconds.
+func (p *Process) wave(swing, period float64) float64 {
+	return 1 + swing*math.Sin(2*math.Pi*p.seconds/period)
+}
+
+// approach moves a value towards a target for one scan, at a rate per second.
+func approach(value, target, rate float64) float64 {
+	most := rate * scan.Seconds()
+	return min(max(target, value-most), value+most)
+}
+
+func tenths(value float64) uint16 { return uint16(min(math.Round(10*value), math.MaxUint16)) }

@@ -31,13 +31,13 @@ type Command int32
 
 // The commands.
 const (
-	Reset Command = 1
-	Start Command = 2
-	Stop         Command = 3
-	Hold         Command = 4
-	Unhold       Command = 5
-	Abort        Command = 8
-	Clear        Command = 9
+	Reset  Command = 1
+	Start  Command = 2
+	Stop   Command = 3
+	Hold   Command = 4
+	Unhold Command = 5
+	Abort  Command = 8
+	Clear  Command = 9
 )
 
 const (

@@ -119,7 +119,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 		// These states end without a command, but never in Running.
 		isa88.Completing: stays, isa88.Stopping: stays, isa88.Aborting: stays, isa88.Resetting: stays,
 		isa88.Running: isHeld, isa88.Pausing: isHeld, isa88.Paused: isHeld, isa88.Restarting: isHeld, "Improvising": isHeld,
-		isa88.Holding: staysHeld, isa88.Held: staysHeld,
+		isa88.Starting: isHeld, isa88.Holding: staysHeld, isa88.Held: staysHeld,
 	}
 	for _, state := range append(isa88.States(), "Improvising") {
 		t.Run(string(state), func(t *testing.T) {

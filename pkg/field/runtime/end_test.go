@@ -53,7 +53,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 			most:       runtimeapi.EndLimit,
 			written:    true,
 		},
-		{name: "inactive without the server", state: isa88.Complete, serverAway: true},
+		{name: "inactive without the server", state: isa88.Idle, serverAway: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

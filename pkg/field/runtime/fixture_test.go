@@ -220,6 +220,8 @@ type site struct {
 	// pod is the UID of the program's pod.
 	pod string
 	log logr.Logger
+	// revision is that of the last call of next.
+	revision int64
 }
 
 // path is a path to a fake device, through its probe or direct.

@@ -73,6 +73,7 @@ func TestDeviceLossIsNotReportedAsRefusal(t *testing.T) {
 func TestHoldValuesInEachState(t *testing.T) {
 	holds := map[isa88.State]bool{
 		isa88.Holding: true, isa88.Held: true, isa88.Stopping: true, isa88.Stopped: true, isa88.Aborting: true, isa88.Aborted: true,
+		isa88.Completing: true, isa88.Complete: true,
 	}
 	for _, state := range isa88.States() {
 		t.Run(string(state), func(t *testing.T) {

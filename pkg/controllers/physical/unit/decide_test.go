@@ -130,7 +130,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 		"missing":                        {missing, v1alpha1.HoldCauseIOModuleMissing, "False " + v1alpha1.ReasonModuleMissing, true},
 	}
 	// holds are the states that become Holding, adds the states that get another cause.
-	holds := []isa88.State{isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting}
+	holds := []isa88.State{isa88.Starting, isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting}
 	adds := []isa88.State{isa88.Holding, isa88.Held}
 	for name, m := range modules {
 		for _, state := range isa88.States() {
@@ -266,6 +266,10 @@ func TestEveryCommandInEveryState(t *testing.T) {
 				want, ok := isa88.Next(state, name)
 				if !ok {
 					want = state
+				}
+				if ok && want == isa88.Starting {
+					// The Unit has no start sequence.
+					want = isa88.Running
 				}
 				assert.Equal(t, want, isa88.State(d.status.State))
 				outcome := d.status.LastCommand.Outcome
@@ -697,7 +701,7 @@ func TestModuleMissingInCacheIsReadFromStore(t *testing.T) {
 func TestRuntimeReportEndsTransientState(t *testing.T) {
 	completes := map[isa88.State]isa88.State{
 		isa88.Pausing: isa88.Paused, isa88.Holding: isa88.Held, isa88.Restarting: isa88.Running, isa88.Completing: isa88.Complete,
-		isa88.Stopping: isa88.Stopped, isa88.Aborting: isa88.Aborted, isa88.Resetting: isa88.Idle,
+		isa88.Stopping: isa88.Stopped, isa88.Aborting: isa88.Aborted, isa88.Resetting: isa88.Idle, isa88.Starting: isa88.Running,
 	}
 	for _, tc := range []struct {
 		name   string
@@ -833,7 +837,7 @@ func TestLatchBecomesHold(t *testing.T) {
 		f = storedFacts(f, d)
 		after := orderOf(f.unit, f.runtime)
 		switch state {
-		case isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting:
+		case isa88.Starting, isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting:
 			assert.Equal(t, v1alpha1.UnitHolding, d.status.State, state)
 			assert.Equal(t, v1alpha1.HoldCauseRuntime, d.status.Hold.Cause, state)
 			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules, state)
@@ -940,8 +944,9 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 			}
 			d := decide(f)
 			want := ""
-			if slices.Contains([]isa88.State{isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted},
-				state) {
+			if slices.Contains([]isa88.State{
+				isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted, isa88.Completing, isa88.Complete,
+			}, state) {
 				want = tc.want
 			}
 			assert.Equal(t, want, condition(d, v1alpha1.ConditionHoldValuesWritten), "%s in %s", tc.name, state)

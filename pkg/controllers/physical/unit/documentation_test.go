@@ -36,8 +36,7 @@ func TestDocumentedStateTableIsCorrect(t *testing.T) {
 			}
 		}
 		done := "|"
-		// No runtime reports a complete run yet.
-		if next, ok := isa88.Completed(state); ok && state != isa88.Running {
+		if next, ok := isa88.Completed(state); ok {
 			done = string(next) + " |"
 		}
 		assert.Contains(t, text, ("| "+strings.Join(row, " | ")+" | "+done)+"\n", "missing")
@@ -56,7 +55,7 @@ func TestEveryCauseAndOutcomeIsDocumented(t *testing.T) {
 	for _, cause := range []v1alpha1.HoldCause{
 		v1alpha1.HoldCauseIOModuleFault, v1alpha1.HoldCauseIOModuleMissing, v1alpha1.HoldCauseIOModuleUnknown,
 		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseRuntime, v1alpha1.HoldCauseDeviceLost, v1alpha1.HoldCauseRestored,
-		v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten,
+		v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequenceFailed,
 	} {
 		assert.Contains(t, text, "| `"+string(cause)+"` |", "docs/reference/units.md does not explain cause %s", cause)
 		assert.Contains(t, scenarios, string(cause), "no scenario has cause %s", cause)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/operation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -53,10 +54,14 @@ func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
 		"latch with a very long module name": {
 			ID: "l", At: begin(), Modules: []string{strings.Repeat("m", 3<<20), "../flow", "", "\x00", "level"},
 		},
-		"latch without a module":    {ID: "l", At: begin()},
-		"latch without a time":      {ID: "l", Modules: []string{"flow"}},
-		"latch in the year 10000":   {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Modules: []string{"flow"}},
-		"latch with a very long ID": {ID: strings.Repeat("l", 3<<20), At: begin(), Modules: []string{"flow"}},
+		"latch with a huge interlock": {ID: "l", Interlock: &v1alpha1.TrippedInterlock{
+			Name: strings.Repeat("\x00<", 1<<20), Message: strings.Repeat("\xff<", 1<<20), Since: &metav1.Time{Time: begin().AddDate(9000, 0, 0)},
+		}},
+		"latch with an unknown sequence": {ID: "l", Sequence: &v1alpha1.SequenceStatus{Name: "dance", Message: strings.Repeat("m", 3<<20)}},
+		"latch without a module":         {ID: "l", At: begin()},
+		"latch without a time":           {ID: "l", Modules: []string{"flow"}},
+		"latch in the year 10000":        {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Modules: []string{"flow"}},
+		"latch with a very long ID":      {ID: strings.Repeat("l", 3<<20), At: begin(), Modules: []string{"flow"}},
 	} {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {

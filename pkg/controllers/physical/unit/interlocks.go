@@ -18,7 +18,7 @@ import (
 
 const (
 	// maxReportedText limits the texts of a runtime about interlocks and steps.
-	maxReportedText = 768
+	maxReportedText = 320
 	// minTripShown is how long a trip stays in the status. A value that hovers at its limit must not flood the store.
 	minTripShown = 2 * time.Second
 )

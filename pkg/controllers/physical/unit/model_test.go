@@ -430,6 +430,10 @@ func (m *model) write(w *world, d decided) bool {
 	}
 	if from != to {
 		ordered, _ := isa88.Next(from, sent)
+		if ordered == isa88.Starting {
+			// The Unit has no start sequence.
+			ordered = isa88.Running
+		}
 		completed, _ := isa88.Completed(from)
 		if to != ordered && !(to == completed && isa88.Transient(from)) && !(to == isa88.Holding && isa88.Holdable(from)) {
 			m.fail(*w, "%s from %s without a command, %q waits: it is not in the table", to, from, sent)
@@ -447,7 +451,7 @@ func (m *model) write(w *world, d decided) bool {
 			if !d.fit && !w.unit.override {
 				m.fail(*w, "%s leads from %s to %s on modules that were not read, or not fit", sent, from, to)
 			}
-		case to == isa88.Running && from == isa88.Restarting:
+		case to == isa88.Running && (from == isa88.Restarting || from == isa88.Starting):
 			if !d.fit {
 				m.fail(*w, "%s from %s on modules that were not read, or not fit", to, from)
 			}
@@ -459,7 +463,7 @@ func (m *model) write(w *world, d decided) bool {
 		switch {
 		case now == 0 && (to == isa88.Running || to == isa88.Idle):
 		case now != 0 && from == isa88.Idle && (to == isa88.Stopping || to == isa88.Aborting):
-		case now != 0 && to == isa88.Holding && isa88.Holdable(from):
+		case now != 0 && to == isa88.Holding && (isa88.Holdable(from) || sent == isa88.Hold):
 		default:
 			m.fail(*w, "episode %d becomes %d from %s to %s", w.unit.episode, now, from, to)
 		}

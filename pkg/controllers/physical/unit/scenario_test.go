@@ -30,7 +30,7 @@ import (
 
 const scenarioFolder = "testdata/scenarios"
 
-// Req: P-16, P-16b, P-16c, S-04, S-11, S-12
+// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -155,6 +155,7 @@ type scene struct {
 	now, inState time.Duration
 	devices      []module
 	invalid      []string
+	invalidLogic []string
 	runtimes     []runtimelink.Contact
 	// runtimeLostFor is the time without any runtime that answers.
 	runtimeLostFor time.Duration
@@ -196,7 +197,7 @@ func (s *scene) apply(events []string) (problem string) {
 
 // compare returns the first expectation that is not met, with the actual value.
 func (s *scene) compare(rule string, expectations []string) (problem string) {
-	outcomes := regexp.MustCompile(`^(done|refused|superseded|expired)\b`)
+	outcomes := regexp.MustCompile(`^(done|refused|superseded|expired|waits)\b`)
 	if s.commanded && !slices.ContainsFunc(expectations, outcomes.MatchString) {
 		expectations = append(expectations, "done")
 	}
@@ -250,6 +251,7 @@ func (s *scene) facts(live bool) facts {
 	}}
 	f.runtime = runtimeOf(s.runtimes, s.unit.Status.RuntimePodUID, false)
 	f.runtime.lostFor = s.runtimeLostFor
+	f.runtime.stepsExpired = stepsExpired(s.unit, s.inState, f.now.Time)
 	for _, m := range s.devices {
 		if !live {
 			m.confirmed = false
@@ -261,6 +263,7 @@ func (s *scene) facts(live bool) facts {
 	}
 	if live {
 		f.invalid = s.invalid
+		f.invalidLogic = s.invalidLogic
 	}
 	return f
 }
@@ -277,6 +280,11 @@ func (s *scene) tellRuntimes(order runtimeapi.Order) (changed bool) {
 		r.Report.Applied = r.Report.Applied && former.State == order.State && former.Episode == order.Episode
 		r.Report.StoodDown = r.Report.StoodDown || order.StandsDown(string(r.UID), former)
 		r.Report.Order = &order
+		r.Report.IsWriter = order.Writer == string(r.UID)
+		if former != nil && former.State != order.State && order.State != isa88.HoldOf(former.State) {
+			r.Report.Sequence = nil
+			r.Report.ArmedCompletion = ""
+		}
 		if latch := r.Report.Latch; latch != nil && latch.ID == order.LatchAcknowledged {
 			r.Report.Latch = nil
 		}
@@ -394,7 +402,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		c.Override = override
 		s.unit.Status.LastCommand = c
 	}
-	return []phrase[eventFunc]{
+	return append(logicEvents(), []phrase[eventFunc]{
 		{"DEVICE Online", becomes(v1alpha1.ModuleOnline)},
 		{"DEVICE Offline", becomes(v1alpha1.ModuleOffline)},
 		{"DEVICE Fault", becomes(v1alpha1.ModuleFault)},
@@ -432,7 +440,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		}},
 		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Report.Runtime.UID = "" }},
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Report.Runtime.ConfigError = "no such tag" }},
-		{"another runtime takes over", func(s *scene, _ []string) { s.startRuntime("successor") }},
+		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("successor") }},
 		{"former runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"former runtime wrote hold values", func(s *scene, _ []string) {
 			s.runtime().Report.Overwritten = []runtimeapi.TagKey{{ControlModule: "pump", Name: "speed"}}
@@ -482,7 +490,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"COMMAND with override", func(s *scene, args []string) { send(s, args[0], 0, true) }},
 		{"COMMAND sent TIME ago", func(s *scene, args []string) { send(s, args[0], duration(args[1]), false) }},
 		{"COMMAND", func(s *scene, args []string) { send(s, args[0], 0, false) }},
-	}
+	}...)
 }
 
 type expectationFunc = func(s *scene, args []string) (got string)
@@ -515,7 +523,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			return "nothing written"
 		}
 	}
-	return []phrase[expectationFunc]{
+	return append(logicExpectations(), []phrase[expectationFunc]{
 		{"STATE", func(s *scene, _ []string) string { return state(s) }},
 		{"STATE because CAUSES", func(s *scene, _ []string) string {
 			var causes []string
@@ -531,6 +539,9 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		{"refused: TEXT", outcome(v1alpha1.CommandRefused)},
 		{"superseded", outcome(v1alpha1.CommandSuperseded)},
 		{"expired", outcome(v1alpha1.CommandExpired)},
+		{"waits", func(s *scene, args []string) string {
+			return strings.Replace(outcome(v1alpha1.CommandAccepted)(s, args), "accepted", "waits", 1)
+		}},
 		{"writes accepted", written},
 		{"hold values written", written},
 		{"nothing written", written},
@@ -574,5 +585,5 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			}
 			return "no condition " + args[0]
 		}},
-	}
+	}...)
 }

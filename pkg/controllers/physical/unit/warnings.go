@@ -11,7 +11,7 @@ import (
 )
 
 // maxWarningList is the length of the names in one warning, in bytes. All warnings fit into one message.
-const maxWarningList = 120
+const maxWarningList = 110
 
 // withWarnings adds warnings to the message of a command that runs the Unit. A long message never hides them.
 func (d *draft) withWarnings(message string) string {

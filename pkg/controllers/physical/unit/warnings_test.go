@@ -68,8 +68,10 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 func TestAllWarningsFitIntoMessage(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
-		d := &draft{}
+		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
 		for range 100 {
+			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
+			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour})
 			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Name: name})
 			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
@@ -77,6 +79,6 @@ func TestAllWarningsFitIntoMessage(t *testing.T) {
 		d.writtenElsewhere = d.withoutHoldValue
 		message := d.withWarnings(strings.Repeat(name, 8))
 		require.LessOrEqual(t, len(message), notice.Max)
-		require.Equal(t, 4, strings.Count(message, "; warning: "))
+		require.Equal(t, 5, strings.Count(message, "; warning: "))
 	}
 }

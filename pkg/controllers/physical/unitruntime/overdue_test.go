@@ -112,7 +112,9 @@ func (c *cluster) wantOneRuntime() {
 
 // Req: S-17
 func TestOnlyUnitsThatHoldGetEarlySuccessors(t *testing.T) {
-	holds := []isa88.State{isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted}
+	holds := []isa88.State{
+		isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted, isa88.Completing, isa88.Complete,
+	}
 	for _, state := range isa88.States() {
 		c := newCluster(t, v1alpha1.UnitState(state), "a")
 		c.hang()

@@ -64,6 +64,8 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 	latch.ID = g.options.NewID()
 	latch.At = now
 	g.logLatch(latch)
+	// The latch disarms interlocks.
+	g.options.Conditions.Changes.Notify()
 	return latch
 }
 

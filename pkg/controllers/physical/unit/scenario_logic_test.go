@@ -1,0 +1,96 @@
+package unit
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// logicEvents returns the phrases for interlocks, sequences and completeWhen.
+func logicEvents() []phrase[eventFunc] {
+	level := v1alpha1.TagCondition{Tag: "tank/level", Above: new(90.0)}
+	progress := func(s *scene, phase v1alpha1.SequencePhase) *runtimeapi.Report {
+		report := &s.runtime().Report
+		report.Sequence = &v1alpha1.SequenceStatus{Name: s.unit.Status.State.Sequence(), Phase: phase, Step: 1, Steps: 1}
+		return report
+	}
+	return []phrase[eventFunc]{
+		{"has an interlock", func(s *scene, _ []string) {
+			s.unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "overfill", TagCondition: level}}
+		}},
+		{"has completeWhen", func(s *scene, _ []string) { s.unit.Spec.CompleteWhen = &level }},
+		{"has sequences", func(s *scene, _ []string) {
+			steps := []v1alpha1.Step{{Wait: &metav1.Duration{Duration: time.Minute}}}
+			s.unit.Spec.Sequences = &v1alpha1.Sequences{
+				Start: steps, Hold: steps, Restart: steps, Stop: steps, Abort: steps, Complete: steps, ResetSteps: steps,
+			}
+		}},
+		{"interlock trips", func(s *scene, _ []string) {
+			report := &s.runtime().Report
+			report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93, above 90", Since: at(s.now)}}
+			report.UndecidedInterlocks = nil
+			if isa88.Holdable(stateOf(s.unit)) {
+				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Interlock: &report.Interlocks[0]}
+			}
+		}},
+		{"interlock clears", func(s *scene, _ []string) {
+			s.runtime().Report.Interlocks = nil
+			s.runtime().Report.UndecidedInterlocks = nil
+		}},
+		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Report.UndecidedInterlocks = []string{"overfill"} }},
+		{"interlock bypassed for TIME", func(s *scene, args []string) {
+			s.unit.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "broken sensor", Until: *at(s.now + duration(args[0]))}
+		}},
+		{"tag of the interlock missing", func(s *scene, _ []string) { s.invalidLogic = []string{"tank/level does not exist"} }},
+		{"completeWhen false", func(s *scene, _ []string) { s.runtime().Report.ArmedCompletion = level.Describe() }},
+		{"completeWhen true", func(s *scene, _ []string) {
+			s.runtime().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
+		}},
+		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
+		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
+		{"step fails", func(s *scene, _ []string) {
+			if report := progress(s, v1alpha1.SequenceFailed); !report.Sequence.Name.EndsWithHoldValues() {
+				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Sequence: report.Sequence}
+			}
+		}},
+	}
+}
+
+// logicExpectations returns the expectations for interlocks and sequences.
+func logicExpectations() []phrase[expectationFunc] {
+	steps := func(s *scene, _ []string) string {
+		texts := map[runtimeapi.StepPolicy]string{runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired"}
+		return cmp.Or(texts[s.runtime().Report.Order.Steps], "steps allowed")
+	}
+	return []phrase[expectationFunc]{
+		{"steps allowed", steps},
+		{"no steps", steps},
+		{"steps expired", steps},
+		{"sequence: TEXT", func(s *scene, _ []string) string {
+			if sequence := s.unit.Status.Sequence; sequence != nil {
+				return "sequence: " + string(sequence.Name) + " " + string(sequence.Phase)
+			}
+			return "sequence: none"
+		}},
+		{"tripped: TEXT", func(s *scene, _ []string) string {
+			var names []string
+			for _, trip := range s.unit.Status.Interlocks {
+				names = append(names, trip.Name)
+			}
+			return "tripped: " + cmp.Or(strings.Join(names, ", "), "none")
+		}},
+		{"first cause: TEXT", func(s *scene, args []string) string {
+			if message := s.unit.Status.Hold.Causes[0].Message; !strings.Contains(message, args[0]) {
+				return "first cause: " + message
+			}
+			return "first cause: " + args[0]
+		}},
+		{"writer: TEXT", func(s *scene, _ []string) string { return "writer: " + s.unit.Status.RuntimePodName }},
+	}
+}

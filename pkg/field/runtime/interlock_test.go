@@ -1,0 +1,253 @@
+package runtime
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const overfill = `"interlocks":[{"name":"overfill","tag":"m/level","above":90}]`
+
+// Req: E-01
+func TestInterlockHoldsWithinOnePeriod(t *testing.T) {
+	random := rand.New(rand.NewPCG(26, 1))
+	between := func(low, high time.Duration) time.Duration {
+		return low + time.Duration(random.Int64N(int64(high-low)))
+	}
+	for range 30 {
+		period := between(50*time.Millisecond, 5*time.Second)
+		delay := between(0, 4*time.Second) * time.Duration(random.IntN(2))
+		offset := between(0, 30*time.Second)
+		t.Run(fmt.Sprintf("period %s for %s after %s", period, delay, offset), func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				logic := fmt.Sprintf(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"for":%q}]`, delay)
+				plc := s.equip(logic, period)
+				s.next(isa88.Running)
+				// The server sends nothing more.
+				after(offset)
+				plc.set("level", uint16(93))
+				if delay > 0 {
+					after(delay - time.Millisecond)
+					require.Empty(t, plc.writes(), "before the delay has passed")
+				}
+				after(period + 100*time.Millisecond)
+				assert.Equal(t, holdValues, plc.writes())
+				require.NotNil(t, s.Report().Latch)
+				assert.Contains(t, s.Report().Latch.Interlock.Message, "m/level is 93 %, above 90")
+			})
+		})
+	}
+}
+
+// Req: E-01
+func TestShortExcursionTripsNothing(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 130 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"for":"2s"}]`, time.Second)
+			s.next(isa88.Running)
+			after(offset)
+			plc.set("level", uint16(93))
+			after(1990 * time.Millisecond)
+			plc.set("level", uint16(90))
+			after(time.Minute)
+			assert.Empty(t, plc.writes(), offset)
+		})
+	}
+}
+
+// Req: E-01
+func TestHeartbeatThatStandsStillHolds(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"stopped","tag":"m/level","unchangedFor":"5s"}]`, time.Second)
+		assert.Equal(t, []string{"stopped"}, s.Report().UndecidedInterlocks, "before the first change")
+		s.next(isa88.Running)
+		for beat := range 20 {
+			plc.set("level", uint16(beat))
+			after(2 * time.Second)
+		}
+		assert.Empty(t, s.Report().UndecidedInterlocks)
+		after(2900 * time.Millisecond)
+		assert.Empty(t, plc.writes())
+		after(1200 * time.Millisecond)
+		assert.Equal(t, holdValues, plc.writes())
+	})
+}
+
+// Req: E-01
+func TestInterlockWithoutGoodValueTrips(t *testing.T) {
+	for name, spoil := range map[string]func(*fakeDevice){
+		"refused": func(f *fakeDevice) {
+			f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		},
+		"wrong type": func(f *fakeDevice) { f.values["level"] = "high" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(overfill, time.Second)
+				s.next(isa88.Running)
+				plc.with(spoil)
+				after(3900 * time.Millisecond)
+				assert.Empty(t, plc.writes(), "within the fault time")
+				after(2200 * time.Millisecond)
+				assert.Equal(t, holdValues, plc.writes())
+				require.Len(t, s.Report().Interlocks, 1)
+				assert.Contains(t, s.Report().Interlocks[0].Message, "no good value")
+			})
+		})
+	}
+}
+
+// Req: E-01
+func TestTrippedInterlockPrecedesEachOrder(t *testing.T) {
+	for _, state := range []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting, isa88.Resetting} {
+		t.Run(string(state), func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				start := `[` + write("command", "2") + `]`
+				plc := s.equip(overfill+`,"sequences":{"start":`+start+`,"restart":`+start+`,"reset":`+start+`}`, time.Second)
+				plc.set("level", uint16(93))
+				after(time.Second)
+				assert.Empty(t, plc.writes(), "in Idle")
+				assert.NotNil(t, s.next(state).Latch)
+				_, refusal := s.write("m/pump", "true")
+				assert.ErrorContains(t, refusal, "interlock overfill")
+				after(time.Second)
+				assert.Equal(t, holdValues, plc.writes())
+			})
+		})
+	}
+}
+
+// Req: E-01
+func TestRunningInterlockIsArmedAfterStart(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"dry","tag":"m/flow","below":1,"for":"2s","armed":"Running"}],`+
+			`"sequences":{"start":[{"wait":"5s"}]}`, time.Second)
+		after(time.Minute)
+		assert.Empty(t, s.Report().Interlocks)
+		// The server is lost before it can order Running.
+		s.next(isa88.Starting)
+		after(6900 * time.Millisecond)
+		assert.Empty(t, plc.writes())
+		after(200 * time.Millisecond)
+		assert.Equal(t, holdValues, plc.writes())
+		assert.Empty(t, s.Report().Interlocks, "it is not armed while the Unit holds")
+	})
+}
+
+// Req: E-01
+func TestBypassEndsWithoutServer(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill, time.Second)
+		plc.set("level", uint16(93))
+		s.next(isa88.Running, func(o *runtimeapi.Order) {
+			o.Bypasses = inJSON(map[string]time.Time{"overfill": time.Now().Add(time.Minute), "other": time.Now().Add(time.Hour)})
+		})
+		after(59 * time.Second)
+		assert.Empty(t, plc.writes())
+		assert.Len(t, s.Report().Interlocks, 1)
+		after(1300 * time.Millisecond)
+		assert.Equal(t, holdValues, plc.writes())
+	})
+}
+
+// Req: E-03
+func TestRunCompletesOnlyAfterConditionWasFalse(t *testing.T) {
+	logic := `"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[` + write("command", "10") + `]}`
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(logic, time.Second)
+		// The condition is false only before the run.
+		after(time.Minute)
+		plc.set("level", uint16(17))
+		for range 2 {
+			s.next(isa88.Running)
+			after(time.Minute)
+			require.Nil(t, s.Report().Latch)
+			require.Empty(t, s.Report().ArmedCompletion)
+			plc.set("level", uint16(6))
+			after(time.Second)
+			assert.Equal(t, "m/level is 17", s.Report().ArmedCompletion)
+			plc.set("level", uint16(17))
+			after(1100 * time.Millisecond)
+			assert.Equal(t, "command=10 "+holdValues, plc.writes(), "without the server")
+			assert.Equal(t, "m/level is 17 %", s.Report().Latch.Completion)
+
+			s.next(isa88.Completing)
+			after(time.Second)
+			assert.True(t, s.Report().Applied)
+			assert.NotContains(t, plc.writes(), "command")
+			s.next(isa88.Complete)
+			s.next(isa88.Resetting)
+			s.next(isa88.Idle)
+		}
+	})
+}
+
+// Req: E-03
+func TestSuccessorCompletesArmedRun(t *testing.T) {
+	for name, tc := range map[string]struct {
+		level uint16
+		want  string
+	}{"met later": {6, "command=10 " + holdValues}, "met before: the former runtime may have run the steps": {17, holdValues}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(`"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[`+write("command", "10")+`]}`, time.Second)
+				plc.set("level", tc.level)
+				s.replacePod()
+				s.next(isa88.Running, func(o *runtimeapi.Order) { o.ArmedCompletion = "m/level is 17" })
+				after(3 * time.Second)
+				plc.set("level", uint16(17))
+				after(3 * time.Second)
+				assert.Equal(t, tc.want, plc.writes())
+			})
+		})
+	}
+}
+
+// Req: E-03
+func TestTimeOfHoldDoesNotCompleteRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"completeWhen":{"tag":"m/level","unchangedFor":"10s"}`, time.Second)
+		s.next(isa88.Running)
+		after(2 * time.Second)
+		plc.set("level", uint16(51))
+		after(2 * time.Second)
+		s.next(isa88.Holding)
+		after(time.Minute)
+		s.next(isa88.Restarting)
+		after(9 * time.Second)
+		assert.Nil(t, s.Report().Latch)
+		after(2 * time.Second)
+		assert.NotNil(t, s.Report().Latch)
+	})
+}
+
+func TestConditionComparesEachType(t *testing.T) {
+	for _, tc := range []struct {
+		value     any
+		condition string
+		met       bool
+	}{
+		{true, `"in":["true"]`, true}, {true, `"in":["1"]`, true}, {false, `"in":["True"]`, false},
+		{int16(-3), `"in":["2","-3.0"]`, true}, {float32(0.1), `"in":["0.1"]`, true}, {"RUN  ", `"in":["RUN"]`, true},
+		{"17", `"in":["17.0"]`, false}, {uint64(1<<63 + 1), `"in":["9223372036854775808"]`, false},
+		{uint64(1<<63 + 1), `"in":["9223372036854775809"]`, true}, {float32(0.1), `"above":0.1`, false},
+		{int8(-1), `"below":0`, true}, {uint16(0), `"below":0`, false},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level",`+tc.condition+`}]`, time.Second)
+			plc.set("level", tc.value)
+			after(2 * time.Second)
+			tripped := s.Report().Interlocks
+			assert.Equal(t, tc.met, len(tripped) == 1 && !strings.Contains(tripped[0].Message, "no good"), "%v %s", tc.value, tc.condition)
+		})
+	}
+}

@@ -1,0 +1,383 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// holdValues are the writes of a hold at the device of equip.
+const holdValues = "pump=false valve=0"
+
+// closeGently stops the pump, waits for the flow to end, and closes the valve.
+var closeGently = `[` + write("pump", "false") + `,{"until":{"tag":"m/flow","below":1,"timeout":"5s"}},` + write("command", "4") + `]`
+
+func write(tag, value string) string {
+	return fmt.Sprintf(`{"write":{"tag":"m/%s","value":%q}}`, tag, value)
+}
+
+// equip gives an Idle Unit one device and a logic, as JSON members. period is that of the level and the flow.
+func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fakeDevice {
+	s.stop()
+	s.pod = "pod"
+	s.boot()
+	plc := s.device("uid-plc")
+	for address, value := range map[string]any{"level": uint16(50), "flow": uint16(0), "pump": true, "valve": uint16(100)} {
+		plc.set(address, value)
+	}
+	tags := append([]string{
+		tagEntry("m/level", "plc", fmt.Sprintf(`"unit":"%%","period":%q`, period)),
+		tagEntry("m/flow", "plc", fmt.Sprintf(`"period":%q`, period)),
+		tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
+		tagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`),
+		tagEntry("m/command", "plc", `"dataType":"uint16","access":"Write"`),
+		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","parameter":true`),
+	}, moreTags...)
+	s.apply(strings.TrimSuffix(configFile([]string{moduleEntry("plc", 1)}, tags...), "}") + `,"logic":{` + logic + `}}`)
+	s.next(isa88.Idle)
+	after(time.Second)
+	return plc
+}
+
+// next sends the order for another state, as a server that has stored the latch.
+func (s *site) next(state isa88.State, changes ...func(*runtimeapi.Order)) runtimeapi.Report {
+	s.t.Helper()
+	s.revision++
+	order := runtimeapi.Order{Revision: s.revision, State: state, Writer: s.pod}
+	if latch := s.Report().Latch; latch != nil {
+		order.LatchAcknowledged = latch.ID
+	}
+	for _, change := range changes {
+		change(&order)
+	}
+	return s.putOrder(order)
+}
+
+// restartProgram ends the program without warning, and starts it again.
+func (s *site) restartProgram() {
+	file := string(s.Config().File)
+	s.stop()
+	s.boot()
+	s.apply(file)
+}
+
+// replacePod is restartProgram in a new pod, which has no state file.
+func (s *site) replacePod() {
+	require.NoError(s.t, os.Remove(s.state))
+	s.pod += "+"
+	s.restartProgram()
+}
+
+func (s *site) sequence() string {
+	if sequence := s.Report().Sequence; sequence != nil {
+		return sequence.Describe()
+	}
+	return "none"
+}
+
+// Req: E-02
+func TestHoldValuesFollowTheSteps(t *testing.T) {
+	for _, state := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting} {
+		t.Run(string(state), func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				name := v1alpha1.UnitState(state).Sequence()
+				plc := s.equip(fmt.Sprintf(`"sequences":{%q:%s}`, name, closeGently), time.Hour)
+				s.next(isa88.Running)
+				// The last reading shows no flow, but it is older than the step.
+				plc.set("flow", uint16(8))
+				s.next(state)
+				after(3 * time.Second)
+				assert.Equal(t, "pump=false", plc.writes())
+				assert.Equal(t, string(name)+" sequence, step 2 of 3: wait until m/flow is below 1, at most 5s", s.sequence())
+				assert.False(t, s.Report().Applied)
+
+				plc.set("flow", uint16(0))
+				after(time.Second)
+				assert.Equal(t, "command=4 "+holdValues, plc.writes())
+				assert.True(t, s.Report().Applied)
+				assert.Equal(t, "true", *s.tag("m/pump").BeforeHold)
+
+				s.next(isa88.HoldOf(state), func(o *runtimeapi.Order) { o.Command = "again" })
+				after(time.Minute)
+				assert.Equal(t, holdValues, plc.writes(), "a repeated command")
+				assert.Equal(t, string(name)+" sequence done", s.sequence())
+			})
+		})
+	}
+}
+
+// Req: E-02
+func TestHoldValuesComeWhenStepFails(t *testing.T) {
+	refusal := &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+	for name, tc := range map[string]struct {
+		spoil         func(*fakeDevice)
+		writes, cause string
+	}{
+		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "pump=false " + holdValues, "step 2 of 3: wait until"},
+		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "pump=false " + holdValues, "no good value"},
+		"refused":     {func(f *fakeDevice) { f.refused["command"] = refusal }, "pump=false " + holdValues, "step 3 of 3"},
+		"no response": {func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} }, "pump=false " + holdValues, "may or may not"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(`"sequences":{"hold":`+closeGently+`}`, time.Second)
+				s.next(isa88.Running)
+				plc.with(tc.spoil)
+				s.next(isa88.Holding)
+				after(5100 * time.Millisecond)
+				assert.Equal(t, tc.writes, plc.writes())
+				assert.Contains(t, s.sequence(), "failed")
+				assert.Contains(t, s.sequence(), tc.cause)
+				after(time.Second)
+				assert.True(t, s.Report().Applied)
+			})
+		})
+	}
+}
+
+// threeSteps returns sequences that each write their number and 1, wait, and write their number and 2.
+func threeSteps() string {
+	var members []string
+	for i, name := range v1alpha1.SequenceNames() {
+		number := fmt.Sprint(i + 1)
+		members = append(members, fmt.Sprintf(`%q:[%s,{"wait":"2s"},%s]`, name, write("command", number+"1"), write("command", number+"2")))
+	}
+	return `"sequences":{` + strings.Join(members, ",") + `}`
+}
+
+// commands returns the values of the command register since the last call, and H for the hold values.
+func commands(plc *fakeDevice) string {
+	return strings.NewReplacer("command=", "", holdValues, "H").Replace(plc.writes())
+}
+
+// Req: E-02
+func TestWhichCommandEndsWhichSequence(t *testing.T) {
+	for _, tc := range []struct {
+		from, first, second isa88.State
+		want                string
+	}{
+		{isa88.Idle, isa88.Starting, isa88.Holding, "11 21 22 H"},
+		{isa88.Idle, isa88.Starting, isa88.Stopping, "11 41 42 H"},
+		{isa88.Held, isa88.Restarting, isa88.Holding, "31 21 22 H"},
+		{isa88.Stopped, isa88.Resetting, isa88.Aborting, "71 51 52 H"},
+		{isa88.Running, isa88.Holding, isa88.Stopping, "21 22 H 41 42 H"},
+		{isa88.Running, isa88.Holding, isa88.Aborting, "21 51 52 H"},
+		{isa88.Running, isa88.Stopping, isa88.Aborting, "41 51 52 H"},
+		{isa88.Held, isa88.Stopping, isa88.Stopping, "41 42 H"},
+	} {
+		t.Run(fmt.Sprintf("%s during %s", tc.second, tc.first), func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(threeSteps(), time.Second)
+				s.next(tc.from)
+				after(time.Second)
+				plc.writes()
+				s.next(tc.first)
+				after(time.Second)
+				s.next(tc.second)
+				after(time.Minute)
+				assert.Equal(t, tc.want, commands(plc))
+				assert.True(t, s.Report().Applied)
+			})
+		})
+	}
+}
+
+// Req: E-02
+func TestNewRuntimeRepeatsNoStep(t *testing.T) {
+	for _, tc := range []struct {
+		from, state     isa88.State
+		samePod, newPod string
+	}{
+		{isa88.Idle, isa88.Starting, "11 21 22 H", "11 H"},
+		{isa88.Held, isa88.Restarting, "31 21 22 H", "31 H"},
+		{isa88.Stopped, isa88.Resetting, "71 21 22 H", "71 H"},
+		{isa88.Running, isa88.Holding, "21 H", "21 H"},
+		{isa88.Running, isa88.Stopping, "41 H", "41 H"},
+		{isa88.Running, isa88.Aborting, "51 H", "51 H"},
+	} {
+		for want, kill := range map[*string]func(*site){&tc.samePod: (*site).restartProgram, &tc.newPod: (*site).replacePod} {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(threeSteps(), time.Second)
+				s.next(tc.from)
+				after(time.Second)
+				plc.writes()
+				s.next(tc.state)
+				after(time.Second)
+				kill(s)
+				s.next(tc.state)
+				after(time.Minute)
+				assert.Equal(t, *want, commands(plc), "%s in %s", s.pod, tc.state)
+				assert.Contains(t, inJSON(s.Report()), "a former runtime may have begun it")
+			})
+		}
+	}
+}
+
+// Req: E-02
+func TestWhoExecutesStepsOfInterlock(t *testing.T) {
+	doubled := func(o *runtimeapi.Order) { o.Doubled = true }
+	for name, tc := range map[string]struct {
+		play func(s *site, trip func())
+		want string
+	}{
+		"the writer, without the server": {func(_ *site, trip func()) { after(time.Hour); trip() }, "21 22 H"},
+		"its next program":               {func(s *site, trip func()) { s.restartProgram(); trip() }, "21 22 H"},
+		"not twice":                      {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 H"},
+		"not a successor for the same trip": {
+			func(s *site, trip func()) { trip(); s.replacePod(); s.next(isa88.Running) }, "21 H",
+		},
+		"a successor for a later trip": {
+			func(s *site, trip func()) { s.replacePod(); s.next(isa88.Running); after(2 * time.Second); trip() }, "21 22 H",
+		},
+		"not beside a former runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "H"},
+		"a command beside a former runtime": {
+			func(s *site, _ func()) { s.next(isa88.Running, doubled); s.next(isa88.Holding, doubled) }, "21 22 H",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(overfill+","+threeSteps(), time.Second)
+				s.next(isa88.Running)
+				tc.play(s, func() {
+					plc.set("level", uint16(93))
+					after(1100 * time.Millisecond)
+				})
+				after(time.Minute)
+				assert.Equal(t, tc.want, commands(plc))
+			})
+		})
+	}
+}
+
+// Req: E-02
+func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(threeSteps(), time.Second)
+		s.replacePod()
+		other := func(o *runtimeapi.Order) { o.Writer = "other" }
+		s.next(isa88.Running, other)
+		s.next(isa88.Holding, other)
+		after(5 * time.Second)
+		assert.Empty(t, plc.writes())
+		s.next(isa88.Holding)
+		after(time.Second)
+		assert.Equal(t, "H", commands(plc))
+	})
+}
+
+// Req: E-02
+func TestStartStepsNeedFreshOrder(t *testing.T) {
+	slow := `"sequences":{"start":[` + write("command", "1") + `,{"wait":"20s"},` + write("command", "2") + `]}`
+	for name, tc := range map[string]struct {
+		change  func(*runtimeapi.Order)
+		contact bool
+		want    string
+	}{
+		"in contact":  {func(*runtimeapi.Order) {}, true, "1 2"},
+		"server lost": {func(*runtimeapi.Order) {}, false, "1 H"},
+		"contested":   {func(o *runtimeapi.Order) { o.Contested = true }, true, "H"},
+		"expired":     {func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsExpired }, true, "H"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(slow, time.Second)
+				s.next(isa88.Starting, tc.change)
+				if tc.contact {
+					defer s.keepAlive()()
+				}
+				after(time.Minute)
+				assert.Equal(t, tc.want, commands(plc))
+				assert.Equal(t, tc.want == "1 2", s.Report().Applied)
+			})
+		})
+	}
+}
+
+// Req: E-02
+func TestStepObeysRangeOfTag(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[`+write("speed", "101")+`]}`, time.Second,
+			tagEntry("m/speed", "plc", `"dataType":"uint16","access":"Write","range":{"high":100}`))
+		s.next(isa88.Starting)
+		after(time.Second)
+		assert.Equal(t, "H", commands(plc))
+		assert.Contains(t, s.Report().Latch.Sequence.Message, "outside the range")
+	})
+}
+
+// Req: E-02, E-04
+func TestWatchdogStopsAfterMissedCommand(t *testing.T) {
+	for flow, fed := range map[uint16]bool{0: true, 8: false} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"sequences":{"hold":`+closeGently+`}`, time.Second,
+				tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))
+			plc.set("flow", uint16(8))
+			s.next(isa88.Running)
+			s.next(isa88.Holding)
+			after(time.Second)
+			plc.writes()
+			after(2 * time.Second)
+			assert.Contains(t, plc.writes(), "alive", "during the sequence")
+			plc.set("flow", flow)
+			after(5 * time.Second)
+			plc.writes()
+			after(5 * time.Second)
+			assert.Equal(t, fed, strings.Contains(plc.writes(), "alive"))
+		})
+	}
+}
+
+// Req: E-02
+func TestHoldSequenceFitsAfterSIGTERM(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"hold":[{"wait":"10s"},`+write("command", "4")+`]}`, time.Second)
+		s.next(isa88.Running)
+		defer s.keepAlive()()
+		began := time.Now()
+		s.AwaitEnd(context.Background())
+		assert.Less(t, time.Since(began), runtimeapi.EndLimit)
+		assert.Equal(t, "4 H", commands(plc))
+	})
+}
+
+// Req: E-02
+func TestParametersInEachState(t *testing.T) {
+	for _, state := range isa88.States() {
+		bubble(t, func(t *testing.T, s *site) {
+			s.equip(overfill, time.Second)
+			s.next(state)
+			after(time.Second)
+			result, _ := s.write("m/size", "20")
+			assert.Equal(t, state == isa88.Idle || state == isa88.Held || state == isa88.Running, result.Done, state)
+			result, _ = s.write("m/command", "1")
+			assert.Equal(t, state == isa88.Running, result.Done, state)
+		})
+	}
+}
+
+// Req: E-02
+func TestSuccessorNoticesOutputsThatLostTheirStep(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
+		plc.set("pump", false)
+		s.replacePod()
+		s.next(isa88.Running, func(o *runtimeapi.Order) {
+			o.Started = v1alpha1.SequenceStart
+			o.Doubtful = true
+		})
+		after(5 * time.Second)
+		assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}, s.Report().Overwritten)
+		assert.Empty(t, s.Report().Alarms)
+	})
+}

@@ -72,6 +72,9 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		if tag.OnDifference != "" && !writes {
 			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
 		}
+		if tag.Parameter {
+			errs = append(errs, validateParameter(tag, path)...)
+		}
 		if tag.Watchdog {
 			errs = append(errs, validateWatchdog(tag, path)...)
 			continue
@@ -87,6 +90,21 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		if len(scaling) == 0 {
 			errs = append(errs, ValidateTagValue(hold, *tag.HoldValue, tag)...)
 		}
+	}
+	return errs
+}
+
+// validateParameter checks a tag that users also write while the Unit is Idle or Held.
+func validateParameter(tag *physical.Tag, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
+		errs = append(errs, field.Invalid(path.Child("access"), tag.Access, "must be Write or ReadWrite for a parameter"))
+	}
+	if tag.HoldValue != nil {
+		errs = append(errs, field.Forbidden(path.Child("holdValue"), "must be absent for a parameter: users also write it in Held"))
+	}
+	if tag.Watchdog {
+		errs = append(errs, field.Forbidden(path.Child("parameter"), "must be absent for a watchdog: only the runtime writes it"))
 	}
 	return errs
 }

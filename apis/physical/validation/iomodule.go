@@ -41,9 +41,6 @@ func ValidateIOModuleStatusUpdate(module, _ *physical.IOModule) field.ErrorList 
 	return errs
 }
 
-// maxOutOfService is the longest time for which a device can be taken out of service.
-const maxOutOfService = 7 * 24 * time.Hour
-
 // ValidateOutOfService checks spec.outOfService when it is set or changed. An unchanged value stays valid as time passes. stored is
 // nil for a new module.
 func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) field.ErrorList {
@@ -52,21 +49,7 @@ func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) fiel
 		return nil
 	}
 	path := field.NewPath("spec", "outOfService", "until")
-	switch remaining := outOfService.Until.Sub(now); {
-	case outOfService.Until.IsZero():
-		return field.ErrorList{field.Required(path, "set the time at which the device is back in service at the latest")}
-	case remaining <= 0:
-		return field.ErrorList{
-			field.Invalid(path, outOfService.Until.UTC().Format(time.RFC3339),
-				"must be in the future; remove spec.outOfService if the device is back in service"),
-		}
-	case remaining > maxOutOfService:
-		return field.ErrorList{
-			field.Invalid(path, outOfService.Until.UTC().Format(time.RFC3339),
-				"must be at most 7 days from now; extend it later if necessary"),
-		}
-	}
-	return nil
+	return validateEnd(path, outOfService.Until, now, "remove spec.outOfService if the device is back in service")
 }
 
 func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {

@@ -18,12 +18,7 @@ func validateRange(r *physical.ValueRange, dataType physical.DataType, path *fie
 	if dataType == physical.DataTypeBool || dataType == physical.DataTypeString {
 		return field.ErrorList{field.Forbidden(path, "must be absent: a "+string(dataType)+" has no range")}
 	}
-	var errs field.ErrorList
-	for name, limit := range map[string]*float64{"low": r.Low, "high": r.High} {
-		if limit != nil && !driver.Finite(*limit) {
-			errs = append(errs, field.Invalid(path.Child(name), number(*limit), "must be a finite number"))
-		}
-	}
+	errs := append(validateFinite(path.Child("low"), r.Low), validateFinite(path.Child("high"), r.High)...)
 	if limits := rangeOf(r); len(errs) == 0 && limits.Low > limits.High {
 		errs = append(errs, field.Invalid(path.Child("low"), number(limits.Low), "must not be greater than high, "+number(limits.High)))
 	}

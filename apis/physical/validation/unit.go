@@ -74,13 +74,9 @@ func validateUnitSpec(spec *physical.UnitSpec, path *field.Path) field.ErrorList
 		}
 	}
 	for i, tag := range spec.KeyValues {
-		controlModule, name, _ := strings.Cut(tag, "/")
-		if controlModule == "" || name == "" || len(tag) > maxPattern {
-			errs = append(errs,
-				field.Invalid(path.Child("keyValues").Index(i), Cut(tag), `must be CONTROLMODULE/TAG, such as "pump/speed"`))
-		}
+		errs = append(errs, validateTagPath(path.Child("keyValues").Index(i), tag)...)
 	}
-	return errs
+	return append(errs, validateLogic(spec, path)...)
 }
 
 // validatePattern checks a pattern for names, in which * matches any text.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 	"k8s.io/apiserver/pkg/util/dryrun"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
@@ -118,11 +119,16 @@ func (c *Command) submit(
 		}
 	}
 	result, err := resultOf(unit, record, spec)
-	if err == nil && (spec.Command == physical.CommandRestart || spec.Command == physical.CommandStart) &&
-		record.Outcome == physical.CommandDone {
+	if err == nil && record.Outcome == physical.CommandDone && startsWithoutSteps(unit, spec.Command) {
 		result.Status.AtHoldValues = c.atHoldValues(ctx, unit)
 	}
 	return result, err
+}
+
+// startsWithoutSteps reports whether a command is a START or RESTART that leaves all outputs as they are.
+func startsWithoutSteps(unit *physical.Unit, command physical.UnitCommandName) bool {
+	sequences := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
+	return command == physical.CommandStart && len(sequences.Start) == 0 || command == physical.CommandRestart && len(sequences.Restart) == 0
 }
 
 // atHoldValues returns the tags that still have their hold values. It returns none if the runtime does not respond within a second.
@@ -331,21 +337,29 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	return allowedCommands(unit)
 }
 
+// heldInReset reports whether the Unit was held during its reset sequence. It then has no run to restart.
+func heldInReset(unit *physical.Unit) bool {
+	return unit.Status.Hold != nil && unit.Status.Hold.PreviousState == physical.UnitResetting
+}
+
 // allowedCommands lists the commands that the Unit's state allows, and explains the state.
 func allowedCommands(unit *physical.Unit) string {
 	state := unit.Status.State
 	var commands []string
 	for _, command := range validation.UnitCommands() {
-		if allows(state, command) {
+		if allows(state, command) && (command != physical.CommandRestart || !heldInReset(unit)) {
 			commands = append(commands, string(command))
 		}
 	}
 	text := fmt.Sprintf("allowed in state %s: %s", state, strings.Join(commands, ", "))
 	if next, ok := isa88.Completed(isa88.State(state)); ok && isa88.Transient(isa88.State(state)) {
 		text += fmt.Sprintf("; %s automatically changes to %s", state, next)
+		if step := currentStep(unit); step != "" {
+			text += " after its sequence (" + step + ")"
+		}
 	}
 	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
-		text += fmt.Sprintf("; held by %s", hold.Cause)
+		text += fmt.Sprintf("; held by %s", withDetail(hold.Cause, firstInterlock(hold)))
 		switch causes := hold.Causes; {
 		case len(hold.Modules) == 0:
 		case len(causes) > 0 && causes[0].Module == "":

@@ -31,7 +31,7 @@ func Install(group object.Group, plant Plant, runtimes Runtimes) error {
 		NewList:    func() runtime.Object { return &physical.UnitList{} },
 		Attributes: object.Attributes(selectableFields),
 		Table:      newTable(group.Clock),
-	}, parts())
+	}, parts(group.Clock))
 	if err != nil {
 		return err
 	}

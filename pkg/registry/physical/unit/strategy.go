@@ -4,6 +4,8 @@ package unit
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -11,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-func parts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
+func parts(clock clock.PassiveClock) object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
 	return object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus]{
 		Spec:       func(unit *physical.Unit) *physical.UnitSpec { return &unit.Spec },
 		Status:     func(unit *physical.Unit) *physical.UnitStatus { return &unit.Status },
@@ -19,8 +21,12 @@ func parts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitS
 		InitialStatus: func(*physical.Unit) physical.UnitStatus {
 			return physical.UnitStatus{State: physical.UnitIdle, Mode: physical.UnitModeAutomatic}
 		},
-		Validate:       validation.ValidateUnit,
-		ValidateUpdate: validation.ValidateUnitUpdate,
+		Validate: func(unit *physical.Unit) field.ErrorList {
+			return append(validation.ValidateUnit(unit), validation.ValidateBypasses(unit, nil, clock.Now())...)
+		},
+		ValidateUpdate: func(unit, stored *physical.Unit) field.ErrorList {
+			return append(validation.ValidateUnitUpdate(unit, stored), validation.ValidateBypasses(unit, stored, clock.Now())...)
+		},
 		ValidateStatus: validation.ValidateUnitStatusUpdate,
 		// Enough for all records of holds, commands and writes with the longest names and texts.
 		MaxStatusBytes: 1 << 20,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -22,7 +23,7 @@ func newTable(clock clock.PassiveClock) table {
 		{Name: "State", Description: "ISA-88 state.", Cell: func(u *physical.Unit) any { return string(u.Status.State) }},
 		{Name: "Since", Description: "Time since the last change of state.", Cell: func(u *physical.Unit) any { return since(table, u) }},
 		{Name: "Mode", Description: "ISA-88 mode.", Cell: func(u *physical.Unit) any { return string(u.Status.Mode) }},
-		{Name: "Hold", Description: "Why the Unit is held, and why hold values are not confirmed.",
+		{Name: "Hold", Description: "Why the Unit is held, which sequence failed, and why hold values are not confirmed.",
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
 			Name:        "Alarms",
@@ -35,6 +36,12 @@ func newTable(clock clock.PassiveClock) table {
 			Description: "IOModules that hold the Unit.",
 			Wide:        true,
 			Cell:        func(u *physical.Unit) any { return holdModules(u) },
+		},
+		{
+			Name:        "Step",
+			Description: "The current step of a sequence.",
+			Wide:        true,
+			Cell:        func(u *physical.Unit) any { return currentStep(u) },
 		},
 		{
 			Name:        "Command",
@@ -54,14 +61,45 @@ func newTable(clock clock.PassiveClock) table {
 
 func holdCause(u *physical.Unit) string {
 	var parts []string
-	if u.Status.Hold != nil {
-		parts = append(parts, string(u.Status.Hold.Cause))
+	hold := u.Status.Hold
+	if hold != nil {
+		parts = append(parts, withDetail(hold.Cause, firstInterlock(hold)))
+	}
+	if sequence := u.Status.Sequence; sequence != nil && sequence.Phase == physical.SequenceFailed {
+		if hold != nil && hold.Cause == physical.HoldCauseSequenceFailed {
+			parts = nil
+		}
+		parts = append(parts, withDetail(physical.HoldCauseSequenceFailed, string(sequence.Name)))
 	}
 	written := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
 	if written != nil && written.Status != metav1.ConditionTrue {
 		parts = append(parts, written.Reason)
 	}
 	return strings.Join(parts, ",")
+}
+
+func withDetail(cause physical.HoldCause, detail string) string {
+	if detail == "" {
+		return string(cause)
+	}
+	return fmt.Sprintf("%s(%s)", cause, detail)
+}
+
+// firstInterlock returns the name of the interlock that began a hold, or "".
+func firstInterlock(hold *physical.UnitHold) string {
+	if len(hold.Causes) == 0 {
+		return ""
+	}
+	return hold.Causes[0].Interlock
+}
+
+// currentStep returns a text such as "hold 2/3: wait 2s", or "" if no sequence runs.
+func currentStep(u *physical.Unit) string {
+	sequence := u.Status.Sequence
+	if sequence == nil || sequence.Phase != physical.SequenceRunning {
+		return ""
+	}
+	return fmt.Sprintf("%s %d/%d: %s", sequence.Name, sequence.Step, sequence.Steps, validation.Cut(sequence.Message))
 }
 
 func holdModules(u *physical.Unit) string {

@@ -37,8 +37,8 @@ func TestTableOfUnits(t *testing.T) {
 				},
 			}},
 			want: []any{
-				"reactor", "Held", "60s", "Automatic", "IOModuleFault", int64(40), "plc1, plc2", "RESTART by ada: Refused", "reactor-0",
-				"60m",
+				"reactor", "Held", "60s", "Automatic", "IOModuleFault", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
+				"reactor-0", "60m",
 			},
 		},
 		{
@@ -47,12 +47,15 @@ func TestTableOfUnits(t *testing.T) {
 				State: physical.UnitHeld, Mode: physical.UnitModeManual, Hold: &physical.UnitHold{Cause: "Operator"},
 				Conditions: []metav1.Condition{{Type: "HoldValuesWritten", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
 			}},
-			want: []any{"reactor", "Held", "<none>", "Manual", "Operator,HoldValuesNotKept", int64(0), "<none>", "<none>", "<none>", "60m"},
+			want: []any{
+				"reactor", "Held", "<none>", "Manual", "Operator,HoldValuesNotKept", int64(0), "<none>", "<none>", "<none>", "<none>",
+				"60m",
+			},
 		},
 		{
 			name: "idle",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle, Mode: physical.UnitModeManual}},
-			want: []any{"reactor", "Idle", "<none>", "Manual", "<none>", int64(0), "<none>", "<none>", "<none>", "60m"},
+			want: []any{"reactor", "Idle", "<none>", "Manual", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "60m"},
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -60,5 +63,30 @@ func TestTableOfUnits(t *testing.T) {
 			require.NoError(t, err)
 			assert.Equal(t, tc.want, table.Rows[0].Cells)
 		})
+	}
+}
+
+// Req: E-01, E-02
+func TestTableNamesInterlockAndStep(t *testing.T) {
+	overfill := &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Interlock: "overfill"}}}
+	failed := &physical.UnitHold{Cause: physical.HoldCauseSequenceFailed}
+	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
+		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}
+	}
+	for _, tc := range []struct {
+		hold               *physical.UnitHold
+		sequence           *physical.SequenceStatus
+		wantHold, wantStep string
+	}{
+		{overfill, sequence(physical.SequenceHold, physical.SequenceRunning), "Interlock(overfill)", "hold 2/3: wait 2s"},
+		{overfill, sequence(physical.SequenceHold, physical.SequenceDone), "Interlock(overfill)", ""},
+		{overfill, sequence(physical.SequenceHold, physical.SequenceFailed), "Interlock(overfill),SequenceFailed(hold)", ""},
+		{failed, sequence(physical.SequenceStart, physical.SequenceFailed), "SequenceFailed(start)", ""},
+		{failed, sequence(physical.SequenceHold, physical.SequenceDone), "SequenceFailed", ""},
+		{nil, sequence(physical.SequenceComplete, physical.SequenceFailed), "SequenceFailed(complete)", ""},
+	} {
+		unit := &physical.Unit{Status: physical.UnitStatus{Hold: tc.hold, Sequence: tc.sequence}}
+		assert.Equal(t, tc.wantHold, holdCause(unit))
+		assert.Equal(t, tc.wantStep, currentStep(unit))
 	}
 }

@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -19,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 const (
@@ -32,7 +35,7 @@ const (
 	recordTimeout = 5 * time.Second
 )
 
-// Update writes values to tags of a running Unit. It records the writes, sends them, and records their outcomes. If one
+// Update writes values to tags of a running Unit, or to parameters. It records the writes, sends them, and records their outcomes. If one
 // value is invalid, it refuses the whole request.
 func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObjectInfo, _ rest.ValidateObjectFunc,
 	validate rest.ValidateObjectUpdateFunc, _ bool, options *metav1.UpdateOptions,
@@ -73,7 +76,7 @@ func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical
 	if err := admit(ctx, request.DeepCopy(), &physical.UnitTags{ObjectMeta: metaOf(unit)}); err != nil {
 		return err
 	}
-	if err := checkRunning(unit); err != nil {
+	if err := checkState(unit, acceptsParameters(unit)); err != nil {
 		return err
 	}
 	if err := t.checkWrites(ctx, unit, request.Writes); err != nil {
@@ -82,15 +85,44 @@ func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical
 	return t.runtimes.Reach(ctx, unit)
 }
 
-// checkRunning refuses a write to a Unit that is not Running. In particular, users must not overwrite hold values.
-func checkRunning(unit *physical.Unit) error {
+func acceptsParameters(unit *physical.Unit) bool {
+	return isa88.AcceptsParameters(isa88.State(unit.Status.State))
+}
+
+// checkState refuses a write to a Unit that is not Running, unless it is a write of parameters. Users must not overwrite hold values.
+func checkState(unit *physical.Unit, parameters bool) error {
 	switch {
 	case unit.DeletionTimestamp != nil:
 		return refuse(unit, "the Unit is being deleted: its tags can no longer be written")
-	case unit.Status.State != physical.UnitRunning:
-		return refuse(unit, "tags can only be written in state Running; %s", allowedCommands(unit))
+	case unit.Status.State != physical.UnitRunning && !parameters:
+		return refuse(unit, "tags can only be written in state Running, parameters also in Idle and Held; %s", allowedCommands(unit))
 	}
 	return nil
+}
+
+// checkParameter returns why a writable tag must not be written while its Unit is Idle or Held, or nil.
+func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *physical.Tag) error {
+	path := module.Name + "/" + tag.Name
+	if tag.Parameter {
+		// Such a Unit cannot start, so a Running one needs no check.
+		if taken := meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionOutputTaken); taken != nil {
+			return refuse(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
+				path, taken.Type, taken.Message)
+		}
+		return nil
+	}
+	var parameters []string
+	for i := range module.Spec.Tags {
+		if module.Spec.Tags[i].Parameter {
+			parameters = append(parameters, module.Spec.Tags[i].Name)
+		}
+	}
+	fix := "To make it one, set parameter: true on the tag"
+	if tag.HoldValue != nil {
+		fix = "A tag with a holdValue cannot be one"
+	}
+	return refuse(unit, "%s can only be written in state Running: it is no parameter (parameters of %s: %s). %s; %s",
+		path, module.Name, cmp.Or(shortList(parameters), "none"), fix, allowedCommands(unit))
 }
 
 // checkWrites checks the values against the current declarations of their tags.
@@ -135,6 +167,11 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, writes []ph
 		if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
 			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is read-only: set its access to ReadWrite to write it"))
 			continue
+		}
+		if acceptsParameters(unit) {
+			if err := checkParameter(unit, module, tag); err != nil {
+				return err
+			}
 		}
 		declared, err := t.channelsOf(ctx, tag.IOModuleRef.Name, channels)
 		if err != nil {
@@ -208,7 +245,8 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 		if stored.UID != uid {
 			return refuse(stored, "the Unit was deleted and created again")
 		}
-		if err := checkRunning(stored); err != nil {
+		// If the Unit was Running during the checks, the tags may be other than parameters.
+		if err := checkState(stored, acceptsParameters(unit) && acceptsParameters(stored)); err != nil {
 			return err
 		}
 		var err error

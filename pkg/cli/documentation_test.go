@@ -160,7 +160,7 @@ func siteFor(args []string) []runtime.Object {
 	taken := plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionTrue, "HoldValuesTaken", "")
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: physical.DeviceProfileSpec{Channels: channels},
-	}, plugintest.Mixer(taken, func(u *physical.Unit) { u.Name = "mixing" }))
+	}, plugintest.Mixer(taken, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	given := map[string]bool{}
 	for _, arg := range args {

@@ -86,6 +86,14 @@ func (a *alarms) affects(alarm *Alarm, unit string, priority int) {
 	a.ofUnit[unit] = append(a.ofUnit[unit], alarm)
 }
 
+// addOfUnit adds an alarm whose subject is one Unit. The key is unique in that Unit.
+func (a *alarms) addOfUnit(unit *physical.Unit, key string, alarm Alarm) {
+	alarm.key = "unit/" + unit.Name + "/" + key
+	alarm.Subject = unit.Name
+	alarm.Link = "unit/" + unit.Name
+	a.affects(a.add(&alarm), unit.Name, alarm.Priority)
+}
+
 // since keeps the earliest time.
 func (a *Alarm) since(at *metav1.Time) {
 	if began := milliseconds(at); began != 0 && (a.Since == 0 || began < a.Since) {
@@ -97,7 +105,7 @@ func (a *Alarm) since(at *metav1.Time) {
 func alarmsOf(s *snapshot, now time.Time) *alarms {
 	a := &alarms{ofUnit: map[string][]*Alarm{}, ofModule: map[string]*Alarm{}, grouped: map[string][]*Alarm{}}
 	a.addDevices(s, now)
-	a.addUnits(s)
+	a.addUnits(s, now)
 	a.addTags(s)
 	a.addMachines(s)
 	byUrgency := func(x, y *Alarm) int {
@@ -230,13 +238,14 @@ var unitConditions = []struct {
 	{physical.ConditionTransientStateTimeout, metav1.ConditionTrue, priorityHigh, false},
 	{physical.ConditionReconcileFailed, metav1.ConditionTrue, priorityHigh, false},
 	{physical.ConditionRestored, metav1.ConditionTrue, priorityMedium, true},
+	{physical.ConditionReferencesResolved, metav1.ConditionFalse, priorityMedium, false},
 	{physical.ConditionWatchdogFailed, metav1.ConditionTrue, priorityMedium, false},
 	{physical.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, priorityMedium, false},
 	{physical.ConditionRuntimeDeployed, metav1.ConditionFalse, priorityMedium, true},
 	{physical.ConditionRuntimeReady, metav1.ConditionFalse, priorityMedium, true},
 }
 
-func (a *alarms) addUnits(s *snapshot) {
+func (a *alarms) addUnits(s *snapshot, now time.Time) {
 	shared := map[string]*Alarm{}
 	sharedAlarm := func(key string, candidate Alarm) *Alarm {
 		if shared[key] == nil {
@@ -274,6 +283,10 @@ func (a *alarms) addUnits(s *snapshot) {
 		for _, candidate := range a.holdAlarms(unit, held) {
 			a.affects(sharedAlarm(candidate.key, candidate), name, candidate.Priority)
 		}
+		if held {
+			a.addInterlocks(s, unit, now)
+		}
+		a.addFailedSequences(unit, held)
 		for _, watched := range unitConditions {
 			found := meta.FindStatusCondition(unit.Status.Conditions, watched.kind)
 			if found == nil || found.Status != watched.status || !isa88.Active(state) {
@@ -304,7 +317,11 @@ func (a *alarms) addUnits(s *snapshot) {
 				Todo:     "Check the equipment, then send RESTART.",
 				Link:     "unit/" + name,
 			}
-			if len(hold.Modules) > 0 {
+			if units.HeldInReset(unit) {
+				cause = "reset/" + name
+				candidate.What = "was held while Resetting. Its equipment works again."
+				candidate.Todo = "Check the equipment, then " + howToGoOn(unit)
+			} else if len(hold.Modules) > 0 {
 				cause = hold.Modules[0]
 				candidate.Subject = cause
 				candidate.What = "works again. The Units that it held wait for RESTART."
@@ -313,6 +330,7 @@ func (a *alarms) addUnits(s *snapshot) {
 			alarm.since(hold.Since)
 			a.affects(alarm, name, priorityMedium)
 		}
+		a.addBypasses(unit, now)
 	}
 }
 

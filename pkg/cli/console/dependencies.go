@@ -33,6 +33,7 @@ type declaration struct {
 	Alarm     *physical.TagAlarm
 	IOModule  string
 	Writable  bool
+	Parameter bool
 	Type      physical.DataType
 	Texts     map[string]string
 	HoldValue *string
@@ -92,6 +93,7 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		}
 		one := declaration{
 			Type: resolved.DataType, Texts: resolved.Texts, HoldValue: tag.HoldValue, Alarm: tag.Alarm, IOModule: tag.IOModule,
+			Parameter: tag.Parameter,
 		}
 		one.Writable = !tag.Watchdog && (resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite)
 		one.Low, one.High = rangeOf(resolved)

@@ -26,6 +26,9 @@ type UnitRow struct {
 	Subject string `json:"subject,omitempty"`
 	What    string `json:"what,omitempty"`
 	Todo    string `json:"todo,omitempty"`
+	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks.
+	Step     string   `json:"step,omitempty"`
+	Bypassed []string `json:"bypassed,omitempty"`
 	// Command is what the user would send next: HOLD, or how to get it going again. It is empty if the user may send none.
 	Command string     `json:"command,omitempty"`
 	Values  []TagValue `json:"values,omitempty"`
@@ -52,9 +55,15 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime), rank: units.Rank(status.State),
+		Step: currentStep(unit),
+	}
+	for _, interlock := range units.Interlocks(unit, now) {
+		if interlock.Bypass != nil {
+			row.Bypassed = append(row.Bypassed, interlock.Name)
+		}
 	}
 	if s.permissions.allow(rightCommand, unit.Name) {
-		row.Command = nextCommand(status.State)
+		row.Command = nextCommand(unit)
 	}
 	if unitAlarms := a.ofUnit[unit.Name]; len(unitAlarms) > 0 {
 		first := unitAlarms[0]
@@ -75,7 +84,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
 	// The state suggests that all outputs are confirmed. Show if they are pending, only sent, or have no hold values.
 	written := meta.FindStatusCondition(status.Conditions, physical.ConditionHoldValuesWritten)
-	if written != nil && written.Reason != physical.ReasonHoldValuesTaken {
+	if written != nil && written.Reason != physical.ReasonHoldValuesTaken && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " Hold values: " + sentence(written.Message))
 	}
 	return row
@@ -110,11 +119,21 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 	}
 	switch status.State {
 	case physical.UnitIdle:
+		for _, interlock := range units.Interlocks(unit, now) {
+			if interlock.Blocks() {
+				return "Interlock " + interlock.Name, "prevents START: " + interlock.Trip.Message + ".", ""
+			}
+		}
+		if unresolved := units.UnresolvedReferences(unit); unresolved != nil {
+			return "", "Not ready: " + strings.TrimSuffix(unresolved.Message, ".") + ".", ""
+		}
 		if meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
 			return "", "Ready to start.", ""
 		}
 		return "", "Not ready yet.", ""
-	case physical.UnitStopped, physical.UnitAborted, physical.UnitComplete:
+	case physical.UnitComplete:
+		return "", "The run has ended.", ""
+	case physical.UnitStopped, physical.UnitAborted:
 		last := status.LastCommand
 		if last != nil && (last.Command == physical.CommandStop || last.Command == physical.CommandAbort) && last.Actor != "" {
 			return last.Actor, strings.ToLower(string(status.State)) + " it" + reasonOf(unit, last.Command), ""
@@ -161,13 +180,17 @@ func formatDuration(d time.Duration) string {
 	}
 }
 
-// nextCommand returns the command that the plant offers in a state, or "".
-func nextCommand(state physical.UnitState) string {
+// nextCommand returns the command that the plant offers for a Unit, or "".
+func nextCommand(unit *physical.Unit) string {
+	state := unit.Status.State
+	hasSteps := len(unit.Spec.Sequences.Steps(state.Sequence())) > 0
 	switch {
-	case isa88.Holdable(isa88.State(state)):
+	case isa88.Holdable(isa88.State(state)), hasSteps && (state == physical.UnitCompleting || state == physical.UnitResetting):
 		return string(isa88.Hold)
 	case state == physical.UnitIdle:
 		return string(isa88.Start)
+	case state == physical.UnitHeld && units.HeldInReset(unit):
+		return string(isa88.Stop)
 	case state == physical.UnitHeld:
 		return string(isa88.Restart)
 	case state == physical.UnitStopped, state == physical.UnitAborted, state == physical.UnitComplete:

@@ -91,8 +91,8 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 		device("mixer", "192.0.2.2:502", physical.ModuleOnline, "Connected"),
 	)
 	head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
-	assert.Equal(t, "[{RESTART Running true} {STOP Stopped false} {ABORT Aborted false}]", fmt.Sprint(head.Commands))
-	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F}]", fmt.Sprint(head.Obstacles))
+	assert.Equal(t, "[{RESTART Running true []} {STOP Stopped false []} {ABORT Aborted false []}]", fmt.Sprint(head.Commands))
+	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F false}]", fmt.Sprint(head.Obstacles))
 	have := fmt.Sprint(names(head.History, func(e HistoryEntry) string { return e.Text }))
 	assert.Equal(t, "[Held pump is Fault (Timeout) START by alice: batch 4711]", have)
 	have = fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))

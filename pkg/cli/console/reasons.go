@@ -39,6 +39,8 @@ func explainUnit(reason string) string {
 		return "Check the node of the runtime."
 	case physical.ReasonRuntimeConfigRefused:
 		return "Correct the tags of the Unit."
+	case physical.ReasonTagNotFound, physical.ReasonTagInvalid:
+		return "Correct the Unit or its ControlModule."
 	case physical.ReasonConfigTooLarge:
 		return "Spread the tags over several Units."
 	case physical.ReasonRuntimeNameTaken:

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
 // keyValues is the number of values that the plant shows of a Unit.
@@ -36,20 +37,23 @@ type TagValue struct {
 	// Outside is "low" or "high" if the value is outside the normal range.
 	Outside string `json:"outside,omitempty"`
 	// Before is the value before the hold, while the tag has its hold value.
-	Before   *string           `json:"before,omitempty"`
-	Writable bool              `json:"writable,omitempty"`
-	Type     physical.DataType `json:"type,omitempty"`
-	Texts    map[string]string `json:"texts,omitempty"`
+	Before    *string           `json:"before,omitempty"`
+	Writable  bool              `json:"writable,omitempty"`
+	Parameter bool              `json:"parameter,omitempty"`
+	Type      physical.DataType `json:"type,omitempty"`
+	Texts     map[string]string `json:"texts,omitempty"`
 }
 
 func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
 	v := TagValue{
-		Name:   tag.ControlModule + "/" + tag.Name,
-		Text:   tag.Text,
-		Unit:   tag.Unit,
-		Low:    declared.Low,
-		High:   declared.High,
-		Before: tag.BeforeHold,
+		Name: tag.ControlModule + "/" + tag.Name,
+		Text: tag.Text,
+		Unit: tag.Unit,
+		Low:  declared.Low,
+		High: declared.High,
+	}
+	if !units.SetByStart(unit, v.Name) {
+		v.Before = tag.BeforeHold
 	}
 	if tag.Value != nil {
 		v.Value = *tag.Value
@@ -95,21 +99,25 @@ func outside(value string, low, high *float64) string {
 }
 
 // keyValuesOf returns the key values of a Unit. If it names none, these are the first with a normal range.
+// The tag that a step waits for comes before them.
 func keyValuesOf(
-	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration,
+	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration, awaited string,
 ) []TagValue {
 	if len(tags) == 0 {
 		return nil // The runtime has not reported yet.
 	}
 	var keys []physical.TagReference
 	for _, name := range unit.Spec.KeyValues {
-		controlModule, tag, _ := strings.Cut(name, "/")
-		keys = append(keys, physical.TagReference{ControlModule: controlModule, Name: tag})
+		keys = append(keys, tagReference(name))
 	}
 	if len(keys) == 0 {
 		keys = slices.SortedFunc(maps.Keys(tags), func(x, y physical.TagReference) int {
 			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), compareTags(x, y))
 		})
+	}
+	if awaited != "" {
+		first := tagReference(awaited)
+		keys = slices.Insert(slices.DeleteFunc(keys, func(key physical.TagReference) bool { return key == first }), 0, first)
 	}
 	var out []TagValue
 	for _, key := range keys[:min(len(keys), keyValues)] {
@@ -122,6 +130,12 @@ func keyValuesOf(
 		out = append(out, valueOf(unit, &tag, declared[key]))
 	}
 	return out
+}
+
+// tagReference parses MODULE/TAG.
+func tagReference(name string) physical.TagReference {
+	controlModule, tag, _ := strings.Cut(name, "/")
+	return physical.TagReference{ControlModule: controlModule, Name: tag}
 }
 
 func keyRank(tag physical.TagValue, declared declaration) int {
@@ -151,6 +165,7 @@ func tagRows(
 		rows[i].Type = declared[key].Type
 		rows[i].Texts = declared[key].Texts
 		rows[i].Writable = declared[key].Writable
+		rows[i].Parameter = declared[key].Parameter
 	}
 	return rows
 }

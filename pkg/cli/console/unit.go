@@ -23,6 +23,11 @@ type UnitHead struct {
 	// Override is true if the user may ignore obstacles, and Write if the user may write tags.
 	Override bool `json:"override,omitempty"`
 	Write    bool `json:"write,omitempty"`
+	// OnlyParameters is true in the states in which users can write parameters, but no other tag.
+	OnlyParameters bool        `json:"onlyParameters,omitempty"`
+	Sequence       *Sequence   `json:"sequence,omitempty"`
+	Interlocks     []Interlock `json:"interlocks,omitempty"`
+	Completion     *Completion `json:"completion,omitempty"`
 	// Obstacles refuse the commands that start the Unit.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	Alarms    []*Alarm   `json:"alarms,omitempty" tstype:"Alarm[]"`
@@ -42,8 +47,10 @@ type AllowedCommand struct {
 	Name string `json:"name"`
 	// To is the state that it leads to.
 	To string `json:"to"`
-	// Starts is true for commands that lead to Running. The page shows first what they do.
+	// Starts is true for commands that set equipment in motion. The page shows first what prevents them.
 	Starts bool `json:"starts,omitempty"`
+	// Steps are the sequence that the command executes.
+	Steps []Step `json:"steps,omitempty"`
 }
 
 // Obstacle is a problem that prevents a start.
@@ -52,6 +59,8 @@ type Obstacle struct {
 	What    string `json:"what"`
 	Todo    string `json:"todo,omitempty"`
 	Mark    Mark   `json:"mark,omitempty"`
+	// Final is true if no override ignores the problem.
+	Final bool `json:"final,omitempty"`
 }
 
 // DeviceChain leads from a device of a Unit down to the machine that measures it.
@@ -85,9 +94,14 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		History:  historyOf(unit),
 		Override: s.permissions.allow(rightOverride, name),
 		Write:    s.permissions.allow(rightWrite, name),
+
+		OnlyParameters: isa88.AcceptsParameters(isa88.State(status.State)),
+		Sequence:       sequenceOf(unit),
+		Interlocks:     interlocksOf(unit, now),
+		Completion:     completionOf(unit),
 	}
 	if s.permissions.allow(rightCommand, name) {
-		head.Commands = commandsIn(status.State, units.MissingHoldValues(unit) != nil)
+		head.Commands = commandsOf(unit)
 	}
 	for _, found := range units.Obstacles(name, unit, s.parts[name], s.modules, now) {
 		head.Obstacles = append(head.Obstacles, obstacleOf(found))
@@ -100,18 +114,26 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	return head
 }
 
-// commandsIn returns the commands that a state allows, the safest first. A command that keeps the state needs repeat.
-func commandsIn(state physical.UnitState, repeat bool) []AllowedCommand {
+// commandsOf returns the commands that a Unit allows, the safest first. A command that keeps the state needs missing hold values.
+func commandsOf(unit *physical.Unit) []AllowedCommand {
+	state := unit.Status.State
+	repeat := units.MissingHoldValues(unit) != nil
 	var out []AllowedCommand
-	for _, name := range isa88.Allowed(isa88.State(state)) {
+	for _, name := range units.Allowed(state, unit) {
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeat {
 			continue
 		}
+		var steps []Step
+		// A repeated command runs no step. Nor do STOP and ABORT from Idle.
+		if string(next) != string(state) && (state != physical.UnitIdle || name == isa88.Start) {
+			steps = stepsOf(unit.Spec.Sequences.Steps(physical.UnitState(next).Sequence()))
+		}
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
 			next = done
 		}
-		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: next == isa88.Running})
+		starts := next == isa88.Running || name == isa88.Reset && len(steps) > 0
+		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: starts, Steps: steps})
 	}
 	order := []string{
 		string(isa88.Hold), string(isa88.Restart), string(isa88.Start), string(isa88.Resume), string(isa88.Reset), string(isa88.Pause),
@@ -124,8 +146,11 @@ func commandsIn(state physical.UnitState, repeat bool) []AllowedCommand {
 }
 
 func obstacleOf(found units.Obstacle) Obstacle {
+	if found.Kind == units.KindInterlock {
+		return Obstacle{Subject: "Interlock " + found.Name, What: "is tripped: " + found.Problem + ".", Final: found.Final}
+	}
 	if found.Module == nil {
-		return Obstacle{Subject: found.Name, What: strings.TrimSuffix(found.Problem, ".") + "."}
+		return Obstacle{Subject: found.Name, What: strings.TrimSuffix(found.Problem, ".") + ".", Final: found.Final}
 	}
 	explanation := devices.Explain(found.Module)
 	return Obstacle{

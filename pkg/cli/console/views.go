@@ -31,7 +31,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		head.TagsProblem = stream.problem()
 		unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
 		declared := current.declarations(s.place.Item)
-		for _, tag := range keyValuesOf(unit, tags, declared) {
+		for _, tag := range keyValuesOf(unit, tags, declared, "") {
 			head.KeyValues = append(head.KeyValues, tag.Name)
 		}
 		return viewOf(head, tagRows(unit, tags, declared), func(tag TagValue) string { return tag.Name })
@@ -49,7 +49,8 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 				continue
 			}
 			tags, live := stream.Tags()
-			rows[i].Values = keyValuesOf(current.units[rows[i].Name], tags, current.declarations(rows[i].Name))
+			unit := current.units[rows[i].Name]
+			rows[i].Values = keyValuesOf(unit, tags, current.declarations(unit.Name), awaitedTag(unit))
 			rows[i].Old = !live
 		}
 		others := slices.DeleteFunc(slices.Clone(a.list), func(alarm *Alarm) bool { return alarm.Affected > 0 })

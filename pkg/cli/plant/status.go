@@ -21,7 +21,7 @@ import (
 
 const statusLong = `Show the state of the plant, worst first: all Units, alarms of tags, IOModules that are not Online, Controllers that are
 not ready, and machines and TalosClusters that need a user. The first lines count everything. With the name
-of a Unit, show only this Unit and its alarms.
+of a Unit, show only this Unit, with its alarms, the first cause of its hold, its current step and its interlocks.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
 every state of the plant. -o wide shows complete texts instead of …`
@@ -155,7 +155,24 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})
 		}
 	}
+	if c.unit != "" && !c.noHeaders {
+		for i := range plant.units {
+			lines = append(lines, detailLines(units.Details(&plant.units[i], plant.now))...)
+		}
+	}
 	return lines
+}
+
+// detailLines returns an empty line and a line for each detail, or nil.
+func detailLines(details []units.Detail) []terminal.Line {
+	if len(details) == 0 {
+		return nil
+	}
+	table := &terminal.Table{Header: terminal.Columns("NAME", "TEXT")}
+	for _, detail := range details {
+		table.Add(terminal.Span{Text: detail.Name + ":"}, detail.Span)
+	}
+	return append([]terminal.Line{nil}, table.Lines(true)...)
 }
 
 func (c *statusCommand) scope() string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,8 +48,8 @@ func (v unitVerb) name() string { return strings.ToLower(string(v.command)) }
 func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold a Unit now",
-			long: `Hold a Unit. Its tags get their hold values, and the Unit writes nothing else to a device until a user restarts it. The
-command is sent at once, without confirmation. It stops a START, RESTART or RESUME that is in progress.`,
+			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user restarts
+it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.`,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
 
@@ -57,7 +58,8 @@ command is sent at once, without confirmation. It stops a START, RESTART or RESU
 		{command: v1alpha1.CommandRestart, shows: true, starts: true, short: "Restart a held Unit",
 			long: `Restart a held Unit.` + startLong + `
 
-Tags keep their hold values. The command lists them with their values before the hold. restore-setpoints writes these back.`,
+Tags keep their hold values, unless the restart sequence writes them. The command lists them with their values before the hold.
+restore-setpoints writes these back.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
 
@@ -67,7 +69,7 @@ Tags keep their hold values. The command lists them with their values before the
 			example: `  # Start a Unit
   kubectl fieldplane start mixing`},
 		{command: v1alpha1.CommandStop, short: "Stop a Unit",
-			long: `Stop a Unit, also an idle one. Its tags get their hold values, and the Unit writes nothing else to a device.
+			long: `Stop a Unit, also an idle one. It executes its stop sequence, unless it is Idle. Then its tags get their hold values.
 The command is sent at once, without confirmation. Reset a stopped Unit before you start it again.`,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
@@ -77,7 +79,9 @@ once, without confirmation. Reset an aborted Unit before you start it again.`,
 			example: `  # Abort a Unit
   kubectl fieldplane abort mixing --reason 'overpressure'`},
 		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit",
-			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first.`,
+			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first.
+
+A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.`,
 			example: `  # Reset a Unit
   kubectl fieldplane reset mixing`},
 		{command: v1alpha1.CommandPause, short: "Pause a running Unit",
@@ -101,12 +105,12 @@ const startLong = ` The command shows the Unit first and asks nothing. The serve
 is not Online, and names the module.
 
 --override ignores such modules. It needs a reason and the verb override on units/command. The Unit's status records the
-ignored modules.`
+ignored modules. It never ignores an interlock: see bypass.`
 
 const unitCommandLong = `
 
-The command waits until the Unit reaches the new state. If an answer is lost, it sends the same id again, and the server executes
-the command only once.`
+The command waits until the Unit reaches the new state, and prints the steps of its sequence. If an answer is lost, it sends the
+same id again, and the server executes the command only once.`
 
 // unitCommand is one run of a command to a Unit.
 type unitCommand struct {
@@ -124,6 +128,12 @@ type unitCommand struct {
 
 	// messages gets the messages. Out is only for objects if the user wants them.
 	messages io.Writer
+	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence are added.
+	timeoutGiven bool
+	// printed is the last step that was printed.
+	printed v1alpha1.SequenceStatus
+	// holdValuesWritten is true when the Unit has confirmed them for this command.
+	holdValuesWritten bool
 }
 
 func newUnitCommands(env connection.Environment) []*cobra.Command {
@@ -136,8 +146,7 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 			Long:    verb.long + unitCommandLong + "\n\n" + terminal.ExitCodesHelp,
 			Example: verb.example,
 			ValidArgsFunction: CompleteOneUnit(env, func(unit *v1alpha1.Unit) bool {
-				_, allowed := isa88.Next(isa88.State(unit.Status.State), isa88.Command(verb.command))
-				return allowed
+				return slices.Contains(Allowed(unit.Status.State, unit), isa88.Command(verb.command))
 			}),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				if len(args) > 1 {
@@ -148,6 +157,7 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 				if command.unit, err = ParseUnit(verb.name()+" UNIT", args); err != nil {
 					return err
 				}
+				command.timeoutGiven = cmd.Flags().Changed("timeout")
 				return command.start(cmd.Context())
 			},
 		}
@@ -204,7 +214,8 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
-	cmd.Flags().DurationVar(&c.timeout, "timeout", commandTimeout, "Longest time to wait for an answer, and then for the new state")
+	cmd.Flags().DurationVar(&c.timeout, "timeout", commandTimeout,
+		"Longest time to wait for an answer, and then for the new state. The default grows by the waits of the sequence")
 	cmd.Flags().StringVarP(&c.output, "output", "o", "", "Output format: json, yaml or name")
 	connection.CompleteFlag(cmd, "reason")
 	connection.CompleteFlag(cmd, "id")
@@ -263,7 +274,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if c.noWait && WritesHoldValues(c.command) {
 		fmt.Fprintln(c.ErrOut, "The hold values are not checked with --no-wait.")
 	}
-	if c.command == v1alpha1.CommandRestart || c.command == v1alpha1.CommandStart {
+	if (c.command == v1alpha1.CommandRestart || c.command == v1alpha1.CommandStart) && !runEnded(response.Status.State) {
 		c.printAtHoldValues(ctx)
 	}
 	switch c.output {
@@ -288,7 +299,8 @@ func (c *unitCommand) attempt() unitAttempt {
 func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	started := c.Clock.Now()
 	retryPeriod := c.timeout
-	if c.starts {
+	// A reset sequence moves equipment too.
+	if c.starts || c.command == v1alpha1.CommandReset {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
 	toldOf := ""

@@ -545,7 +545,7 @@ func TestCompletionOffersUnitsForCommand(t *testing.T) {
 		"resume":  "paused",
 		"mode":    "held idle paused running stopped",
 		"tags":    "held idle paused running stopped",
-		"write":   "running",
+		"write":   "held idle running",
 	} {
 		s := newSession(objects...).Run(t, "__complete", command, "").WantOK(t)
 		have, _, _ := strings.Cut(s.Out, ":4\n")

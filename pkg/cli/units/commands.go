@@ -9,5 +9,6 @@ import (
 
 // Commands returns the commands about Units and their tags.
 func Commands(env connection.Environment) []*cobra.Command {
-	return append(newUnitCommands(env), newModeCommand(env), newTagsCommand(env), newWriteCommand(env), newRestoreSetpointsCommand(env))
+	return append(newUnitCommands(env),
+		newModeCommand(env), newTagsCommand(env), newWriteCommand(env), newRestoreSetpointsCommand(env), newBypassCommand(env))
 }

@@ -1,8 +1,10 @@
 package units
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -52,11 +54,12 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				}
 				shown.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
-				return c.refusedLater(record, state)
+				return c.refusedLater(record, state, unit)
 			}
 		}
 		if done {
-			arrived, err := c.arrived(shown, state, toward, unit)
+			c.printSteps(shown, unit)
+			arrived, err := c.arrived(ctx, shown, state, toward, unit)
 			if err != nil {
 				return err
 			}
@@ -66,7 +69,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			shown.Show(0, 0, c.waitingFor(unit, state, toward))
 		}
 
-		if waited := c.Clock.Now().Sub(started); waited >= c.timeout {
+		if waited := c.Clock.Now().Sub(started); waited >= c.waitLimit(unit) {
 			shown.End()
 			return c.timedOut(unit, done, toward)
 		}
@@ -136,19 +139,25 @@ func SplitWarnings(message string) (result string, warnings []string) {
 }
 
 // refusedLater returns the error for a command that was accepted and then not executed.
-func (c *unitCommand) refusedLater(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState) error {
+func (c *unitCommand) refusedLater(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState, unit *v1alpha1.Unit) error {
 	problem := fmt.Sprintf("%s was not executed: %s",
 		c.command, terminal.OrUnknown(strings.TrimSpace(string(record.Outcome)+": "+record.Message)))
 	if record.Message == "" {
 		problem = fmt.Sprintf("%s was not executed: %s", c.command, terminal.OrUnknown(string(record.Outcome)))
 	}
-	return terminal.NewError(problem, fmt.Sprintf("The Unit is %s. %s", terminal.OrUnknown(string(state)), allowedCommands(state)))
+	return terminal.NewError(problem, fmt.Sprintf("The Unit is %s. %s", terminal.OrUnknown(string(state)), allowedCommands(state, unit)))
+}
+
+// Allowed returns the commands that a Unit allows in a state. The Unit may be nil.
+func Allowed(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
+	refused := func(command isa88.Command) bool { return command == isa88.Restart && HeldInReset(unit) }
+	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 
 // allowedCommands lists the commands that a state allows.
-func allowedCommands(state v1alpha1.UnitState) string {
+func allowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) string {
 	var names []string
-	for _, command := range isa88.Allowed(isa88.State(state)) {
+	for _, command := range Allowed(state, unit) {
 		names = append(names, string(command))
 	}
 	if len(names) == 0 {
@@ -158,7 +167,14 @@ func allowedCommands(state v1alpha1.UnitState) string {
 }
 
 // arrived reports whether the Unit has the new state, or returns why it cannot reach it.
-func (c *unitCommand) arrived(shown *terminal.Progress, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit) (bool, error) {
+func (c *unitCommand) arrived(
+	ctx context.Context, shown *terminal.Progress, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit,
+) (bool, error) {
+	if toward == v1alpha1.UnitRunning && runEnded(state) {
+		shown.End()
+		fmt.Fprintf(c.messages, "%s is %s: its run has already ended\n", unitResource(c.unit), state)
+		return true, nil
+	}
 	if state == toward {
 		shown.End()
 		fmt.Fprintf(c.messages, "%s is %s\n", unitResource(c.unit), state)
@@ -168,17 +184,47 @@ func (c *unitCommand) arrived(shown *terminal.Progress, state, toward v1alpha1.U
 		return false, nil
 	}
 	if unit == nil {
-		return false, terminal.NewError(fmt.Sprintf("the Unit did not reach %s: it is %s", toward, terminal.OrUnknown(string(state))),
-			allowedCommands(state)+" "+c.unitAdvice())
+		// Without the Unit, the error only lacks the cause.
+		if read, err := getUnit(ctx, c.Target, c.unit); err == nil {
+			unit = read
+		}
 	}
-	cause := ""
-	if held := heldBy(unit, shownModules); held != "" {
-		cause = ", held by " + held
-	} else if last := unit.Status.LastCommand; last != nil && last.ID != c.id {
-		cause = fmt.Sprintf(", by %s of %s", terminal.Clean(string(last.Command)), terminal.OrUnknown(last.Actor))
+	missed := &terminal.Error{
+		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, terminal.OrUnknown(string(state)), c.divertedBy(unit)),
+		Advice:  allowedCommands(state, unit) + " " + c.unitAdvice(),
 	}
-	return false, terminal.NewError(fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, terminal.OrUnknown(string(state)), cause),
-		allowedCommands(state)+" "+c.unitAdvice())
+	if c.hasSteps(unit) {
+		// Steps may have moved equipment.
+		missed.ExitCode = terminal.ExitUnfinished
+	}
+	return false, missed
+}
+
+// runEnded reports whether completeWhen has ended the run.
+func runEnded(state v1alpha1.UnitState) bool {
+	return isa88.HoldOf(isa88.State(state)) == isa88.Complete
+}
+
+// divertedBy returns why the Unit has another state than the command leads to, after a comma, or "". The Unit may be nil.
+func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
+	if unit == nil {
+		return ""
+	}
+	hold := unit.Status.Hold
+	last := unit.Status.LastCommand
+	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
+	switch {
+	case held && hold.Cause == v1alpha1.HoldCauseSequenceFailed:
+		return ", because the " + terminal.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+	case held && hold.Cause == v1alpha1.HoldCauseInterlock:
+		return ", held by " + terminal.Clean(cmp.Or(firstCause(unit), "an interlock"))
+	case held:
+		return ", held by " + heldBy(unit, shownModules)
+	case last != nil && last.ID != c.id:
+		return fmt.Sprintf(", by %s of %s", terminal.Clean(string(last.Command)), terminal.OrUnknown(last.Actor))
+	default:
+		return ""
+	}
 }
 
 // waitingFor describes what a transient state waits for.
@@ -209,15 +255,18 @@ func explainTransient(unit *v1alpha1.Unit) string {
 }
 
 func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.UnitState) error {
+	limit := c.waitLimit(unit)
 	if !done {
-		return terminal.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, c.timeout), c.unitAdvice())
+		return terminal.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
 	}
-	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, toward, c.timeout)
+	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, toward, limit)
 	if unit != nil {
 		problem = fmt.Sprintf("%s was executed, but the Unit is still %s after %s",
-			c.command, terminal.OrUnknown(string(unit.Status.State)), c.timeout)
+			c.command, terminal.OrUnknown(string(unit.Status.State)), limit)
 		if cause := explainTransient(unit); cause != "" {
 			problem += ": " + cause
+		} else if running := RunningSequence(unit); running != nil {
+			problem += ": " + terminal.Clean(running.Describe())
 		}
 	}
 	return terminal.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
@@ -264,9 +313,14 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 			line += " " + cause.Actor
 			break
 		}
+		if hold.Cause == v1alpha1.HoldCauseInterlock && cause.Interlock != "" {
+			line += " " + cause.Interlock
+			break
+		}
 	}
 	switch hold.Cause {
-	case v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseRestored, v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten:
+	case v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseRestored, v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten,
+		v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequenceFailed:
 		// The modules belong to later causes.
 		joined = "; then "
 	}

@@ -13,14 +13,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// Obstacle is a problem for which the server refuses START, RESTART and RESUME.
+// Obstacle is a problem for which the server refuses START, RESTART, RESUME, and RESET with a sequence.
 type Obstacle struct {
-	// Kind and Name are the object that has the problem. Kind is empty for the Unit's runtime.
+	// Kind and Name are the object that has the problem. Kind is empty for the Unit itself.
 	Kind, Name string
 	// Module is an IOModule that is not Online. Otherwise Problem describes the problem.
 	Module  *v1alpha1.IOModule
 	Problem string
+	// Final is true if no override ignores the problem.
+	Final bool
 }
+
+// KindInterlock is the Kind of an Obstacle that is a tripped interlock.
+const KindInterlock = "Interlock"
 
 func (o Obstacle) describe(now time.Time) string {
 	problem := o.Problem
@@ -65,9 +70,22 @@ func Obstacles(
 			out = append(out, Obstacle{Kind: "IOModule", Name: name, Module: module})
 		}
 	}
-	if unit != nil && !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady) {
+	if unit == nil {
+		return out
+	}
+	for _, interlock := range Interlocks(unit, now) {
+		if interlock.Blocks() {
+			out = append(out, Obstacle{Kind: KindInterlock, Name: interlock.Name, Problem: interlock.Trip.Message, Final: true})
+		}
+	}
+	hasLogic := !effective.LogicOf(&unit.Spec).Empty()
+	if unresolved := UnresolvedReferences(unit); unresolved != nil {
+		out = append(out, Obstacle{Problem: unresolved.Message, Final: hasLogic})
+	}
+	if !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady) {
 		out = append(out, Obstacle{
 			Problem: strings.TrimSuffix("its runtime is not ready: "+describeCondition(unit, v1alpha1.ConditionRuntimeReady), ": "),
+			Final:   hasLogic,
 		})
 	}
 	return out

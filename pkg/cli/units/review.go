@@ -3,6 +3,7 @@ package units
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,6 +49,9 @@ func (c *unitCommand) show(ctx context.Context) error {
 		if status.Hold.PreviousState != "" {
 			line("Was", terminal.Clean(string(status.Hold.PreviousState)))
 		}
+	}
+	for _, detail := range Details(unit, now) {
+		line(detail.Name, detail.Text)
 	}
 	for _, check := range []struct{ name, kind string }{
 		{"Equipment", v1alpha1.ConditionEquipmentHealthy}, {"Runtime", v1alpha1.ConditionRuntimeReady},
@@ -95,23 +99,28 @@ func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 // warn lists the problems that --override ignores. The server records them.
 func (c *unitCommand) warn(ctx context.Context) {
 	fmt.Fprintf(c.ErrOut, "WARNING: --override starts %s although required equipment may have a problem.\n", c.unit)
-	lines, err := c.currentObstacles(ctx)
+	obstacles, err := c.currentObstacles(ctx)
 	switch {
 	case err != nil:
 		fmt.Fprintf(c.ErrOut, "WARNING: cannot list the ignored modules: %s\n", terminal.Clean(err.Error()))
-	case len(lines) == 0:
+	case len(obstacles) == 0:
 		fmt.Fprintf(c.ErrOut, "WARNING: all required modules are Online and the runtime is ready now. Later problems are ignored too.\n")
 	default:
-		fmt.Fprintf(c.ErrOut, "WARNING: ignored, and not holding the Unit until its state changes:\n")
-		for _, line := range lines {
-			fmt.Fprintf(c.ErrOut, "WARNING:   %s\n", terminal.Clean(line))
+		heading := "ignored, and not holding the Unit until its state changes"
+		if final := slices.DeleteFunc(slices.Clone(obstacles), func(o Obstacle) bool { return !o.Final }); len(final) > 0 {
+			heading = "--override does not ignore these problems"
+			obstacles = final
+		}
+		fmt.Fprintf(c.ErrOut, "WARNING: %s:\n", heading)
+		for _, obstacle := range obstacles {
+			fmt.Fprintf(c.ErrOut, "WARNING:   %s\n", terminal.Clean(obstacle.describe(c.Clock.Now())))
 		}
 	}
 	fmt.Fprintln(c.ErrOut)
 }
 
 // currentObstacles returns the current problems that would refuse the command.
-func (c *unitCommand) currentObstacles(ctx context.Context) ([]string, error) {
+func (c *unitCommand) currentObstacles(ctx context.Context) ([]Obstacle, error) {
 	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
 	defer cancel()
 	physical := c.Client.PhysicalV1alpha1()
@@ -138,11 +147,7 @@ func (c *unitCommand) currentObstacles(ctx context.Context) ([]string, error) {
 	if err != nil {
 		unit = nil
 	}
-	var lines []string
-	for _, obstacle := range Obstacles(c.unit, unit, users, byName, c.Clock.Now()) {
-		lines = append(lines, obstacle.describe(c.Clock.Now()))
-	}
-	return lines, nil
+	return Obstacles(c.unit, unit, users, byName, c.Clock.Now()), nil
 }
 
 func describeModule(module *v1alpha1.IOModule, now time.Time) string {

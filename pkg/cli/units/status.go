@@ -30,7 +30,7 @@ const (
 
 func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	status := &unit.Status
-	alarms, alarm := unitAlarms(unit)
+	alarms, alarm := unitAlarms(unit, now)
 	rank, emphasis := unitRank(status.State)
 	if alarm && rank > RankUnhealthy && isa88.Active(isa88.State(status.State)) {
 		rank = RankUnhealthy
@@ -38,7 +38,7 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
-	if MissingHoldValues(unit) != nil {
+	if MissingHoldValues(unit) != nil || FailedSequence(unit) != nil {
 		rank = RankAlarm
 		alarm = true
 	}
@@ -123,8 +123,10 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 		return rankStopped, terminal.Warning
 	case v1alpha1.UnitPausing, v1alpha1.UnitPaused:
 		return rankPaused, terminal.Warning
-	case v1alpha1.UnitRestarting, v1alpha1.UnitCompleting, v1alpha1.UnitResetting:
+	case v1alpha1.UnitRestarting, v1alpha1.UnitResetting:
 		return rankUnderWay, terminal.Warning
+	case v1alpha1.UnitStarting, v1alpha1.UnitCompleting:
+		return rankUnderWay, terminal.Plain
 	case v1alpha1.UnitRunning:
 		return RankRunning, terminal.Good
 	case v1alpha1.UnitIdle, v1alpha1.UnitComplete:
@@ -135,7 +137,21 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 }
 
 // unitAlarms returns the reasons of conditions that a user must know, and true if one is urgent.
-func unitAlarms(unit *v1alpha1.Unit) (alarms []string, urgent bool) {
+func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent bool) {
+	if running := RunningSequence(unit); running != nil {
+		alarms = append(alarms, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
+	}
+	if failed := FailedSequence(unit); failed != nil {
+		alarms = append(alarms, string(failed.Name)+" sequence failed")
+	}
+	for _, interlock := range Interlocks(unit, now) {
+		if interlock.Bypass != nil {
+			alarms = append(alarms, interlock.Name+" bypassed")
+		} else if interlock.Trip != nil {
+			alarms = append(alarms, interlock.Name+" tripped")
+		}
+		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
+	}
 	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		alarms = append(alarms, v1alpha1.ConditionTransientStateTimeout)
 		urgent = true
@@ -150,6 +166,7 @@ func unitAlarms(unit *v1alpha1.Unit) (alarms []string, urgent bool) {
 		{v1alpha1.ConditionHoldValuesWritten, metav1.ConditionUnknown, false},
 		{v1alpha1.ConditionEquipmentHealthy, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionEquipmentHealthy, metav1.ConditionUnknown, true},
+		{v1alpha1.ConditionReferencesResolved, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionRestored, metav1.ConditionTrue, true},
 		// Unknown means that the runtime does not answer. The column RUNTIME shows that.
 		{v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, true},

@@ -24,6 +24,7 @@ const tagsLong = `Show the tags of a Unit with value, quality and age. Name Cont
 
 The quality is that of OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device doubts it.
 Bad: do not use the value; it is the last known one. STATUS has the OPC UA status, and -o wide adds a message.
+If the Unit has parameters, the column PARAMETER marks them. You can write them also while the Unit is Idle or Held.
 
 With -w, follow the values until Ctrl-C. On a terminal the command updates the table. Elsewhere it writes a line for each changed
 value or quality. If the stream ends, the command says so, marks the values as old and connects again.
@@ -59,6 +60,8 @@ type tagsCommand struct {
 	noHeaders bool
 	// since is the time for which trends are shown, or 0.
 	since time.Duration
+	// parameters has the tags with parameter: true, as MODULE/TAG.
+	parameters map[string]bool
 }
 
 func newTagsCommand(env connection.Environment) *cobra.Command {
@@ -75,7 +78,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(*v1alpha1.Unit) bool { return true })
 			}
-			return completeTags(env, cmd, args[0], toComplete, "", func(v1alpha1.Access) bool { return true })
+			return completeTags(env, cmd, args[0], toComplete, "", func(v1alpha1.UnitState, v1alpha1.Tag) bool { return true })
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -103,6 +106,9 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
 			defer cancel()
+			if command.output == "" || command.output == "wide" {
+				command.readParameters(ctx)
+			}
 			if command.watching {
 				return command.watch(ctx)
 			}
@@ -119,6 +125,31 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 
 func (c *tagsCommand) attempt(verb string) unitAttempt {
 	return unitAttempt{operation: "read the tags", namespace: c.Namespace, unit: c.unit, verb: verb, subresource: "tags", role: viewRole}
+}
+
+// readParameters finds the parameters of the Unit. A user who may not read ControlModules sees the values without marks.
+func (c *tagsCommand) readParameters(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	controlModules, _ := controlModulesOf(ctx, c.Target, c.unit)
+	c.parameters = map[string]bool{}
+	for _, controlModule := range controlModules {
+		for _, tag := range controlModule.Spec.Tags {
+			if tag.Parameter {
+				c.parameters[tagName(controlModule.Name, tag.Name)] = true
+			}
+		}
+	}
+}
+
+func controlModulesOf(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.ControlModule, error) {
+	list, err := t.Client.PhysicalV1alpha1().ControlModules(t.Namespace).List(ctx, metav1.ListOptions{
+		FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Items, func(item v1alpha1.ControlModule) bool { return item.Spec.UnitRef.Name != unit }), nil
 }
 
 // shows reports whether a tag is selected.
@@ -158,7 +189,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		c.showTrends(tags.Items)
 		return missing
 	}
-	table := tagGrid(tags.Items, c.Clock.Now(), c.output == "wide", true)
+	table := c.tagGrid(tags.Items, c.Clock.Now(), true)
 	table.MaxWidth = terminal.WidthLimit(c.output)
 	c.PrintTable(table, c.noHeaders)
 	return missing
@@ -248,8 +279,12 @@ func valueColumns() []terminal.Column {
 }
 
 // tagGrid returns the table of tags. Without a live stream, it marks quality and status as old.
-func tagGrid(tags []v1alpha1.TagValue, now time.Time, wide, live bool) *terminal.Table {
+func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool) *terminal.Table {
+	wide := c.output == "wide"
 	table := &terminal.Table{Header: append(valueColumns(), terminal.Columns("UNIT", "QUALITY", "STATUS", "AGE")...)}
+	if len(c.parameters) > 0 {
+		table.Header = append(table.Header, terminal.Column{Name: "PARAMETER"})
+	}
 	if wide {
 		table.Header = append(table.Header, terminal.Columns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE")...)
 	}
@@ -268,6 +303,11 @@ func tagGrid(tags []v1alpha1.TagValue, now time.Time, wide, live bool) *terminal
 			quality,
 			status,
 			{Text: tagAge(tag, now)},
+		}
+		if c.parameters[row[0].Text] {
+			row = append(row, terminal.Span{Text: "yes"})
+		} else if len(c.parameters) > 0 {
+			row = append(row, terminal.Span{})
 		}
 		if wide {
 			row = append(row, terminal.Span{Text: string(tag.Access)}, terminal.Span{Text: tag.IOModule}, terminal.Span{Text: tag.Address},
@@ -293,9 +333,9 @@ func tagAge(tag *v1alpha1.TagValue, now time.Time) string {
 	}
 }
 
-// completeTags completes the tags of a Unit whose access fits the command.
+// completeTags completes the tags of a Unit that fit the command. The state is empty if the user may not read the Unit.
 func completeTags(
-	env connection.Environment, cmd *cobra.Command, unit, toComplete, suffix string, offers func(v1alpha1.Access) bool,
+	env connection.Environment, cmd *cobra.Command, unit, toComplete, suffix string, offers func(v1alpha1.UnitState, v1alpha1.Tag) bool,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	directive := cobra.ShellCompDirectiveNoFileComp
 	if suffix != "" {
@@ -306,18 +346,17 @@ func completeTags(
 		return nil, directive
 	}
 	return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
-		list, err := t.Client.PhysicalV1alpha1().ControlModules(t.Namespace).List(ctx, metav1.ListOptions{
-			FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + name,
-		})
+		controlModules, err := controlModulesOf(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
-		for _, controlModule := range list.Items {
-			if controlModule.Spec.UnitRef.Name != name {
-				continue
-			}
+		var state v1alpha1.UnitState
+		if found, err := getUnit(ctx, t, name); err == nil {
+			state = found.Status.State
+		}
+		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
-				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(tag.Access) {
+				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
 					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(strings.TrimSpace(string(tag.DataType)+" "+tag.Unit))))
 				}
 			}

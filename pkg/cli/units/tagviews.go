@@ -199,7 +199,7 @@ func (v *tagScreen) render(board *tagBoard, width, height int) []terminal.Line {
 	if fits > room {
 		fits = max(0, room-1)
 	}
-	table := tagGrid(board.values(keys[:fits]), now, v.output == "wide", board.current(now))
+	table := v.tagGrid(board.values(keys[:fits]), now, board.current(now))
 	table.MinWidths = v.widths
 	table.MaxWidth = width
 	v.widths = table.Widths()

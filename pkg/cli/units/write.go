@@ -14,10 +14,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 const writeLong = `Write values to tags of a running Unit, in engineering units. The access of a tag must be Write or ReadWrite. The Unit's
-status records each value with user and reason.
+status records each value with user and reason. You can write parameters also while the Unit is Idle or Held.
 
 Each value is sent once. If no answer comes, the record in the Unit's status shows the result.`
 
@@ -56,12 +57,10 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
-					return unit.Status.State == v1alpha1.UnitRunning
+					return unit.Status.State == v1alpha1.UnitRunning || isa88.AcceptsParameters(isa88.State(unit.Status.State))
 				})
 			}
-			return completeTags(env, cmd, args[0], toComplete, "=", func(access v1alpha1.Access) bool {
-				return access == v1alpha1.AccessWrite || access == v1alpha1.AccessReadWrite
-			})
+			return completeTags(env, cmd, args[0], toComplete, "=", writableIn)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -95,6 +94,14 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded with each value")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
+}
+
+// writableIn reports whether users can write a tag in a state.
+func writableIn(state v1alpha1.UnitState, tag v1alpha1.Tag) bool {
+	if isa88.AcceptsParameters(isa88.State(state)) {
+		return tag.Parameter
+	}
+	return tag.Access == v1alpha1.AccessWrite || tag.Access == v1alpha1.AccessReadWrite
 }
 
 // parseAssignment reads MODULE/TAG=VALUE. A tag name may contain =, so declared names win.

@@ -178,3 +178,64 @@ func (s *Session) Commands() []v1alpha1.UnitCommandSpec {
 	}
 	return sent
 }
+
+// WithLogic gives a Unit two interlocks, completeWhen, and the same three steps in each sequence. The steps wait up to a minute.
+func WithLogic(u *v1alpha1.Unit) {
+	steps := []v1alpha1.Step{
+		{Write: &v1alpha1.WriteStep{Tag: "pump-3/speed", Value: "0"}},
+		{Until: &v1alpha1.UntilStep{
+			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)}, Timeout: &metav1.Duration{Duration: 58 * time.Second},
+		}},
+		{Wait: &metav1.Duration{Duration: 2 * time.Second}},
+	}
+	u.Spec.Sequences = &v1alpha1.Sequences{
+		Start: steps, Hold: steps, Restart: steps, Stop: steps, Abort: steps, Complete: steps, ResetSteps: steps,
+	}
+	u.Spec.Interlocks = []v1alpha1.Interlock{
+		{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: ptr.To(90.0)}},
+		{Name: "dry-run", TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)}, Armed: v1alpha1.ArmedRunning},
+	}
+	u.Spec.CompleteWhen = &v1alpha1.TagCondition{Tag: "plc/state", In: []string{"17"}}
+}
+
+// AtStep sets the progress of a sequence of WithLogic.
+func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		message := u.Spec.Sequences.Steps(name)[step-1].Describe()
+		u.Status.Sequence = &v1alpha1.SequenceStatus{Name: name, Phase: phase, Step: step, Steps: 3, Message: message}
+	}
+}
+
+// Overfilled trips the interlock overfill of WithLogic.
+func Overfilled(u *v1alpha1.Unit) {
+	u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93 %, above 90", Since: Ago(time.Minute)}}
+}
+
+// Bypassed bypasses the interlock overfill of WithLogic until the given time from now.
+func Bypassed(left time.Duration) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		u.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "new sensor", Until: *Ago(-left)}
+	}
+}
+
+// HeldBy holds a Unit that was in a state, for one cause.
+func HeldBy(was v1alpha1.UnitState, cause v1alpha1.UnitHoldCause) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		u.Status.State = v1alpha1.UnitHeld
+		u.Status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, PreviousState: was, Causes: []v1alpha1.UnitHoldCause{cause}}
+	}
+}
+
+// HeldByInterlock holds a running Unit for an interlock of WithLogic.
+func HeldByInterlock(name string) func(*v1alpha1.Unit) {
+	return HeldBy(v1alpha1.UnitRunning, v1alpha1.UnitHoldCause{
+		Cause: v1alpha1.HoldCauseInterlock, Interlock: name, Message: "interlock " + name + ": the value is 91",
+	})
+}
+
+// HeldBySequence holds a Unit because the sequence of a state has failed.
+func HeldBySequence(state v1alpha1.UnitState) func(*v1alpha1.Unit) {
+	return HeldBy(state, v1alpha1.UnitHoldCause{
+		Cause: v1alpha1.HoldCauseSequenceFailed, Message: string(state.Sequence()) + " sequence failed at step 2 of 3: timeout",
+	})
+}

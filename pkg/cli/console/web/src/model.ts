@@ -127,6 +127,24 @@ export interface DeviceRow {
 // source: feed.go
 
 //////////
+// source: interlocks.go
+
+export interface Interlock {
+  name: string
+  tag: string
+  condition: string
+  state: string
+  onlyRunning?: boolean
+  bypassedUntil?: number /* int64 */
+  bypassReason?: string
+}
+export interface Completion {
+  tag: string
+  condition: string
+  state: string
+}
+
+//////////
 // source: machines.go
 
 export interface MachineRow {
@@ -176,6 +194,8 @@ export interface UnitRow {
   subject?: string
   what?: string
   todo?: string
+  step?: string
+  bypassed?: string[]
   command?: string
   values?: TagValue[]
   old?: boolean
@@ -211,6 +231,22 @@ export interface FoundDevice {
   product?: string
   profile?: string
   module?: string
+}
+
+//////////
+// source: sequences.go
+
+export interface Sequence {
+  name: string
+  failed?: boolean
+  current: number /* int */
+  since?: number /* int64 */
+  steps?: Step[]
+}
+export interface Step {
+  text: string
+  writes?: string
+  awaits?: string
 }
 
 //////////
@@ -278,6 +314,7 @@ export interface TagValue {
   outside?: string
   before?: string
   writable?: boolean
+  parameter?: boolean
   type?: string
   texts?: { [key: string]: string }
 }
@@ -297,6 +334,10 @@ export interface UnitHead extends UnitRow {
   commands?: AllowedCommand[]
   override?: boolean
   write?: boolean
+  onlyParameters?: boolean
+  sequence?: Sequence
+  interlocks?: Interlock[]
+  completion?: Completion
   obstacles?: Obstacle[]
   alarms?: Alarm[]
   groupedAlarms?: Alarm[]
@@ -310,12 +351,14 @@ export interface AllowedCommand {
   name: string
   to: string
   starts?: boolean
+  steps?: Step[]
 }
 export interface Obstacle {
   subject?: string
   what: string
   todo?: string
   mark?: Mark
+  final?: boolean
 }
 export interface DeviceChain extends DeviceRow {
   probe?: string

@@ -26,13 +26,14 @@ export const Mark = ({ of }: { of: MarkLetter }) => (
   </span>
 )
 
-export const Sentence = ({ subject, what, todo }: { subject?: string; what?: string; todo?: string }) => (
+export const Sentence = ({ subject, what, todo, step }: { subject?: string; what?: string; todo?: string; step?: string }) => (
   <span class="sentence">
     <span>
       {subject && <b>{subject} </b>}
       {what}
     </span>
     {todo && <span class="dim"> {todo}</span>}
+    {step && <span class="step">{step}</span>}
   </span>
 )
 

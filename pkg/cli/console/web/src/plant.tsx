@@ -10,6 +10,9 @@ import { since } from './text'
 const pointed = signal(false)
 let steady: string[] = []
 
+// These states are part of every run, so they are not emphasized.
+const normal = ['Idle', 'Starting', 'Running', 'Completing', 'Complete']
+
 export function Plant() {
   const keys = order.value
   const same = steady.length === keys.length && pointed.value && steady.every(key => row(key))
@@ -48,7 +51,7 @@ const Notices = ({ of }: { of: Alarm[] }) =>
 // size returns the height of a row: a Unit with an alarm has more text.
 function size(key: string) {
   const unit = row<UnitRow>(key)?.value
-  if (narrow.value) return unit?.priority ? 196 : unit?.what ? 160 : 132
+  if (narrow.value) return unit?.priority ? 196 : unit?.what || unit?.step ? 160 : 132
   return !unit?.priority ? 64 : unit.priority < 3 ? 124 : 92
 }
 
@@ -64,10 +67,11 @@ function Unit({ name }: { name: string }) {
         {name}
       </a>
       <span class="state">
-        {unit.state === 'Running' || unit.state === 'Idle' ? unit.state : <b>{unit.state}</b>}
+        {normal.includes(unit.state) ? unit.state : <b>{unit.state}</b>}
         {unit.state !== 'Running' && unit.state !== 'Idle' && unit.since ? <small>for {since(unit.since)}</small> : null}
+        {unit.bypassed && <span class="flag">{unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`}</span>}
       </span>
-      <Sentence subject={unit.subject} what={unit.what} todo={unit.todo} />
+      <Sentence subject={unit.subject} what={unit.what} todo={unit.todo} step={unit.step} />
       <span class="values">
         {unit.values?.slice(0, narrow.value ? 3 : 4).map(tag => (
           <Value key={tag.name} tag={tag} old={Boolean(unit.old)} label={tag.name.slice(tag.name.indexOf('/') + 1)} />

@@ -2,6 +2,7 @@ import { type Signal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
 import { List, narrow } from './list'
+import { Completion, Interlocks, Planned, Progress } from './logic'
 import type { Alarm, DeviceChain, AllowedCommand, Obstacle, TagValue, UnitHead } from './model'
 import { Act, Cause, Mark, Priority, Sentence, Value } from './parts'
 import { openIfStillHere, route, to } from './route'
@@ -52,9 +53,12 @@ export function Unit() {
           <Sentence subject={unit.subject} what={unit.what} />
         </section>
       )}
+      {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
       <div class="columns">
         <Tags key={unit.name} unit={unit} />
         <div>
+          {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
+          <Completion unit={unit} />
           <Devices devices={unit.devices ?? []} site={site} />
           <section class="panel">
             <h2>History</h2>
@@ -115,7 +119,8 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
   const obstacles = command.starts ? (unit.obstacles ?? []) : []
   const close = openIfStillHere(to(site, 'unit', unit.name))
   const send = (override: boolean) => sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override }).then(close)
-  const kept = command.starts ? order.value.filter(key => row<TagValue>(key)?.value.before !== undefined).length : 0
+  const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined && !command.steps?.some(step => step.writes === key)
+  const kept = command.to === 'Running' ? order.value.filter(keeps).length : 0
   return (
     <section
       class="panel review"
@@ -133,6 +138,8 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
         {(command.name === 'STOP' || command.name === 'ABORT') &&
           ' The outputs get their hold values. Before the next START the Unit needs a RESET.'}
       </p>
+      {command.steps && <Planned command={command.name} steps={command.steps} />}
+      {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
       {command.starts &&
         (obstacles.length ? (
           <>
@@ -147,7 +154,7 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
           <p>{command.name} is possible. Check the equipment first.</p>
         ))}
       {!obstacles.length && <Reason of={reason} label="Reason (optional)" />}
-      {obstacles.length > 0 && unit.override && (
+      {obstacles.length > 0 && unit.override && command.to === 'Running' && !obstacles.some(found => found.final) && (
         <details>
           <summary>Ignore these problems</summary>
           <Reason of={reason} label="Why is that safe? The reason is recorded." />
@@ -281,22 +288,23 @@ function Tags({ unit }: { unit: UnitHead }) {
       {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the runtime of the Unit.'}</p>}
       {charted.length > 0 && <Chart names={charted} {...trends} />}
       <List keys={keys} size={() => (narrow.value ? 80 : 42)} sight={read} label="Tags">
-        {key => <TagRow name={key} unit={unit} writes={writes} charted={charted.includes(key)} trends={trends} />}
+        {key => <TagRow name={key} unit={unit} charted={charted.includes(key)} trends={trends} />}
       </List>
     </section>
   )
 }
 
-type RowProps = { name: string; unit: UnitHead; writes: boolean; charted: boolean; trends: TrendProps }
+type RowProps = { name: string; unit: UnitHead; charted: boolean; trends: TrendProps }
 
-function TagRow({ name, unit, writes, charted, trends }: RowProps) {
+function TagRow({ name, unit, charted, trends }: RowProps) {
   const tag = row<TagValue>(name)?.value
   const edits = useSignal(false)
   if (!tag) return null
   const close = () => {
     edits.value = false
   }
-  const note = tag.before !== undefined ? `hold value, was ${tag.before}` : tag.outside
+  const writes = unit.write && (unit.state === 'Running' || (unit.onlyParameters && tag.parameter))
+  const note = tag.before !== undefined ? `hold value, was ${tag.before}` : (tag.outside ?? (tag.parameter && 'parameter'))
   return (
     <div class="tag">
       <span class="name">{name}</span>

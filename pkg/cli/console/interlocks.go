@@ -1,0 +1,116 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Interlock is an interlock on the page of its Unit.
+type Interlock struct {
+	Name string `json:"name"`
+	// Tag is MODULE/TAG, and Condition is when the interlock trips.
+	Tag       string `json:"tag"`
+	Condition string `json:"condition"`
+	// State is clear, tripped, not armed or unknown.
+	State       string `json:"state"`
+	OnlyRunning bool   `json:"onlyRunning,omitempty"`
+	// BypassedUntil is 0 without a bypass.
+	BypassedUntil int64  `json:"bypassedUntil,omitempty"`
+	BypassReason  string `json:"bypassReason,omitempty"`
+}
+
+// Completion is the condition that ends a run.
+type Completion struct {
+	Tag       string `json:"tag"`
+	Condition string `json:"condition"`
+	State     string `json:"state"`
+}
+
+func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
+	var all []Interlock
+	for _, found := range units.Interlocks(unit, now) {
+		interlock := Interlock{
+			Name: found.Name, Tag: found.Tag, Condition: found.Describe(), State: found.State,
+			OnlyRunning: found.Armed == physical.ArmedRunning,
+		}
+		if found.Bypass != nil {
+			interlock.BypassedUntil = milliseconds(&found.Bypass.Until)
+			interlock.BypassReason = found.Bypass.Reason
+		}
+		all = append(all, interlock)
+	}
+	return all
+}
+
+func completionOf(unit *physical.Unit) *Completion {
+	when := unit.Spec.CompleteWhen
+	if when == nil {
+		return nil
+	}
+	return &Completion{Tag: when.Tag, Condition: when.Describe(), State: sentence(units.CompletionState(unit))}
+}
+
+// addInterlocks adds an alarm for each interlock that holds a held Unit, or has held it.
+func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) {
+	for _, interlock := range units.Interlocks(unit, now) {
+		cause := causeOfInterlock(unit, interlock.Name)
+		if cause == nil && !interlock.Blocks() {
+			continue
+		}
+		if a.ofModule[s.declarations(unit.Name)[tagReference(interlock.Tag)].IOModule] != nil {
+			continue // The tag has no value, and the alarm of its device names the cause.
+		}
+		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + howToGoOn(unit)}
+		if cause != nil {
+			alarm.What = "is held by " + cause.Message + "."
+			alarm.Since = milliseconds(cause.At)
+		} else {
+			alarm.What = fmt.Sprintf("is held by interlock %s: %s.", interlock.Name, interlock.Trip.Message)
+			alarm.Since = milliseconds(interlock.Trip.Since)
+		}
+		// An interlock that is not armed does not show whether its cause is gone.
+		if cause != nil && (interlock.State == units.InterlockClear || interlock.Bypass != nil) {
+			alarm.Priority = priorityMedium
+			alarm.What = "was held by " + cause.Message + "."
+			alarm.Todo = "The interlock no longer holds it. Check the equipment, then " + howToGoOn(unit)
+		}
+		a.addOfUnit(unit, "interlock/"+interlock.Name, alarm)
+	}
+}
+
+func causeOfInterlock(unit *physical.Unit, name string) *physical.UnitHoldCause {
+	if hold := unit.Status.Hold; hold != nil {
+		for i := range hold.Causes {
+			if hold.Causes[i].Interlock == name {
+				return &hold.Causes[i]
+			}
+		}
+	}
+	return nil
+}
+
+// addBypasses adds an alarm for each bypass. It is more urgent if the Unit is not at rest.
+func (a *alarms) addBypasses(unit *physical.Unit, now time.Time) {
+	priority := priorityLow
+	if isa88.Active(isa88.State(unit.Status.State)) {
+		priority = priorityMedium
+	}
+	for _, interlock := range units.Interlocks(unit, now) {
+		if interlock.Bypass == nil {
+			continue
+		}
+		// The browser is on the same computer, so it has the same time zone.
+		until := interlock.Bypass.Until.Local().Format("2006-01-02 15:04")
+		reason := strings.TrimSuffix(interlock.Bypass.Reason, ".")
+		a.addOfUnit(unit, "bypass/"+interlock.Name, Alarm{
+			Priority: priority,
+			What:     fmt.Sprintf("has a bypass of interlock %s until %s: %s.", interlock.Name, until, reason),
+			Todo:     "Watch the equipment, and end the bypass when the work is done.",
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+type unitEdits = []func(*physical.Unit)
+
+func withLogic(edits ...func(*physical.Unit)) *physical.Unit {
+	return mixer("mixing", append(unitEdits{plugintest.WithLogic}, edits...)...)
+}
+
+// Req: E-01, E-02, E-03
+func TestPlantShowsInterlocksAndSequences(t *testing.T) {
+	idle := plugintest.InState(physical.UnitIdle)
+	overfill := plugintest.HeldByInterlock("overfill")
+	bypass := "has a bypass of interlock overfill until " + now.Add(time.Hour).Local().Format("2006-01-02 15:04") + ": new sensor."
+	for want, edits := range map[string]unitEdits{
+		"0 HOLD Step 3 of 3: wait 2s.": {
+			plugintest.InState(physical.UnitResetting), plugintest.AtStep(physical.SequenceReset, physical.SequenceRunning, 3),
+		},
+		"0 RESET The run has ended.": {plugintest.InState(physical.UnitComplete)},
+		"0 START Interlock overfill prevents START: tank/level is 93 %, above 90.": {idle, plugintest.Overfilled, plugintest.Bypassed(0)},
+		"0 START Not ready: no tank.": {
+			idle, plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank"),
+		},
+		"1 RESTART is held by interlock overfill: the value is 91. Remove":         {overfill, plugintest.Overfilled},
+		"1 RESTART is held by interlock overfill: tank/level is 93 %, above 90.":   {heldByOperator, plugintest.Overfilled},
+		"2 RESTART was held by interlock overfill: the value is 91. The interlock": {overfill},
+		"1 RESTART is held by interlock dry-run: the value is 91.":                 {plugintest.HeldByInterlock("dry-run")},
+		"1 STOP is held: the reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
+			plugintest.HeldBySequence(physical.UnitResetting),
+		},
+		"1 RESET has a problem: the stop sequence failed at step 3 of 3: wait 2s. The remaining": {
+			plugintest.InState(physical.UnitStopped), plugintest.AtStep(physical.SequenceStop, physical.SequenceFailed, 3),
+		},
+		"2 HOLD " + bypass:  {plugintest.Bypassed(time.Hour), plugintest.Overfilled},
+		"3 START " + bypass: {idle, plugintest.Bypassed(time.Hour)},
+	} {
+		s := plantOf(withLogic(edits...))
+		row := plantRows(s, alarmsOf(s, now), now)[0]
+		have := strings.Join(strings.Fields(fmt.Sprintln(row.Priority, row.Command, row.Subject, row.What, row.Todo, row.Step)), " ")
+		assert.True(t, strings.HasPrefix(have, want), "want %q, have %q", want, have)
+	}
+}
+
+// Req: E-01, U-02
+func TestLostDeviceExplainsItsInterlock(t *testing.T) {
+	tank := wire("mixing", "level")
+	tank.Name = "tank"
+	tank.Spec.Tags[0].DataType = physical.DataTypeUint16
+	s := plantOf(withLogic(plugintest.HeldByFault("level"), plugintest.Overfilled), tank,
+		device("level", "192.0.2.1:502", physical.ModuleFault, "Timeout"))
+	assert.Equal(t, []string{"level"}, names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject }))
+}
+
+// Req: E-01
+func TestOnlyInterlocksInEffectAreObstacles(t *testing.T) {
+	obstacles := func(edits ...func(*physical.Unit)) []Obstacle {
+		s := plantOf(withLogic(edits...))
+		return unitHeadOf(s, alarmsOf(s, now), "mixing", now).Obstacles
+	}
+	want := []Obstacle{{Subject: "Interlock overfill", What: "is tripped: tank/level is 93 %, above 90.", Final: true}}
+	assert.Equal(t, want, obstacles(plugintest.Overfilled))
+	assert.Equal(t, want, obstacles(plugintest.Overfilled, plugintest.Bypassed(0)))
+	assert.Empty(t, obstacles(plugintest.Overfilled, plugintest.Bypassed(time.Second)))
+	assert.Equal(t, []Obstacle{{What: "no tank.", Final: true}},
+		obstacles(plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank")))
+}
+
+// Req: E-02
+func TestCommandsNameTheirSteps(t *testing.T) {
+	for want, unit := range map[string]*physical.Unit{
+		"[START true 3 STOP false 0 ABORT false 0]": withLogic(plugintest.InState(physical.UnitIdle)),
+		"[STOP false 3 ABORT false 3]":              withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
+		"[RESET true 3]":                            withLogic(plugintest.InState(physical.UnitComplete)),
+		"[RESET false 0]":                           mixer("mixing", plugintest.InState(physical.UnitComplete)),
+	} {
+		have := names(commandsOf(unit), func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
+		assert.Equal(t, want, fmt.Sprint(have))
+	}
+}
+
+func TestAnyReportedStepIsSafeToShow(t *testing.T) {
+	for step := int32(-1); step <= 5; step++ {
+		for steps := int32(2); steps <= 4; steps++ {
+			unit := withLogic()
+			unit.Status.Sequence = &physical.SequenceStatus{Name: physical.SequenceStart, Phase: physical.SequenceRunning, Step: step, Steps: steps}
+			assert.Equal(t, step == 2 && steps == 3, awaitedTag(unit) == "pump-3/flow", "step %d of %d", step, steps)
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package console
+
+import (
+	"fmt"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+)
+
+// Sequence is a sequence that runs or has failed.
+type Sequence struct {
+	Name   string `json:"name"`
+	Failed bool   `json:"failed,omitempty"`
+	// Current is the number of the step that runs or has failed, from 1. Since is when it began.
+	Current int    `json:"current"`
+	Since   int64  `json:"since,omitempty"`
+	Steps   []Step `json:"steps,omitempty"`
+}
+
+// Step is a step of a sequence.
+type Step struct {
+	Text string `json:"text"`
+	// Writes or Awaits is its tag as MODULE/TAG.
+	Writes string `json:"writes,omitempty"`
+	Awaits string `json:"awaits,omitempty"`
+}
+
+// sequenceOf returns the sequence that needs the user's attention, or nil.
+func sequenceOf(unit *physical.Unit) *Sequence {
+	status := unit.Status.Sequence
+	if status == nil || status.Phase == physical.SequenceDone {
+		return nil
+	}
+	return &Sequence{
+		Name:    string(status.Name),
+		Failed:  status.Phase == physical.SequenceFailed,
+		Current: int(status.Step),
+		Since:   milliseconds(status.Since),
+		Steps:   stepsOf(units.StepsOf(unit, status)),
+	}
+}
+
+func stepsOf(declared []physical.Step) []Step {
+	var steps []Step
+	for _, one := range declared {
+		step := Step{Text: one.Describe()}
+		if one.Write != nil {
+			step.Writes = one.Write.Tag
+		}
+		if one.Until != nil {
+			step.Awaits = one.Until.Tag
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}
+
+// currentStep returns a sentence about the step that runs, or "".
+func currentStep(unit *physical.Unit) string {
+	running := units.RunningSequence(unit)
+	if running == nil {
+		return ""
+	}
+	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, running.Message)
+}
+
+// awaitedTag returns the tag that the current step waits for, or "".
+func awaitedTag(unit *physical.Unit) string {
+	sequence := sequenceOf(unit)
+	if sequence == nil || sequence.Failed || sequence.Current < 1 || sequence.Current > len(sequence.Steps) {
+		return ""
+	}
+	return sequence.Steps[sequence.Current-1].Awaits
+}
+
+// addFailedSequences adds the alarms for sequences that have held a Unit, or have not brought it to rest.
+func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
+	if failed := units.FailedSequence(unit); failed != nil {
+		a.addOfUnit(unit, "sequence", Alarm{
+			Priority: priorityHigh, What: "has a problem: the " + failed.Describe() + ".", Since: milliseconds(failed.Since),
+			Todo: units.CheckAfterSequence,
+		})
+	}
+	if !held || unit.Status.Hold == nil {
+		return
+	}
+	for _, cause := range unit.Status.Hold.Causes {
+		if cause.Cause == physical.HoldCauseSequenceFailed {
+			a.addOfUnit(unit, string(cause.Cause), Alarm{
+				Priority: priorityHigh, What: "is held: the " + cause.Message + ".", Since: milliseconds(cause.At),
+				Todo: "Check the equipment, then " + howToGoOn(unit),
+			})
+		}
+	}
+}
+
+// howToGoOn returns the end of the advice for a held Unit.
+func howToGoOn(unit *physical.Unit) string {
+	if units.HeldInReset(unit) {
+		return "send STOP and RESET."
+	}
+	return "send RESTART."
+}

@@ -1,0 +1,90 @@
+import { row } from './connection'
+import type { Interlock, Sequence, Step, TagValue, UnitHead } from './model'
+import { Value } from './parts'
+import { clock, since } from './text'
+
+// Live is the present value of a tag of the Unit.
+function Live({ name, unit }: { name: string; unit: UnitHead }) {
+  const tag = row<TagValue>(name)?.value
+  return tag ? <Value tag={tag} old={!unit.tagsCurrent} /> : <span class="dim">no value</span>
+}
+
+// Progress shows all steps of a sequence, and marks the step that runs or has failed.
+export function Progress({ of, unit }: { of: Sequence; unit: UnitHead }) {
+  const state = (number: number) =>
+    number < of.current ? 'done' : number > of.current ? (of.failed ? 'not executed' : '') : of.failed ? 'failed' : since(of.since)
+  return (
+    <section class="panel">
+      <h2>
+        The {of.name} sequence {of.failed ? 'has failed' : 'runs'}
+      </h2>
+      {!of.steps && unit.step && <p>{unit.step}</p>}
+      <ol class="sequence">
+        {of.steps?.map((step, i) => (
+          <li key={i} aria-current={i + 1 === of.current ? 'step' : undefined}>
+            <span>{i + 1}</span>
+            <span>{step.text}</span>
+            <span>{i + 1 === of.current && step.awaits && <Live name={step.awaits} unit={unit} />}</span>
+            <span>{state(i + 1)}</span>
+          </li>
+        ))}
+      </ol>
+    </section>
+  )
+}
+
+// Planned shows the steps that a command will execute.
+export const Planned = ({ command, steps }: { command: string; steps: Step[] }) => (
+  <>
+    <h3>{command} executes these steps</h3>
+    <ol class="sequence">
+      {steps.map((step, i) => (
+        <li key={i}>
+          <span>{i + 1}</span>
+          <span>{step.text}</span>
+        </li>
+      ))}
+    </ol>
+  </>
+)
+
+export const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) => (
+  <section class="panel">
+    <h2>Interlocks</h2>
+    <ul class="conditions">
+      {of.map(interlock => (
+        <li key={interlock.name}>
+          <span>
+            <b>{interlock.name}</b> <span class={interlock.state === 'tripped' ? 'flag tripped' : 'dim'}>{interlock.state}</span>{' '}
+            {interlock.bypassedUntil ? <span class="flag">bypassed</span> : null}
+            <small class="dim">
+              Trips if {interlock.condition}
+              {interlock.onlyRunning && ', only while the Unit runs'}.
+            </small>
+            {interlock.bypassedUntil ? (
+              <small>
+                Bypassed until {clock(interlock.bypassedUntil)}: {interlock.bypassReason}
+              </small>
+            ) : null}
+          </span>
+          <Live name={interlock.tag} unit={unit} />
+        </li>
+      ))}
+    </ul>
+  </section>
+)
+
+export const Completion = ({ unit }: { unit: UnitHead }) =>
+  unit.completion ? (
+    <section class="panel">
+      <h2>End of the run</h2>
+      <ul class="conditions">
+        <li>
+          <span>
+            When {unit.completion.condition}.<small class="dim">{unit.completion.state}</small>
+          </span>
+          <Live name={unit.completion.tag} unit={unit} />
+        </li>
+      </ul>
+    </section>
+  ) : null

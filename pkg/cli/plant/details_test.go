@@ -1,0 +1,66 @@
+package plant
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+// Req: E-01, E-02, E-03
+func TestStatusShowsInterlocksAndSequence(t *testing.T) {
+	type edits = []func(*physical.Unit)
+	for name, test := range map[string]struct {
+		edits edits
+		wants []string
+	}{
+		"running, and the bypass has ended": {
+			edits{plugintest.Bypassed(0), plugintest.UnitCondition(physical.ConditionCompletionArmed, metav1.ConditionTrue, "", "")},
+			[]string{
+				"Automatic ready Interlock overfill: clear; trips if tank/level is above 90 Interlock dry-run: clear;",
+				"Completes when: plc/state is 17; armed",
+			},
+		},
+		"starting": {
+			edits{
+				plugintest.InState(physical.UnitStarting), plugintest.AtStep(physical.SequenceStart, physical.SequenceRunning, 3),
+				plugintest.UnitCondition(physical.ConditionCompletionArmed, metav1.ConditionFalse, "", ""),
+			},
+			[]string{
+				"ready step 3 of 3 Sequence: start sequence, step 3 of 3: wait 2s",
+				"dry-run: not armed; trips if pump-3/flow is below 1, only while the Unit runs", "not armed: it must first be false",
+			},
+		},
+		"held": {
+			edits{
+				plugintest.HeldByInterlock("overfill"), plugintest.Overfilled, plugintest.AtStep(physical.SequenceHold, physical.SequenceFailed, 1),
+			},
+			[]string{
+				"Interlock overfill ready hold sequence failed, overfill tripped", "First cause: interlock overfill: the value is 91",
+				"Sequence: hold sequence failed at step 1 of 3", "Interlock overfill: tripped 60s ago: tank/level is 93 %, above 90",
+			},
+		},
+		"bypassed": {
+			edits{plugintest.Overfilled, plugintest.Bypassed(time.Hour)},
+			[]string{"ready overfill bypassed", "Bypass of overfill: until ", "(60m left): new sensor"},
+		},
+		"unresolved": {
+			edits{plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank\x1b")},
+			[]string{"ready TagNotFound References: no tank\uFFFD Interlock overfill: unknown;"},
+		},
+		"no runtime": {
+			edits{plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", "")},
+			[]string{"Interlock overfill: unknown;"},
+		},
+	} {
+		s := newSession(plugintest.Mixer(append(edits{plugintest.WithLogic}, test.edits...)...)).Run(t, "status", "mixer").WantOK(t)
+		for _, want := range test.wants {
+			assert.Contains(t, strings.Join(strings.Fields(s.Out), " "), want, name)
+		}
+	}
+}

@@ -1,0 +1,180 @@
+package units
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const bypassLong = `Take one interlock of a Unit out of effect for a limited time, at most 7 days. Until then it does not hold the Unit and
+refuses no command. All users who can read the Unit see the reason.
+
+You need patch on the Unit. To set or extend a bypass, you also need the verb override on units/command.
+
+--end ends the bypass now. If the interlock is tripped, it holds a running Unit at once.`
+
+const bypassExample = `  # Bypass an interlock for two hours
+  kubectl fieldplane bypass mixing overfill --for 2h --reason 'the level sensor is replaced; Kim watches the tank'
+
+  # End the bypass
+  kubectl fieldplane bypass mixing overfill --end`
+
+// maxBypass is the limit of the server.
+const maxBypass = 7 * 24 * time.Hour
+
+// bypassCommand is one run of bypass.
+type bypassCommand struct {
+	connection.Environment
+	connection.Target
+
+	unit, interlock, reason string
+	duration                time.Duration
+	end                     bool
+}
+
+func newBypassCommand(env connection.Environment) *cobra.Command {
+	const form = "bypass UNIT INTERLOCK (--for TIME --reason TEXT | --end)"
+	command := &bypassCommand{Environment: env}
+	cmd := &cobra.Command{
+		Use:                   form,
+		Short:                 "Bypass an interlock for a limited time",
+		Long:                  bypassLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:               bypassExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     command.complete,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if command.unit, err = ParseUnit(form, args); err != nil {
+				return err
+			}
+			if len(args) != 2 {
+				return terminal.NewError("bypass takes a Unit and one interlock", "Write: kubectl fieldplane "+form)
+			}
+			command.interlock = args[1]
+			command.reason = strings.TrimSpace(command.reason)
+			if err := command.checkFlags(); err != nil {
+				return err
+			}
+			if command.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			ctx, cancel := env.Interruptible(cmd.Context())
+			defer cancel()
+			return command.run(ctx)
+		},
+	}
+	cmd.Flags().SortFlags = false
+	cmd.Flags().DurationVar(&command.duration, "for", 0, "How long the bypass lasts, for example 2h; at most 168h")
+	cmd.Flags().StringVar(&command.reason, "reason", "", "Why the bypass is needed and safe")
+	cmd.Flags().BoolVar(&command.end, "end", false, "End the bypass now")
+	connection.CompleteFlag(cmd, "for", "30m", "2h", "8h")
+	connection.CompleteFlag(cmd, "reason")
+	return cmd
+}
+
+func (c *bypassCommand) checkFlags() error {
+	switch {
+	case c.end && (c.duration != 0 || c.reason != ""):
+		return terminal.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
+	case c.end:
+		return nil
+	case c.duration < time.Second || c.duration > maxBypass:
+		return terminal.NewError("a bypass needs --for with a time from 1s to 168h", "Add a time such as --for 2h, or use --end.")
+	case c.reason == "":
+		return terminal.NewError("a bypass needs --reason", "Add --reason and say why it is safe.")
+	case len(c.reason) > maxCommandReason:
+		return reasonTooLong(c.reason)
+	default:
+		return nil
+	}
+}
+
+func (c *bypassCommand) run(ctx context.Context) error {
+	unit, err := getUnit(ctx, c.Target, c.unit)
+	if err != nil {
+		return unitAttempt{operation: "read the Unit", namespace: c.Namespace, unit: c.unit, verb: "get", role: viewRole}.explain(err)
+	}
+	now := c.Clock.Now()
+	interlocks := Interlocks(unit, now)
+	i := slices.IndexFunc(interlocks, func(interlock Interlock) bool { return interlock.Name == c.interlock })
+	if i < 0 {
+		return terminal.NewError(fmt.Sprintf("Unit %s has no interlock %q", c.unit, c.interlock),
+			fmt.Sprintf("List its interlocks with: kubectl fieldplane -n %s status %s", c.Namespace, c.unit))
+	}
+	var bypass *v1alpha1.InterlockBypass
+	result := "is in effect"
+	if !c.end {
+		bypass = &v1alpha1.InterlockBypass{Reason: c.reason, Until: metav1.NewTime(now.Add(c.duration))}
+		result = "is bypassed " + describeBypass(bypass, now)
+	}
+	if err := c.patch(ctx, bypass); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "%s: interlock %s %s\n", unitResource(c.unit), c.interlock, terminal.Clean(result))
+	if trip := interlocks[i].Trip; trip != nil {
+		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: the interlock is tripped: "+terminal.Clean(trip.Message)))
+	}
+	return nil
+}
+
+// patch sets or removes the bypass. The server merges interlocks by name, so the patch changes nothing else.
+func (c *bypassCommand) patch(ctx context.Context, bypass *v1alpha1.InterlockBypass) error {
+	interlock := map[string]any{"name": c.interlock, "bypass": bypass}
+	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"interlocks": []any{interlock}}})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	_, err = c.Client.PhysicalV1alpha1().Units(c.Namespace).Patch(ctx, c.unit, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
+	switch {
+	case err == nil:
+		return nil
+	case connection.OutcomeUnknown(err):
+		return terminal.NewUnfinished("it is unknown whether the bypass was changed: "+terminal.Clean(err.Error()),
+			fmt.Sprintf("Check it with: kubectl fieldplane -n %s status %s", c.Namespace, c.unit))
+	case apierrors.IsForbidden(err):
+		return &terminal.Error{
+			Cause:   err,
+			Problem: "the server refuses: " + terminal.Clean(err.Error()),
+			Advice:  "You need patch on units. To set a bypass you also need the verb override, as in fieldplane-unit-override.",
+		}
+	default:
+		return unitAttempt{operation: "change the bypass", namespace: c.Namespace, unit: c.unit}.explain(err)
+	}
+}
+
+// complete completes Units with interlocks, and then their names.
+func (c *bypassCommand) complete(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool { return len(unit.Spec.Interlocks) > 0 })
+	}
+	name, err := ParseUnit("", args)
+	if err != nil || len(args) > 1 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return c.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
+		unit, err := getUnit(ctx, t, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, interlock := range unit.Spec.Interlocks {
+			if strings.HasPrefix(interlock.Name, toComplete) && (!c.end || interlock.Bypass != nil) {
+				out = append(out, cobra.CompletionWithDesc(interlock.Name, terminal.Clean(interlock.Describe())))
+			}
+		}
+		return out, nil
+	}), cobra.ShellCompDirectiveNoFileComp
+}

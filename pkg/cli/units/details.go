@@ -1,0 +1,71 @@
+package units
+
+import (
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// Detail is a named fact about a Unit.
+type Detail struct {
+	Name string
+	terminal.Span
+}
+
+// Details returns the first cause of a Unit's hold, and the state of its sequence, interlocks and completeWhen.
+func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
+	var all []Detail
+	add := func(name, text string, tone terminal.Tone) {
+		all = append(all, Detail{Name: terminal.Clean(name), Span: terminal.Span{Text: terminal.Clean(text), Tone: tone}})
+	}
+	if cause := firstCause(unit); cause != "" {
+		add("First cause", cause, terminal.Plain)
+	}
+	if running := RunningSequence(unit); running != nil {
+		add("Sequence", running.Describe(), terminal.Plain)
+	}
+	if failed := FailedSequence(unit); failed != nil {
+		add("Sequence", failed.Describe(), terminal.Alarm)
+	}
+	if unresolved := UnresolvedReferences(unit); unresolved != nil {
+		add("References", unresolved.Message, terminal.Warning)
+	}
+	for _, interlock := range Interlocks(unit, now) {
+		tone := terminal.Plain
+		if interlock.Blocks() {
+			tone = terminal.Alarm
+		}
+		add("Interlock "+interlock.Name, interlock.describe(now), tone)
+		if interlock.Bypass != nil {
+			add("Bypass of "+interlock.Name, describeBypass(interlock.Bypass, now), terminal.Warning)
+		}
+	}
+	if when := unit.Spec.CompleteWhen; when != nil {
+		add("Completes when", when.Describe()+"; "+CompletionState(unit), terminal.Plain)
+	}
+	return all
+}
+
+// CompletionState describes whether completeWhen can end the run.
+func CompletionState(unit *v1alpha1.Unit) string {
+	switch armed := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionCompletionArmed); {
+	case armed == nil:
+		return "not armed: no run is in progress"
+	case armed.Status == metav1.ConditionTrue:
+		return "armed"
+	default:
+		return "not armed: it must first be false"
+	}
+}
+
+// firstCause returns the message of the first cause of a hold, or "".
+func firstCause(unit *v1alpha1.Unit) string {
+	if hold := unit.Status.Hold; hold != nil && len(hold.Causes) > 0 {
+		return hold.Causes[0].Message
+	}
+	return ""
+}

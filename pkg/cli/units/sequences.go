@@ -1,0 +1,100 @@
+package units
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// RunningSequence returns the progress of the sequence that runs now, or nil. The Unit may be nil.
+func RunningSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
+	if unit == nil || unit.Status.Sequence == nil || unit.Status.Sequence.Phase != v1alpha1.SequenceRunning {
+		return nil
+	}
+	return unit.Status.Sequence
+}
+
+// FailedSequence returns the last hold, stop, abort or complete sequence if it has failed. Other failures are causes of a hold.
+func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
+	sequence := unit.Status.Sequence
+	if sequence == nil || sequence.Phase != v1alpha1.SequenceFailed || !sequence.Name.EndsWithHoldValues() {
+		return nil
+	}
+	return sequence
+}
+
+// StepsOf returns the steps that a progress counts. It returns nil if an edit has changed their number.
+func StepsOf(unit *v1alpha1.Unit, sequence *v1alpha1.SequenceStatus) []v1alpha1.Step {
+	if steps := unit.Spec.Sequences.Steps(sequence.Name); len(steps) == int(sequence.Steps) {
+		return steps
+	}
+	return nil
+}
+
+// HeldInReset reports whether a hold has ended Resetting. The server then refuses RESTART.
+func HeldInReset(unit *v1alpha1.Unit) bool {
+	return unit != nil && unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitResetting
+}
+
+// SetByStart reports whether the start or restart sequence that runs, or has led to Running, writes a tag. Such a tag has the value that
+// its Unit wants, also if that is the hold value.
+func SetByStart(unit *v1alpha1.Unit, tag string) bool {
+	name := unit.Status.State.Sequence()
+	if name == "" && unit.Status.Sequence != nil {
+		name = unit.Status.Sequence.Name
+	}
+	writes := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag }
+	return (name == v1alpha1.SequenceStart || name == v1alpha1.SequenceRestart) && slices.ContainsFunc(unit.Spec.Sequences.Steps(name), writes)
+}
+
+// sequencesOf returns the sequences that can run until a command has reached its state.
+func sequencesOf(command v1alpha1.UnitCommandName) []v1alpha1.SequenceName {
+	return map[v1alpha1.UnitCommandName][]v1alpha1.SequenceName{
+		v1alpha1.CommandStart:   {v1alpha1.SequenceStart},
+		v1alpha1.CommandRestart: {v1alpha1.SequenceRestart},
+		v1alpha1.CommandReset:   {v1alpha1.SequenceReset},
+		v1alpha1.CommandHold:    {v1alpha1.SequenceHold},
+		v1alpha1.CommandStop:    {v1alpha1.SequenceHold, v1alpha1.SequenceStop}, // STOP waits for a hold that has begun.
+		v1alpha1.CommandAbort:   {v1alpha1.SequenceAbort},
+	}[command]
+}
+
+// hasSteps reports whether the command can run steps. The Unit may be nil.
+func (c *unitCommand) hasSteps(unit *v1alpha1.Unit) bool {
+	return unit != nil && slices.ContainsFunc(sequencesOf(c.command), func(name v1alpha1.SequenceName) bool {
+		return len(unit.Spec.Sequences.Steps(name)) > 0
+	})
+}
+
+// waitLimit returns the longest time to wait for the new state. The Unit may be nil.
+func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
+	limit := c.timeout
+	if unit != nil && !c.timeoutGiven {
+		for _, name := range sequencesOf(c.command) {
+			limit += unit.Spec.Sequences.TotalWait(name)
+		}
+	}
+	return limit
+}
+
+// printSteps prints each step of the command once, including steps that began and ended between two reads. The Unit may be nil.
+func (c *unitCommand) printSteps(shown *terminal.Progress, unit *v1alpha1.Unit) {
+	if unit == nil || unit.Status.Sequence == nil || !slices.Contains(sequencesOf(c.command), unit.Status.Sequence.Name) {
+		return
+	}
+	current := unit.Status.Sequence
+	if c.printed.Name != current.Name {
+		c.printed = v1alpha1.SequenceStatus{Name: current.Name, Phase: v1alpha1.SequenceRunning}
+	}
+	c.printed.Steps = current.Steps
+	steps := StepsOf(unit, current)
+	for i := int(c.printed.Step); i < min(int(current.Step), len(steps)); i++ {
+		c.printed.Step++
+		c.printed.Message = steps[i].Describe()
+		shown.End()
+		fmt.Fprintln(c.messages, terminal.Clean(c.printed.Describe()))
+	}
+}

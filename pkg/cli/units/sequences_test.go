@@ -1,0 +1,145 @@
+package units
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+var transientStates = map[string]v1alpha1.UnitState{
+	"start": v1alpha1.UnitStarting, "restart": v1alpha1.UnitRestarting, "reset": v1alpha1.UnitResetting,
+	"hold": v1alpha1.UnitHolding, "stop": v1alpha1.UnitStopping, "abort": v1alpha1.UnitAborting,
+}
+
+// atSecondStep returns a session in which the sequence of a command waits in its second step.
+func atSecondStep(command string, tags ...v1alpha1.TagValue) *plugintest.Session {
+	state := transientStates[command]
+	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(state), plugintest.AtStep(state.Sequence(), v1alpha1.SequenceRunning, 2))
+	return newSession(unit).AnswerUnits(plugintest.Done(state), &v1alpha1.UnitTags{Items: tags}, nil)
+}
+
+// Req: E-02
+func TestCommandsPrintEachStepOnce(t *testing.T) {
+	for command, state := range transientStates {
+		final := destination(v1alpha1.UnitCommandName(strings.ToUpper(command)))
+		s := atSecondStep(command).ThenUnit(t).ThenUnit(t)
+		s.ThenUnit(t, plugintest.InState(final), plugintest.AtStep(state.Sequence(), v1alpha1.SequenceDone, 3), taken)
+		s.Run(t, command, "mixer").WantOK(t)
+		plugintest.WantContains(t, s.Out, "executed, state "+string(state)+"\n"+
+			command+" sequence, step 1 of 3: write 0 to pump-3/speed\n"+
+			command+" sequence, step 2 of 3: wait until pump-3/flow is below 1, at most 58s\n"+
+			command+" sequence, step 3 of 3: wait 2s\n"+
+			"unit.physical.fieldplane.dev/mixer is "+string(final)+"\n")
+	}
+}
+
+func TestStepsOfEarlierCommandsAreNotPrinted(t *testing.T) {
+	s := newSession(plugintest.Mixer(plugintest.WithLogic, plugintest.AtStep(v1alpha1.SequenceStart, v1alpha1.SequenceDone, 3)))
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitPausing), nil, nil).ThenUnit(t, plugintest.InState(v1alpha1.UnitPaused))
+	assert.NotContains(t, s.Run(t, "pause", "mixer").WantOK(t).Out, "step")
+}
+
+// Req: E-02
+func TestDefaultTimeoutAllowsForSequences(t *testing.T) {
+	for command := range transientStates {
+		limit := 90 * time.Second
+		if command == "stop" {
+			limit += time.Minute
+		}
+		s := atSecondStep(command).Run(t, command, "mixer")
+		assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
+		assert.Equal(t, limit, s.Clock.Since(plugintest.Now()), command)
+		plugintest.WantContains(t, s.ErrOut, "after "+limit.String()+": "+command+" sequence, step 2 of 3: wait until")
+
+		s = atSecondStep(command).Run(t, command, "mixer", "--timeout", "30s")
+		assert.Equal(t, 30*time.Second, s.Clock.Since(plugintest.Now()), command)
+	}
+}
+
+// Req: E-01, E-02, E-03
+func TestStartReportsWhereItEnds(t *testing.T) {
+	for _, test := range []struct {
+		command string
+		end     func(*v1alpha1.Unit)
+		code    int
+		want    string
+	}{
+		{"start", plugintest.InState(v1alpha1.UnitCompleting), terminal.ExitDone, "mixer is Completing: its run has already ended\n"},
+		{"restart", plugintest.InState(v1alpha1.UnitComplete), terminal.ExitDone, "mixer is Complete: its run has already ended\n"},
+		{"start", plugintest.HeldByInterlock("overfill"), terminal.ExitUnfinished, "it is Held, held by interlock overfill: the value is 91\n"},
+		{
+			"start", plugintest.HeldBySequence(v1alpha1.UnitStarting), terminal.ExitUnfinished,
+			"it is Held, because the start sequence failed at step 2 of 3: timeout\nAllowed now: HOLD, RESTART, STOP, ABORT.",
+		},
+		{"reset", plugintest.HeldBySequence(v1alpha1.UnitResetting), terminal.ExitUnfinished, "Allowed now: HOLD, STOP, ABORT."},
+	} {
+		s := atSecondStep(test.command, atHoldValue("valve")).ThenUnit(t, test.end).Run(t, test.command, "mixer")
+		assert.Equal(t, test.code, s.Code, test.want)
+		plugintest.WantContains(t, s.Out+s.ErrOut, test.want)
+		assert.NotContains(t, s.Out, "restore-setpoints")
+	}
+}
+
+// Req: E-02
+func TestFailedSequenceFailsCommandDespiteHoldValues(t *testing.T) {
+	for command, state := range holdingCommands {
+		for _, written := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse} {
+			failed := plugintest.AtStep(v1alpha1.SequenceName(command), v1alpha1.SequenceFailed, 2)
+			s := atSecondStep(command).ThenUnit(t, plugintest.InState(state), failed, holdValues(written, "Reason")).Run(t, command, "mixer")
+			assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
+			plugintest.WantContains(t, s.ErrOut, "error: the "+command+" sequence failed at step 2 of 3: wait until", CheckAfterSequence)
+			plugintest.WantContains(t, s.Out+s.ErrOut, "Reason: pump/speed")
+			assert.Equal(t, written == metav1.ConditionFalse, strings.Contains(s.ErrOut, StopLocally), command)
+		}
+	}
+}
+
+func TestHoldWithOnlyStepsDoesNotWarn(t *testing.T) {
+	s := atSecondStep("hold").ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld),
+		plugintest.AtStep(v1alpha1.SequenceHold, v1alpha1.SequenceDone, 3), holdValues(metav1.ConditionTrue, v1alpha1.ReasonNoHoldValues))
+	assert.NotContains(t, s.Run(t, "hold", "mixer").WantOK(t).ErrOut, "wrote nothing")
+}
+
+func atHoldValue(name string) v1alpha1.TagValue {
+	return plugintest.Tag("pump-3", name, "0", v1alpha1.QualityGood, func(tag *v1alpha1.TagValue) { tag.BeforeHold = ptr.To("7") })
+}
+
+// Req: E-02
+func TestTagsOfStartSequenceAreNotRestored(t *testing.T) {
+	const hint = "1 tag still has its hold value: pump-3/valve (was 7)\n"
+	for _, command := range []string{"start", "restart"} {
+		s := atSecondStep(command, atHoldValue("speed"), atHoldValue("valve"))
+		plugintest.WantContains(t, s.Run(t, command, "mixer", "--no-wait").WantOK(t).Out, hint)
+		s.ThenUnit(t, plugintest.InState(v1alpha1.UnitRunning), plugintest.AtStep(v1alpha1.SequenceName(command), v1alpha1.SequenceDone, 3))
+		plugintest.WantContains(t, s.Run(t, command, "mixer").WantOK(t).Out, hint)
+		s.Run(t, "restore-setpoints", "mixer", "--yes").WantOK(t)
+		assert.Contains(t, s.Out, "pump-3/valve = 7")
+		assert.NotContains(t, s.Out, "pump-3/speed")
+	}
+}
+
+// Req: E-04
+func TestParametersAreMarkedAndCompleted(t *testing.T) {
+	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
+		UnitRef: v1alpha1.UnitReference{Name: "mixer"},
+		Tags: []v1alpha1.Tag{
+			{Name: "speed", Access: v1alpha1.AccessReadWrite}, {Name: "temp", Access: v1alpha1.AccessReadWrite, Parameter: true},
+		},
+	}}
+	for state, want := range map[v1alpha1.UnitState]string{
+		v1alpha1.UnitIdle: "pump-3/temp=\n:6", v1alpha1.UnitHeld: "pump-3/temp=\n:6", v1alpha1.UnitRunning: "pump-3/speed=\npump-3/temp=\n:6",
+	} {
+		s := newSession(plugintest.Mixer(plugintest.InState(state)), pump).Run(t, "__complete", "write", "mixer", "").WantOK(t)
+		assert.True(t, strings.HasPrefix(s.Out, want), "%s: %q", state, s.Out)
+	}
+	s := newSession(plugintest.Mixer(), pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer").WantOK(t)
+	assert.Regexp(t, `AGE +PARAMETER\npump-3/speed .* 1s *\npump-3/temp .* 7s +yes\n`, s.Out)
+}

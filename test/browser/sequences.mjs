@@ -1,0 +1,52 @@
+// The pages show steps, interlocks, bypasses and parameters. A Unit that starts or is complete looks normal.
+import assert from 'node:assert/strict'
+import { accessible, complete, picture, run } from './page.mjs'
+
+await run(async page => {
+  const go = path =>
+    page.evaluate(path => {
+      location.hash = `#/site-a/${path}`
+    }, path)
+  const check = async name => {
+    for (const width of [390, 1280]) {
+      await complete(page, name, [width])
+      await accessible(page, name)
+      await picture(page, `sequences-${name}-${width}`, { fullPage: true })
+    }
+  }
+  const unit = name => page.locator('.unit', { has: page.getByRole('link', { name, exact: true }) })
+
+  await unit('starts').getByText('Step 2 of 3: wait until starts/flow is above 5').waitFor()
+  await unit('starts').getByText('3 l/min').waitFor()
+  await unit('serviced').getByText('bypass', { exact: true }).waitFor()
+  for (const name of ['starts', 'done']) assert.equal(await unit(name).locator('.sign, .state b').count(), 0, name)
+  await check('plant')
+
+  await go('unit/starts')
+  await page.locator('[aria-current=step]', { hasText: 'wait until starts/flow' }).getByText('3 l/min').waitFor()
+  await page.getByText('When starts/level is above 80.').waitFor()
+  assert.equal(await page.getByRole('button', { name: /^Write/ }).count(), 0)
+  await check('starting')
+
+  await go('unit/full/RESTART')
+  await page.locator('.review', { hasText: 'Interlock overfill is tripped: full/level is 93 %' }).waitFor()
+  assert.equal(await page.getByText('Ignore these problems').count(), 0)
+  await page.locator('.conditions li', { hasText: 'tripped' }).getByText('93 %').waitFor()
+  await check('held')
+  assert.equal(await page.getByRole('button', { name: /^Write/ }).count(), 1)
+  await page.getByRole('button', { name: 'Write full/batch-size' }).click()
+  await page.getByLabel('New value of full/batch-size').waitFor()
+
+  await go('unit/serviced')
+  await page.locator('.conditions li', { hasText: 'the level sensor is replaced' }).waitFor()
+  await check('bypass')
+
+  await go('unit/stuck')
+  await page.locator('[aria-current=step]', { hasText: 'failed' }).waitFor()
+  await check('failed')
+
+  await go('unit/done/RESET')
+  await page.locator('.review', { hasText: 'RESET executes these steps' }).getByText('write 60 to done/pump').waitFor()
+  await page.getByText('RESET is possible. Check the equipment first.').waitFor()
+  await check('reset')
+})

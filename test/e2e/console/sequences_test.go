@@ -1,0 +1,70 @@
+//go:build extended
+
+package console
+
+import (
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/browser"
+)
+
+// batchUnit adds a Unit with interlocks, completeWhen, sequences and a parameter.
+func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, level string, edit func(*physical.Unit)) {
+	condition := func(tag string) physical.TagCondition { return physical.TagCondition{Tag: name + "/" + tag} }
+	overfill := physical.Interlock{Name: "overfill", TagCondition: condition("level")}
+	overfill.Above = ptr.To(90.0)
+	dryRun := physical.Interlock{Name: "dry-run", TagCondition: condition("flow"), Armed: physical.ArmedRunning}
+	dryRun.Below = ptr.To(1.0)
+	flows := physical.UntilStep{TagCondition: condition("flow"), Timeout: &metav1.Duration{Duration: time.Minute}}
+	flows.Above = ptr.To(5.0)
+	steps := []physical.Step{
+		{Write: &physical.WriteStep{Tag: name + "/pump", Value: "60"}}, {Until: &flows}, {Wait: &metav1.Duration{Duration: 2 * time.Second}},
+	}
+	batch := unit(name, state, 12*time.Second)
+	batch.Spec = physical.UnitSpec{
+		KeyValues:    []string{name + "/level"},
+		Interlocks:   []physical.Interlock{overfill, dryRun},
+		CompleteWhen: &physical.TagCondition{Tag: name + "/level", Above: ptr.To(80.0)},
+		Sequences:    &physical.Sequences{Start: steps, Stop: steps, ResetSteps: steps},
+	}
+	edit(batch)
+	part := s.equip(name, "plc", declared{name: "batch-size", value: "500", unit: "l", writable: true},
+		declared{name: "flow", value: "3", unit: "l/min"}, declared{name: "level", value: level, unit: "%", high: 100},
+		declared{name: "pump", value: "60", unit: "%", writable: true})
+	part.Spec.Tags[0].Parameter = true
+	s.add(t, batch, part)
+}
+
+// Req: E-01, E-02, E-03, U-05
+func TestPagesShowSequencesAndInterlocks(t *testing.T) {
+	t.Parallel()
+	s := newSite(device("plc", "192.0.2.90", physical.ModuleOnline, "Connected", time.Hour))
+	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
+		message := u.Spec.Sequences.Start[1].Describe() + result
+		u.Status.Sequence = &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, Since: ago(9 * time.Second)}
+	}
+	s.batchUnit(t, "starts", physical.UnitStarting, "12", func(u *physical.Unit) {
+		progress(u, physical.SequenceStart, physical.SequenceRunning, "")
+		u.Status.Conditions = append(u.Status.Conditions, metav1.Condition{Type: physical.ConditionCompletionArmed, Status: metav1.ConditionTrue})
+	})
+	s.batchUnit(t, "full", physical.UnitHeld, "93", func(u *physical.Unit) {
+		const trip = "full/level is 93 %, above 90"
+		u.Status.Interlocks = []physical.TrippedInterlock{{Name: "overfill", Message: trip}}
+		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
+			Cause: physical.HoldCauseInterlock, Interlock: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
+		}}}
+	})
+	s.batchUnit(t, "serviced", physical.UnitRunning, "40", func(u *physical.Unit) {
+		u.Spec.Interlocks[0].Bypass = &physical.InterlockBypass{Reason: "the level sensor is replaced", Until: *ago(-2 * time.Hour)}
+	})
+	s.batchUnit(t, "stuck", physical.UnitStopped, "40", func(u *physical.Unit) {
+		progress(u, physical.SequenceStop, physical.SequenceFailed, ": it is 3 l/min")
+	})
+	s.batchUnit(t, "done", physical.UnitComplete, "81", func(*physical.Unit) {})
+	browser.Run(t, "sequences.mjs", s.serve(t), nil)
+}

@@ -56,7 +56,7 @@ func applyExamples(ctx context.Context, paths localPaths, cluster *localcluster.
 	if err := waitPlant(ctx, client, modules); err != nil {
 		return err
 	}
-	progress("every module Online, a machine Pending, a Unit's runtime in contact", time.Since(began))
+	progress("modules Online, a machine found", time.Since(began))
 
 	began = time.Now()
 	startUnits(ctx, client.PhysicalV1alpha1().Units(exampleNamespace))

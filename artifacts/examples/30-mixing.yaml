@@ -1,32 +1,6 @@
-# A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
-# This one doses a batch of 60 l into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
-apiVersion: physical.fieldplane.dev/v1alpha1
-kind: Unit
-metadata: {name: mixing, namespace: site-a}
-spec:
-  keyValues: [tank/level, dosing/flow, dosing/valve-position, mixer-drive/temperature]
-  interlocks:
-  - {name: overfill, tag: tank/level, above: 90}
-  - {name: dry-run, tag: dosing/flow, below: 1, for: 5s, armed: Running}
-  completeWhen: {tag: dosing/dosed, above: 60}
-  sequences:
-    start: &open
-    - write: {tag: dosing/valve, value: "100"}
-    - until: {tag: dosing/valve-position, above: 95, timeout: 10s}
-    - write: {tag: dosing/pump-running, value: "true"}
-    - write: {tag: tank/heater, value: "true"}
-    restart: *open
-    hold: &close
-    - write: {tag: dosing/pump-running, value: "false"}
-    - until: {tag: dosing/flow, below: 1, timeout: 8s}
-    - write: {tag: dosing/valve, value: "0"}
-    stop: *close
-    complete: *close
-    reset:
-    - write: {tag: tank/drain, value: "true"}
-    - until: {tag: tank/level, below: 0.1, timeout: 20s}
-    - write: {tag: tank/drain, value: "false"}
----
+# A batch of 60 l is dosed into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
+# The ControlModules come first, because the server checks the tags that the Unit names.
+#
 # The gateway of pump and valve allows one connection. The probe uses it, and reads and writes for the runtime.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -66,3 +40,31 @@ spec:
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
   - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0"}
+---
+# A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: Unit
+metadata: {name: mixing, namespace: site-a}
+spec:
+  keyValues: [tank/level, dosing/flow, dosing/valve-position, mixer-drive/temperature]
+  interlocks:
+  - {name: overfill, tag: tank/level, above: 90}
+  - {name: dry-run, tag: dosing/flow, below: 1, for: 5s, armed: Running}
+  completeWhen: {tag: dosing/dosed, above: 60}
+  sequences:
+    start: &open
+    - write: {tag: dosing/valve, value: "100"}
+    - until: {tag: dosing/valve-position, above: 95, timeout: 10s}
+    - write: {tag: dosing/pump-running, value: "true"}
+    - write: {tag: tank/heater, value: "true"}
+    restart: *open
+    hold: &close
+    - write: {tag: dosing/pump-running, value: "false"}
+    - until: {tag: dosing/flow, below: 1, timeout: 8s}
+    - write: {tag: dosing/valve, value: "0"}
+    stop: *close
+    complete: *close
+    reset:
+    - write: {tag: tank/drain, value: "true"}
+    - until: {tag: tank/level, below: 0.1, timeout: 20s}
+    - write: {tag: tank/drain, value: "false"}

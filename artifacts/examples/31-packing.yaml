@@ -1,5 +1,26 @@
 # A PackML machine. Its PLC has the state machine. The Unit sends it commands, and follows it. See docs/howto/run-equipment.md.
 apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: plc, namespace: site-a}
+spec:
+  unitRef: {name: packing}
+  tags:
+  # The PLC clears this register when it has read a command. So it has no hold value.
+  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite}
+  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, watchdog: true}
+  - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
+     parameter: true}
+  - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32}
+  - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32}
+  - name: state
+    ioModuleRef: {name: packer}
+    address: "Program:Packing.StateCurrent"
+    dataType: int32
+    texts: {"1": Clearing, "2": Stopped, "3": Starting, "4": Idle, "5": Suspended, "6": Execute, "7": Stopping, "8": Aborting,
+      "9": Aborted, "10": Holding, "11": Held, "12": Unholding, "13": Suspending, "14": Unsuspending, "15": Resetting,
+      "16": Completing, "17": Complete}
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: packing, namespace: site-a}
 spec:
@@ -32,24 +53,3 @@ spec:
     - until: {tag: plc/state, in: ["2", "4", "17"], timeout: 10s}
     - write: {tag: plc/command, value: "1"} # Reset
     - until: {tag: plc/state, in: ["4"], timeout: 10s}
----
-apiVersion: physical.fieldplane.dev/v1alpha1
-kind: ControlModule
-metadata: {name: plc, namespace: site-a}
-spec:
-  unitRef: {name: packing}
-  tags:
-  # The PLC clears this register when it has read a command. So it has no hold value.
-  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite}
-  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, watchdog: true}
-  - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
-     parameter: true}
-  - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32}
-  - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32}
-  - name: state
-    ioModuleRef: {name: packer}
-    address: "Program:Packing.StateCurrent"
-    dataType: int32
-    texts: {"1": Clearing, "2": Stopped, "3": Starting, "4": Idle, "5": Suspended, "6": Execute, "7": Stopping, "8": Aborting,
-      "9": Aborted, "10": Holding, "11": Held, "12": Unholding, "13": Suspending, "14": Unsuspending, "15": Resetting,
-      "16": Completing, "17": Complete}

@@ -1,5 +1,24 @@
 # A fan whose drive has the control word and the status word of CiA 402. See docs/howto/run-equipment.md.
 apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: drive, namespace: site-a}
+spec:
+  unitRef: {name: cooling}
+  tags:
+  # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
+  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
+  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, parameter: true,
+     unit: rpm, range: {low: 300, high: 1500}}
+  # Bits of the status word.
+  - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool}
+  - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}
+  - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool}
+  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool}
+  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, unit: rpm, range: {low: 0, high: 1600}}
+  - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},
+     unit: A, range: {low: 0, high: 10}}
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: cooling, namespace: site-a}
 spec:
@@ -26,22 +45,3 @@ spec:
     - write: {tag: drive/control, value: "128"} # Fault reset. The bit rises, because the hold value is 0.
     - until: {tag: drive/fault, in: ["false"], timeout: 5s}
     - write: {tag: drive/control, value: "0"}
----
-apiVersion: physical.fieldplane.dev/v1alpha1
-kind: ControlModule
-metadata: {name: drive, namespace: site-a}
-spec:
-  unitRef: {name: cooling}
-  tags:
-  # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
-  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
-  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, parameter: true,
-     unit: rpm, range: {low: 300, high: 1500}}
-  # Bits of the status word.
-  - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool}
-  - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}
-  - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool}
-  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool}
-  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, unit: rpm, range: {low: 0, high: 1600}}
-  - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},
-     unit: A, range: {low: 0, high: 10}}

@@ -1,17 +1,5 @@
 # A press with an OPC UA server. It works while it has a setpoint. One of its cylinders is too warm, which raises an alarm.
 apiVersion: physical.fieldplane.dev/v1alpha1
-kind: Unit
-metadata: {name: pressing, namespace: site-a}
-spec:
-  keyValues: [press/oil-temperature, press/force, press/cycles]
-  interlocks:
-  - {name: door-open, tag: press/door-closed, in: ["false"]}
-  sequences:
-    start: &work
-    - write: {tag: press/setpoint, value: "815"}
-    restart: *work
----
-apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: press, namespace: site-a}
 spec:
@@ -30,3 +18,15 @@ spec:
     unit: "°C"
     range: {low: 0, high: 100}
     alarm: {high: 60, deadband: 2, delay: 1s, priority: Medium, response: Clean the oil cooler of cylinder 3.}
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
+kind: Unit
+metadata: {name: pressing, namespace: site-a}
+spec:
+  keyValues: [press/oil-temperature, press/force, press/cycles]
+  interlocks:
+  - {name: door-open, tag: press/door-closed, in: ["false"]}
+  sequences:
+    start: &work
+    - write: {tag: press/setpoint, value: "815"}
+    restart: *work

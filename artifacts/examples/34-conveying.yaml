@@ -1,5 +1,14 @@
 # A conveyor with the protocol simulation. It needs no device: its load follows a curve.
 apiVersion: physical.fieldplane.dev/v1alpha1
+kind: ControlModule
+metadata: {name: belt, namespace: site-a}
+spec:
+  unitRef: {name: conveying}
+  tags:
+  - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, holdValue: "false"}
+  - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}}
+---
+apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: conveying, namespace: site-a}
 spec:
@@ -8,12 +17,3 @@ spec:
     start: &run
     - write: {tag: belt/running, value: "true"}
     restart: *run
----
-apiVersion: physical.fieldplane.dev/v1alpha1
-kind: ControlModule
-metadata: {name: belt, namespace: site-a}
-spec:
-  unitRef: {name: conveying}
-  tags:
-  - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, holdValue: "false"}
-  - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}}

@@ -49,6 +49,9 @@ func acceptDrift(ctx context.Context, env connection.Environment, t connection.T
 		return nil
 	}
 
+	if found := condition(shown, v1alpha1.ConditionDrifted); found != nil {
+		fmt.Fprintf(env.Out, "\nDrift: %s.\n", terminal.Clean(found.Message))
+	}
 	fmt.Fprint(env.Out, "\nThe machine will lose the lines with - and get the lines with +:\n")
 	if err := printConfiguration(ctx, env, t, name, true); err != nil {
 		return err

@@ -23,22 +23,33 @@ import (
 )
 
 func (s *session) Configuration(ctx context.Context) ([]byte, error) {
+	return s.configuration(ctx, OpConfiguration, config.ActiveID)
+}
+
+func (s *session) NextConfiguration(ctx context.Context) ([]byte, error) {
+	return s.configuration(ctx, OpNextConfiguration, config.PersistentID)
+}
+
+func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	text, err := s.activeText(ctx)
+	text, err := s.configurationText(ctx, id)
+	if id == config.PersistentID && state.IsNotFoundError(err) {
+		return nil, nil
+	}
 	if err != nil {
 		// Keep only the error code, because the text of a decoding error may contain the configuration.
 		return nil, &nodeerror.Error{
 			Class:   s.class(ctx, err, errorRules{}),
 			Address: s.address,
-			Op:      string(OpConfiguration),
+			Op:      string(op),
 			Detail:  client.StatusCode(err).String(),
 			Cause:   nodeerror.CauseOf(ctx, nil),
 		}
 	}
 
 	refuse := func(why string) ([]byte, error) {
-		return nil, &nodeerror.Error{Class: nodeerror.NodeError, Address: s.address, Op: string(OpConfiguration), Detail: why}
+		return nil, &nodeerror.Error{Class: nodeerror.NodeError, Address: s.address, Op: string(op), Detail: why}
 	}
 	// Check the text, because the node may be compromised.
 	if err := plainyaml.CheckDocuments(text); err != nil {
@@ -56,9 +67,9 @@ func (s *session) Configuration(ctx context.Context) ([]byte, error) {
 	return multidoc.Join(data, unknown), nil
 }
 
-// activeText returns the configuration as the node sends it.
-func (s *session) activeText(ctx context.Context) ([]byte, error) {
-	md := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, config.ActiveID, resource.VersionUndefined)
+// configurationText returns a configuration as the node sends it.
+func (s *session) configurationText(ctx context.Context, id resource.ID) ([]byte, error) {
+	md := resource.NewMetadata(config.NamespaceName, config.MachineConfigType, id, resource.VersionUndefined)
 	got, err := s.cosi.Get(ctx, md, state.WithGetUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
 	if err != nil {
 		return nil, err

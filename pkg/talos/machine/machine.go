@@ -44,22 +44,23 @@ type Op string
 
 // The operations.
 const (
-	OpDial          Op = "dial"
-	OpIdentity      Op = "read identity"
-	OpStatus        Op = "read status"
-	OpConfiguration Op = "read configuration"
-	OpTry           Op = "try configuration"
-	OpApply         Op = "apply configuration"
-	OpEtcdMembers   Op = "list etcd members"
-	OpBootstrap     Op = "bootstrap etcd"
-	OpReboot        Op = "reboot"
-	OpPull          Op = "pull image"
+	OpDial              Op = "dial"
+	OpIdentity          Op = "read identity"
+	OpStatus            Op = "read status"
+	OpConfiguration     Op = "read configuration"
+	OpNextConfiguration Op = "read next configuration"
+	OpTry               Op = "try configuration"
+	OpApply             Op = "apply configuration"
+	OpEtcdMembers       Op = "list etcd members"
+	OpBootstrap         Op = "bootstrap etcd"
+	OpReboot            Op = "reboot"
+	OpPull              Op = "pull image"
 )
 
 // Role returns the lowest role that an operation needs.
 func (o Op) Role() Role {
 	switch o {
-	case OpConfiguration, OpTry, OpApply, OpBootstrap:
+	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap:
 		return RoleAdmin
 	case OpReboot, OpPull:
 		return RoleOperator
@@ -83,7 +84,7 @@ type Factory func(ctx context.Context, address string, access Access) (Client, e
 // then send data through the same Client, that node receives them.
 //
 // Always check the identity, because all nodes of the cluster have valid certificates, and addresses can change. Errors and
-// results contain no secrets, except the result of Configuration.
+// results contain no secrets, except the configurations.
 type Client interface {
 	// Identity reads SMBIOS data, links and disks. With an error of nodeerror.IdentityAbsent, it returns the data that it could
 	// read. Needs RoleReader.
@@ -93,6 +94,9 @@ type Client interface {
 	// Configuration reads the running configuration as YAML without comments. It contains secrets. Documents of a newer Talos
 	// are at the end and unchanged. Needs RoleAdmin.
 	Configuration(ctx context.Context) ([]byte, error)
+	// NextConfiguration is like Configuration, for the next boot. It differs while a configuration is staged or being tried. It is nil
+	// if the node does not report it: before Talos 1.10, or until the first change after a boot.
+	NextConfiguration(ctx context.Context) ([]byte, error)
 	// Apply sends a complete configuration. With dryRun, the node only checks it and returns what it would do. Needs RoleAdmin.
 	Apply(ctx context.Context, config []byte, mode Mode, dryRun bool) (maintenance.ApplyResult, error)
 	// EtcdMembers reads the members from the etcd on this node. It returns nodeerror.NotBootstrapped if no etcd has ever run on the

@@ -89,6 +89,11 @@ func TestConfigurationIsNormalised(t *testing.T) {
 	require.NoError(t, err)
 
 	assert.Equal(t, config, have, "the configuration differs from the rendered one")
+	// Talos reports no configuration for the next boot until it gets a change.
+	have, err = client.NextConfiguration(t.Context())
+	require.NoError(t, err)
+	assert.Nil(t, have)
+
 	for _, tc := range []struct{ name, text, want string }{
 		// The decoder's error quotes a part of the unreadable text.
 		{"invalid configuration", "machine: " + bundle.TrustdInfo.Token + "\n", "the configuration is not readable"},

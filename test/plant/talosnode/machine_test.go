@@ -116,6 +116,9 @@ func TestMachineClientManagesConfiguredNode(t *testing.T) {
 	result, err = admin.Apply(timeoutContext(t), reboots, machine.ModeStaged, false)
 	require.NoError(t, err, "staged")
 	assert.Equal(t, string(machine.ModeStaged), result.Mode, "staged")
+	next, err := admin.NextConfiguration(timeoutContext(t))
+	require.NoError(t, err, "staged")
+	assert.Equal(t, reboots, next, "staged")
 
 	require.NoError(t, session(t, control, bundle, machine.RoleOperator).Reboot(timeoutContext(t)))
 

@@ -51,8 +51,9 @@ type input struct {
 	bundleHash string
 	desired    desiredConfig
 	observed   observedState
-	// differences is the end of the message about drift. It names the paths at which the rendered and the running configuration differ.
-	differences string
+	// differences and stagedDifferences end the messages about drift. They name the paths at which the running and the staged
+	// configuration differ from the rendered one.
+	differences, stagedDifferences string
 	// peers are the other configured machines of the cluster.
 	peers []peer
 
@@ -93,14 +94,20 @@ type observedState struct {
 	status        machine.Status
 	statusProblem *problem
 
-	// config is its normalized configuration, configHash the hash of it, and summary its summary. configProblem is set if the
-	// configuration cannot be read.
-	config     []byte
-	configHash string
-	summary    render.Summary
-	// unknownDocuments has the documents of a newer Talos version in its configuration. Updates keep them.
+	// configurations are empty, and configProblem is set, if they cannot be read. configHash and summary are for the running one.
+	configurations
+	configHash    string
+	summary       render.Summary
+	configProblem *problem
+}
+
+// configurations are the normalized configurations of a machine.
+type configurations struct {
+	config []byte
+	// unknownDocuments has the documents of a newer Talos version in the running configuration. Updates keep them.
 	unknownDocuments []byte
-	configProblem    *problem
+	// staged is the configuration for the next boot, or nil if that is the running one.
+	staged []byte
 }
 
 // steady reports whether the machine can take a configuration. Without etcd a control plane stays in stage booting.

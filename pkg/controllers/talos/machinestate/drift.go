@@ -1,6 +1,7 @@
 package machinestate
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
@@ -26,6 +27,9 @@ func (d *decision) drift() {
 		d.unknownDrift("the server cannot read the machine's configuration: " + d.observed.configProblem.message)
 	case d.observed.configHash == "":
 		d.unknownDrift("the server cannot read the machine's configuration")
+	case d.observed.configHash == d.status.ConfigHash && d.foreignStagedHash() != "":
+		d.set(v1alpha1.ReasonChangedOnTheMachine, "the machine has another configuration for its next boot"+d.stagedDifferences)
+		d.status.Drift = d.driftID()
 	case d.observed.configHash == d.status.ConfigHash:
 		d.status.Drift = ""
 		d.set(v1alpha1.ReasonAsSent, "the machine runs the configuration that the server sent")
@@ -33,6 +37,16 @@ func (d *decision) drift() {
 		d.set(v1alpha1.ReasonChangedOnTheMachine, "the machine runs a configuration that the server did not send"+d.differences)
 		d.status.Drift = d.driftID()
 	}
+}
+
+// foreignStagedHash returns the hash of a staged configuration that the server does not want, or "". An update would replace it.
+func (d *decision) foreignStagedHash() string {
+	hash := render.HashOf(d.observed.staged)
+	update := d.status.Update
+	if d.observed.staged == nil || hash == d.observed.configHash || hash == d.desired.hash || update != nil && hash == update.Hash {
+		return ""
+	}
+	return hash
 }
 
 func (d *decision) unknownDrift(message string) {
@@ -45,7 +59,8 @@ func (d *decision) unknownDrift(message string) {
 func (d *decision) driftID() string {
 	const length = 16
 	since := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
-	return render.HashOf(fmt.Appendf(nil, "%s %s %d", d.observed.configHash, d.desired.hash, since.Unix()))[:length]
+	difference := fmt.Appendf(nil, "%s %s %s %d", d.observed.configHash, d.foreignStagedHash(), d.desired.hash, since.Unix())
+	return render.HashOf(difference)[:length]
 }
 
 func (d *decision) driftAccepted() bool {
@@ -57,13 +72,19 @@ func (d *decision) driftNotAccepted() {
 		"or overwrite it: "+d.command("accept-drift"))
 }
 
+// compare finds the differences between the wanted configuration and those of the machine.
+func (in *input) compare(bundle *secrets.Bundle) {
+	in.differences = differencesOf(in.desired.config, in.observed.config, bundle)
+	in.stagedDifferences = differencesOf(in.desired.config, in.observed.staged, bundle)
+}
+
 // differencesOf returns the end of a message with the paths at which two configurations differ. It has no values, because all viewers read
 // the message.
-func differencesOf(want desiredConfig, seen observedState, bundle *secrets.Bundle) string {
-	if seen.configHash == "" || want.hash == "" || seen.configHash == want.hash {
+func differencesOf(want, seen []byte, bundle *secrets.Bundle) string {
+	if want == nil || seen == nil || bytes.Equal(want, seen) {
 		return ""
 	}
-	paths, err := setting.ChangedPaths(want.config, seen.config)
+	paths, err := setting.ChangedPaths(want, seen)
 	if err != nil || len(paths) == 0 {
 		return ""
 	}

@@ -78,7 +78,7 @@ func TestSecretsAppearNowhere(t *testing.T) {
 
 	for _, op := range []machine.Op{
 		machine.OpDial, machine.OpIdentity, machine.OpStatus, machine.OpConfiguration, machine.OpTry, machine.OpApply,
-		machine.OpEtcdMembers,
+		machine.OpEtcdMembers, machine.OpNextConfiguration,
 	} {
 		for _, class := range []nodeerror.Class{
 			nodeerror.NodeError, nodeerror.Denied, nodeerror.Rejected, nodeerror.Busy, nodeerror.OutcomeUnknown,

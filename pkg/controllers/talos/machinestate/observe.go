@@ -1,6 +1,7 @@
 package machinestate
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +106,7 @@ func (c *Controller) read(
 
 	out.status = status
 	if out.steady() {
-		out.config, out.unknownDocuments, out.configProblem = c.readConfiguration(ctx, m, addr, bundle)
+		out.configurations, out.configProblem = c.readConfiguration(ctx, m, addr, bundle)
 	}
 	if out.config != nil {
 		out.configHash = render.HashOf(out.config)
@@ -117,29 +118,36 @@ func (c *Controller) read(
 // readConfiguration reads the running configuration in another session, because only this needs an administrator's certificate.
 func (c *Controller) readConfiguration(
 	ctx context.Context, m *v1alpha1.TalosMachine, addr netip.Addr, bundle *secrets.Bundle,
-) (running, unknown []byte, bundleProblem *problem) {
+) (configurations, *problem) {
 	session, absent := c.connect(ctx, m, addr, machine.Access{Bundle: bundle, Role: machine.RoleAdmin})
 	if absent != nil {
-		return nil, nil, absent
+		return configurations{}, absent
 	}
 	defer session.Close()
-	return runningConfiguration(ctx, session, addr, bundle)
+	return configurationsOf(ctx, session, addr, bundle)
 }
 
-func runningConfiguration(
-	ctx context.Context, session machine.Client, addr netip.Addr, bundle *secrets.Bundle,
-) (running, unknown []byte, readProblem *problem) {
+func configurationsOf(ctx context.Context, session machine.Client, addr netip.Addr, bundle *secrets.Bundle) (configurations, *problem) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	data, err := session.Configuration(ctx)
+	running, err := session.Configuration(ctx)
 	if err != nil {
-		return nil, nil, explain(addr, err, bundle)
+		return configurations{}, explain(addr, err, bundle)
 	}
-	running, unknown, err = render.Normalise(data)
+	next, err := session.NextConfiguration(ctx)
 	if err != nil {
-		return nil, nil, &problem{v1alpha1.ReasonUnreadable, err.Error()}
+		return configurations{}, explain(addr, err, bundle)
 	}
-	return running, unknown, nil
+
+	var out configurations
+	out.config, out.unknownDocuments, err = render.Normalise(running)
+	if err == nil && next != nil && !bytes.Equal(next, running) {
+		out.staged, _, err = render.Normalise(next)
+	}
+	if err != nil {
+		return configurations{}, &problem{v1alpha1.ReasonUnreadable, err.Error()}
+	}
+	return out, nil
 }
 
 // inMaintenance returns the problem of a machine in maintenance mode. Such a machine cannot prove its identity.

@@ -65,7 +65,7 @@ func (c *Controller) gather(ctx context.Context, m *v1alpha1.TalosMachine) (inpu
 	}
 	in.desired = c.renderDesired(source)
 	in.observed = c.observe(ctx, m, secrets)
-	in.differences = differencesOf(in.desired, in.observed, secrets)
+	in.compare(secrets)
 
 	// Only a control plane with a change waits for workers.
 	waitsForWorkers := m.Spec.Role == v1alpha1.RoleControlPlane && in.desired.hash != in.observed.configHash

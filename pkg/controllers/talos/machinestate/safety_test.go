@@ -3,6 +3,7 @@ package machinestate
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -102,6 +103,32 @@ func TestAcceptanceOfDriftIsValidOnce(t *testing.T) {
 		w.pass(longInterval)
 		assert.True(t, w.running(1))
 	})
+}
+
+// Req: L-09
+func TestStagedConfigurationIsDrift(t *testing.T) {
+	for _, edit := range []func(*v1alpha1.TalosMachine){func(*v1alpha1.TalosMachine) {}, label} {
+		synctest.Test(t, func(t *testing.T) {
+			w := start(t, newCluster(), worker(1))
+			session, err := w.net.Dial(t.Context(), target(1), machine.Access{Bundle: bundleOf(0), Role: machine.RoleAdmin})
+			require.NoError(t, err)
+			other := worker(1, func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = sysctl(7) })
+			_, err = session.Apply(t.Context(), renderFor(other, newCluster(), bundleOf(0)).config, machine.ModeStaged, false)
+			require.NoError(t, errors.Join(err, session.Close()))
+			w.edit(1, edit)
+			w.pass(5 * time.Minute)
+			w.expect(1, v1alpha1.ReasonChangedOnTheMachine, v1alpha1.ReasonDriftNotAccepted)
+			assert.Contains(t, w.published(1), "machine.sysctls.vm.swappiness")
+			w.expectEffects("apply configuration STAGED 001")
+
+			w.acceptDrift(1)
+			w.pass(longInterval)
+			w.expect(1, v1alpha1.ReasonAsSent, v1alpha1.ReasonUpToDate)
+			_, staged := w.node(1).Configuration()
+			assert.Nil(t, staged)
+			assert.True(t, w.running(1))
+		})
+	}
 }
 
 // Req: L-09

@@ -1,10 +1,10 @@
 package machinestate
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/netip"
+	"reflect"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -39,17 +39,17 @@ func (c *Controller) atEndpoint(ctx context.Context, in input, secrets *secrets.
 
 // checkRecipient reads the running configuration again, on the connection that will carry the new one.
 func checkRecipient(ctx context.Context, session machine.Client, addr netip.Addr, in input, secrets *secrets.Bundle) *problem {
-	running, unknown, readProblem := runningConfiguration(ctx, session, addr, secrets)
+	now, readProblem := configurationsOf(ctx, session, addr, secrets)
 	switch {
 	case readProblem != nil:
 		return readProblem
 	// Any worker has a certificate of the cluster, and a compromised one can report any UUID.
-	case in.machine.Spec.Role == v1alpha1.RoleControlPlane && !render.HasKeys(running, secrets):
+	case in.machine.Spec.Role == v1alpha1.RoleControlPlane && !render.HasKeys(now.config, secrets):
 		return &problem{v1alpha1.ReasonNoControlPlane, fmt.Sprintf(
 			"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
 				"Another machine answers, or it was installed as a worker: reinstall it",
 			addr)}
-	case !bytes.Equal(running, in.observed.config) || !bytes.Equal(unknown, in.observed.unknownDocuments):
+	case !reflect.DeepEqual(now, in.observed.configurations):
 		return &problem{v1alpha1.ReasonMachineBusy, "the configuration was just changed on the machine"}
 	}
 	return nil
@@ -145,7 +145,7 @@ func (c *Controller) send(ctx context.Context, in *input, status *v1alpha1.Talos
 	if err == nil && next == stepApply {
 		// The status shows what the machine runs, not what it answered.
 		in.observed = c.observe(ctx, in.machine, secrets)
-		in.differences = differencesOf(in.desired, in.observed, secrets)
+		in.compare(secrets)
 	}
 	return nil
 }

@@ -110,7 +110,7 @@ func (d *decision) update() {
 		d.underway(s.Update)
 	case d.desired.problem != nil:
 		d.set(d.desired.problem.reason, d.desired.problem.message)
-	case d.desired.hash == d.observed.configHash:
+	case d.desired.hash == d.observed.configHash && s.Drift == "":
 		s.Update = nil
 		d.current("the machine runs the current configuration")
 	case d.desired.hash == s.ConfigHash && d.observed.configHash == "":
@@ -230,10 +230,10 @@ func (d *decision) underway(u *v1alpha1.MachineUpdate) {
 		d.set(v1alpha1.ReasonUpdating, "the server checks whether the machine took the configuration")
 	case d.desired.problem != nil:
 		d.set(d.desired.problem.reason, d.desired.problem.message)
-	case d.desired.hash == u.Hash && d.observed.configHash == u.Hash:
-		d.current(notReadyYet)
 	case d.status.Drift != "" && !d.driftAccepted():
 		d.driftNotAccepted()
+	case d.desired.hash == u.Hash && d.observed.configHash == u.Hash && d.status.Drift == "":
+		d.current(notReadyYet)
 	case d.desired.hash == u.Hash:
 		d.set(v1alpha1.ReasonUpdating, notSeenYet)
 	default:

@@ -105,6 +105,17 @@ func (s *session) Configuration(ctx context.Context) (config []byte, err error) 
 	return config, nil
 }
 
+func (s *session) NextConfiguration(ctx context.Context) (config []byte, err error) {
+	err = s.do(ctx, Call{Op: machine.OpNextConfiguration}, func() error {
+		config = bytes.Clone(s.node.staged)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return config, nil
+}
+
 func (s *session) Apply(ctx context.Context, config []byte, mode machine.Mode, dryRun bool) (result maintenance.ApplyResult, err error) {
 	call := Call{Op: machine.OpApply, Mode: mode, Config: bytes.Clone(config)}
 	if dryRun {

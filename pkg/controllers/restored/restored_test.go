@@ -107,6 +107,17 @@ func unitIn(state physical.UnitState, edits ...func(*physical.Unit)) *physical.U
 	return unit
 }
 
+// Req: A-02, E-02
+func TestRestoreBeginsNoResetSequence(t *testing.T) {
+	w := restoredStore(unitIn(physical.UnitResetting, func(unit *physical.Unit) {
+		unit.Spec.Sequences = &physical.Sequences{ResetSteps: []physical.Step{{Write: &physical.WriteStep{Tag: "plc/command", Value: "1"}}}}
+	}))
+	require.NoError(t, w.Process(t.Context()))
+	status := w.unit(t, "reactor").Status
+	assert.Equal(t, physical.UnitHolding, status.State)
+	assert.Equal(t, physical.UnitResetting, status.Hold.PreviousState)
+}
+
 // Req: A-02 (every state of ISA-88, and an unknown one)
 func TestUnitAfterRestoreByState(t *testing.T) {
 	const (

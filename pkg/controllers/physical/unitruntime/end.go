@@ -47,8 +47,9 @@ func (c *Controller) end(
 	if !isActive(unit) || c.Clock.Since(since) >= runtimeapi.EndLimit {
 		return true, nil
 	}
-	// A Unit in Resetting may be Idle by now, and ABORT would write its hold values.
-	if unit.Status.State == v1alpha1.UnitAborting || unit.Status.State == v1alpha1.UnitResetting {
+	// A Unit in Resetting without steps may be Idle by now, and ABORT would write its hold values.
+	almostIdle := unit.Status.State == v1alpha1.UnitResetting && len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)) == 0
+	if unit.Status.State == v1alpha1.UnitAborting || almostIdle {
 		return false, nil
 	}
 	_, err := c.Client.Units(key.Namespace).Command(ctx, key.Name, &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{

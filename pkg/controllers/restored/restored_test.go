@@ -107,6 +107,17 @@ func unitIn(state physical.UnitState, edits ...func(*physical.Unit)) *physical.U
 	return unit
 }
 
+// Req: A-02, E-02
+func TestRestoreBeginsNoResetSequence(t *testing.T) {
+	w := restoredStore(unitIn(physical.UnitResetting, func(unit *physical.Unit) {
+		unit.Spec.Sequences = &physical.Sequences{ResetSteps: []physical.Step{{Write: &physical.WriteStep{Tag: "plc/command", Value: "1"}}}}
+	}))
+	require.NoError(t, w.Process(t.Context()))
+	status := w.unit(t, "reactor").Status
+	assert.Equal(t, physical.UnitHolding, status.State)
+	assert.Equal(t, physical.UnitResetting, status.Hold.PreviousState)
+}
+
 // Req: A-02 (every state of ISA-88, and an unknown one)
 func TestUnitAfterRestoreByState(t *testing.T) {
 	const (
@@ -119,7 +130,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 		// These states end without a command, but never in Running.
 		isa88.Completing: stays, isa88.Stopping: stays, isa88.Aborting: stays, isa88.Resetting: stays,
 		isa88.Running: isHeld, isa88.Pausing: isHeld, isa88.Paused: isHeld, isa88.Restarting: isHeld, "Improvising": isHeld,
-		isa88.Holding: staysHeld, isa88.Held: staysHeld,
+		isa88.Starting: isHeld, isa88.Holding: staysHeld, isa88.Held: staysHeld,
 	}
 	for _, state := range append(isa88.States(), "Improvising") {
 		t.Run(string(state), func(t *testing.T) {

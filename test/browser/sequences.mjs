@@ -28,7 +28,7 @@ await run(async page => {
   assert.equal(await page.getByRole('button', { name: /^Write/ }).count(), 0)
   await check('starting')
 
-  await go('unit/full/RESTART')
+  await go('unit/full?do=RESTART')
   await page.locator('.review', { hasText: 'Interlock overfill is tripped: full/level is 93 %' }).waitFor()
   assert.equal(await page.getByText('Ignore these problems').count(), 0)
   await page.locator('.conditions li', { hasText: 'tripped' }).getByText('93 %').waitFor()
@@ -45,7 +45,7 @@ await run(async page => {
   await page.locator('[aria-current=step]', { hasText: 'failed' }).waitFor()
   await check('failed')
 
-  await go('unit/done/RESET')
+  await go('unit/done?do=RESET')
   await page.locator('.review', { hasText: 'RESET executes these steps' }).getByText('write 60 to done/pump').waitFor()
   await page.getByText('RESET is possible. Check the equipment first.').waitFor()
   await check('reset')

@@ -67,17 +67,16 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 		}
 		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + howToGoOn(unit)}
 		if cause != nil {
-			alarm.What = "is held by " + cause.Message + "."
+			alarm.What = "Held by " + cause.Message + "."
 			alarm.Since = milliseconds(cause.At)
 		} else {
-			alarm.What = fmt.Sprintf("is held by interlock %s: %s.", interlock.Name, interlock.Trip.Message)
+			alarm.What = fmt.Sprintf("Held by interlock %s: %s.", interlock.Name, interlock.Trip.Message)
 			alarm.Since = milliseconds(interlock.Trip.Since)
 		}
 		// An interlock that is not armed does not show whether its cause is gone.
 		if cause != nil && (interlock.State == units.InterlockClear || interlock.Bypass != nil) {
 			alarm.Priority = priorityMedium
-			alarm.What = "was held by " + cause.Message + "."
-			alarm.Todo = "The interlock no longer holds it. Check the equipment, then " + howToGoOn(unit)
+			alarm.Todo = "It no longer prevents a restart. Check the equipment, then " + howToGoOn(unit)
 		}
 		a.addOfUnit(unit, "interlock/"+interlock.Name, alarm)
 	}
@@ -109,7 +108,7 @@ func (a *alarms) addBypasses(unit *physical.Unit, now time.Time) {
 		reason := strings.TrimSuffix(interlock.Bypass.Reason, ".")
 		a.addOfUnit(unit, "bypass/"+interlock.Name, Alarm{
 			Priority: priority,
-			What:     fmt.Sprintf("has a bypass of interlock %s until %s: %s.", interlock.Name, until, reason),
+			What:     fmt.Sprintf("Interlock %s is bypassed until %s: %s.", interlock.Name, until, reason),
 			Todo:     "Watch the equipment, and end the bypass when the work is done.",
 		})
 	}

@@ -23,7 +23,7 @@ func withLogic(edits ...func(*physical.Unit)) *physical.Unit {
 func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 	idle := plugintest.InState(physical.UnitIdle)
 	overfill := plugintest.HeldByInterlock("overfill")
-	bypass := "has a bypass of interlock overfill until " + now.Add(time.Hour).Local().Format("2006-01-02 15:04") + ": new sensor."
+	bypass := "Interlock overfill is bypassed until " + now.Add(time.Hour).Local().Format("2006-01-02 15:04") + ": new sensor."
 	for want, edits := range map[string]unitEdits{
 		"0 HOLD Step 3 of 3: wait 2s.": {
 			plugintest.InState(physical.UnitResetting), plugintest.AtStep(physical.SequenceReset, physical.SequenceRunning, 3),
@@ -33,14 +33,14 @@ func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 		"0 START Not ready: no tank.": {
 			idle, plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank"),
 		},
-		"1 RESTART is held by interlock overfill: the value is 91. Remove":         {overfill, plugintest.Overfilled},
-		"1 RESTART is held by interlock overfill: tank/level is 93 %, above 90.":   {heldByOperator, plugintest.Overfilled},
-		"2 RESTART was held by interlock overfill: the value is 91. The interlock": {overfill},
-		"1 RESTART is held by interlock dry-run: the value is 91.":                 {plugintest.HeldByInterlock("dry-run")},
-		"1 STOP is held: the reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
+		"1 RESTART Held by interlock overfill: the value is 91. Remove":       {overfill, plugintest.Overfilled},
+		"1 RESTART Held by interlock overfill: tank/level is 93 %, above 90.": {heldByOperator, plugintest.Overfilled},
+		"2 RESTART Held by interlock overfill: the value is 91. It no longer": {overfill},
+		"1 RESTART Held by interlock dry-run: the value is 91.":               {plugintest.HeldByInterlock("dry-run")},
+		"1 STOP The reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
 			plugintest.HeldBySequence(physical.UnitResetting),
 		},
-		"1 RESET has a problem: the stop sequence failed at step 3 of 3: wait 2s. The remaining": {
+		"1 RESET The stop sequence failed at step 3 of 3: wait 2s. The remaining": {
 			plugintest.InState(physical.UnitStopped), plugintest.AtStep(physical.SequenceStop, physical.SequenceFailed, 3),
 		},
 		"2 HOLD " + bypass:  {plugintest.Bypassed(time.Hour), plugintest.Overfilled},
@@ -94,7 +94,9 @@ func TestAnyReportedStepIsSafeToShow(t *testing.T) {
 	for step := int32(-1); step <= 5; step++ {
 		for steps := int32(2); steps <= 4; steps++ {
 			unit := withLogic()
-			unit.Status.Sequence = &physical.SequenceStatus{Name: physical.SequenceStart, Phase: physical.SequenceRunning, Step: step, Steps: steps}
+			unit.Status.Sequence = &physical.SequenceStatus{
+				Name: physical.SequenceStart, Phase: physical.SequenceRunning, Step: step, Steps: steps,
+			}
 			assert.Equal(t, step == 2 && steps == 3, awaitedTag(unit) == "pump-3/flow", "step %d of %d", step, steps)
 		}
 	}

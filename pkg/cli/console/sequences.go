@@ -77,7 +77,7 @@ func awaitedTag(unit *physical.Unit) string {
 func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 	if failed := units.FailedSequence(unit); failed != nil {
 		a.addOfUnit(unit, "sequence", Alarm{
-			Priority: priorityHigh, What: "has a problem: the " + failed.Describe() + ".", Since: milliseconds(failed.Since),
+			Priority: priorityHigh, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.Since),
 			Todo: units.CheckAfterSequence,
 		})
 	}
@@ -87,7 +87,7 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 	for _, cause := range unit.Status.Hold.Causes {
 		if cause.Cause == physical.HoldCauseSequenceFailed {
 			a.addOfUnit(unit, string(cause.Cause), Alarm{
-				Priority: priorityHigh, What: "is held: the " + cause.Message + ".", Since: milliseconds(cause.At),
+				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.At),
 				Todo: "Check the equipment, then " + howToGoOn(unit),
 			})
 		}

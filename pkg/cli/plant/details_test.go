@@ -38,7 +38,8 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 		},
 		"held": {
 			edits{
-				plugintest.HeldByInterlock("overfill"), plugintest.Overfilled, plugintest.AtStep(physical.SequenceHold, physical.SequenceFailed, 1),
+				plugintest.HeldByInterlock("overfill"), plugintest.Overfilled,
+				plugintest.AtStep(physical.SequenceHold, physical.SequenceFailed, 1),
 			},
 			[]string{
 				"Interlock overfill ready hold sequence failed, overfill tripped", "First cause: interlock overfill: the value is 91",

@@ -48,8 +48,8 @@ func (v unitVerb) name() string { return strings.ToLower(string(v.command)) }
 func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold a Unit now",
-			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user restarts
-it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.`,
+			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user
+restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.`,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
 

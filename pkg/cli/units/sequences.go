@@ -47,7 +47,8 @@ func SetByStart(unit *v1alpha1.Unit, tag string) bool {
 		name = unit.Status.Sequence.Name
 	}
 	writes := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag }
-	return (name == v1alpha1.SequenceStart || name == v1alpha1.SequenceRestart) && slices.ContainsFunc(unit.Spec.Sequences.Steps(name), writes)
+	starts := name == v1alpha1.SequenceStart || name == v1alpha1.SequenceRestart
+	return starts && slices.ContainsFunc(unit.Spec.Sequences.Steps(name), writes)
 }
 
 // sequencesOf returns the sequences that can run until a command has reached its state.

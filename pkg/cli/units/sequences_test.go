@@ -22,7 +22,8 @@ var transientStates = map[string]v1alpha1.UnitState{
 // atSecondStep returns a session in which the sequence of a command waits in its second step.
 func atSecondStep(command string, tags ...v1alpha1.TagValue) *plugintest.Session {
 	state := transientStates[command]
-	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(state), plugintest.AtStep(state.Sequence(), v1alpha1.SequenceRunning, 2))
+	waits := plugintest.AtStep(state.Sequence(), v1alpha1.SequenceRunning, 2)
+	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(state), waits)
 	return newSession(unit).AnswerUnits(plugintest.Done(state), &v1alpha1.UnitTags{Items: tags}, nil)
 }
 
@@ -74,7 +75,7 @@ func TestStartReportsWhereItEnds(t *testing.T) {
 	}{
 		{"start", plugintest.InState(v1alpha1.UnitCompleting), terminal.ExitDone, "mixer is Completing: its run has already ended\n"},
 		{"restart", plugintest.InState(v1alpha1.UnitComplete), terminal.ExitDone, "mixer is Complete: its run has already ended\n"},
-		{"start", plugintest.HeldByInterlock("overfill"), terminal.ExitUnfinished, "it is Held, held by interlock overfill: the value is 91\n"},
+		{"start", plugintest.HeldByInterlock("overfill"), terminal.ExitUnfinished, "held by interlock overfill: the value is 91\n"},
 		{
 			"start", plugintest.HeldBySequence(v1alpha1.UnitStarting), terminal.ExitUnfinished,
 			"it is Held, because the start sequence failed at step 2 of 3: timeout\nAllowed now: HOLD, RESTART, STOP, ABORT.",
@@ -93,7 +94,8 @@ func TestFailedSequenceFailsCommandDespiteHoldValues(t *testing.T) {
 	for command, state := range holdingCommands {
 		for _, written := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse} {
 			failed := plugintest.AtStep(v1alpha1.SequenceName(command), v1alpha1.SequenceFailed, 2)
-			s := atSecondStep(command).ThenUnit(t, plugintest.InState(state), failed, holdValues(written, "Reason")).Run(t, command, "mixer")
+			s := atSecondStep(command).ThenUnit(t, plugintest.InState(state), failed, holdValues(written, "Reason"))
+			s.Run(t, command, "mixer")
 			assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
 			plugintest.WantContains(t, s.ErrOut, "error: the "+command+" sequence failed at step 2 of 3: wait until", CheckAfterSequence)
 			plugintest.WantContains(t, s.Out+s.ErrOut, "Reason: pump/speed")
@@ -135,7 +137,8 @@ func TestParametersAreMarkedAndCompleted(t *testing.T) {
 		},
 	}}
 	for state, want := range map[v1alpha1.UnitState]string{
-		v1alpha1.UnitIdle: "pump-3/temp=\n:6", v1alpha1.UnitHeld: "pump-3/temp=\n:6", v1alpha1.UnitRunning: "pump-3/speed=\npump-3/temp=\n:6",
+		v1alpha1.UnitIdle: "pump-3/temp=\n:6", v1alpha1.UnitHeld: "pump-3/temp=\n:6",
+		v1alpha1.UnitRunning: "pump-3/speed=\npump-3/temp=\n:6",
 	} {
 		s := newSession(plugintest.Mixer(plugintest.InState(state)), pump).Run(t, "__complete", "write", "mixer", "").WantOK(t)
 		assert.True(t, strings.HasPrefix(s.Out, want), "%s: %q", state, s.Out)

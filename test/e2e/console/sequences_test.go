@@ -23,7 +23,8 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	flows := physical.UntilStep{TagCondition: condition("flow"), Timeout: &metav1.Duration{Duration: time.Minute}}
 	flows.Above = ptr.To(5.0)
 	steps := []physical.Step{
-		{Write: &physical.WriteStep{Tag: name + "/pump", Value: "60"}}, {Until: &flows}, {Wait: &metav1.Duration{Duration: 2 * time.Second}},
+		{Write: &physical.WriteStep{Tag: name + "/pump", Value: "60"}}, {Until: &flows},
+		{Wait: &metav1.Duration{Duration: 2 * time.Second}},
 	}
 	batch := unit(name, state, 12*time.Second)
 	batch.Spec = physical.UnitSpec{
@@ -46,11 +47,14 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	s := newSite(device("plc", "192.0.2.90", physical.ModuleOnline, "Connected", time.Hour))
 	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
 		message := u.Spec.Sequences.Start[1].Describe() + result
-		u.Status.Sequence = &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, Since: ago(9 * time.Second)}
+		u.Status.Sequence = &physical.SequenceStatus{
+			Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, Since: ago(9 * time.Second),
+		}
 	}
 	s.batchUnit(t, "starts", physical.UnitStarting, "12", func(u *physical.Unit) {
 		progress(u, physical.SequenceStart, physical.SequenceRunning, "")
-		u.Status.Conditions = append(u.Status.Conditions, metav1.Condition{Type: physical.ConditionCompletionArmed, Status: metav1.ConditionTrue})
+		armed := metav1.Condition{Type: physical.ConditionCompletionArmed, Status: metav1.ConditionTrue}
+		u.Status.Conditions = append(u.Status.Conditions, armed)
 	})
 	s.batchUnit(t, "full", physical.UnitHeld, "93", func(u *physical.Unit) {
 		const trip = "full/level is 93 %, above 90"

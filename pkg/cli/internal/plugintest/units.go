@@ -184,7 +184,8 @@ func WithLogic(u *v1alpha1.Unit) {
 	steps := []v1alpha1.Step{
 		{Write: &v1alpha1.WriteStep{Tag: "pump-3/speed", Value: "0"}},
 		{Until: &v1alpha1.UntilStep{
-			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)}, Timeout: &metav1.Duration{Duration: 58 * time.Second},
+			TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)},
+			Timeout:      &metav1.Duration{Duration: 58 * time.Second},
 		}},
 		{Wait: &metav1.Duration{Duration: 2 * time.Second}},
 	}

@@ -40,7 +40,7 @@ func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 		"1 STOP The reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
 			plugintest.HeldBySequence(physical.UnitResetting),
 		},
-		"1 RESET The stop sequence failed at step 3 of 3: wait 2s. The remaining": {
+		"1 RESET The stop sequence failed at step 3 of 3: wait 2s. The equipment": {
 			plugintest.InState(physical.UnitStopped), plugintest.AtStep(physical.SequenceStop, physical.SequenceFailed, 3),
 		},
 		"2 HOLD " + bypass:  {plugintest.Bypassed(time.Hour), plugintest.Overfilled},

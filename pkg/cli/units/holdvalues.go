@@ -19,7 +19,7 @@ import (
 const StopLocally = "Outputs may not have their hold values: stop the equipment locally."
 
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
-const CheckAfterSequence = "The remaining steps were not executed. Check the equipment, and stop it locally if it still runs."
+const CheckAfterSequence = "The equipment may have missed steps. Check it, and stop it locally if it still runs."
 
 // WritesHoldValues reports whether a command writes hold values.
 func WritesHoldValues(command v1alpha1.UnitCommandName) bool {

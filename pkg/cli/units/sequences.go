@@ -83,10 +83,18 @@ func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
 
 // printSteps prints each step of the command once, including steps that began and ended between two reads. The Unit may be nil.
 func (c *unitCommand) printSteps(shown *terminal.Progress, unit *v1alpha1.Unit) {
-	if unit == nil || unit.Status.Sequence == nil || !slices.Contains(sequencesOf(c.command), unit.Status.Sequence.Name) {
+	if unit == nil {
 		return
 	}
 	current := unit.Status.Sequence
+	if unit.Status.State == v1alpha1.UnitIdle {
+		// Idle has no status.sequence. Only a finished reset sequence leads to it.
+		all := int32(len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)))
+		current = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceReset, Step: all, Steps: all}
+	}
+	if current == nil || !slices.Contains(sequencesOf(c.command), current.Name) {
+		return
+	}
 	if c.printed.Name != current.Name {
 		c.printed = v1alpha1.SequenceStatus{Name: current.Name, Phase: v1alpha1.SequenceRunning}
 	}

@@ -32,7 +32,11 @@ func TestCommandsPrintEachStepOnce(t *testing.T) {
 	for command, state := range transientStates {
 		final := destination(v1alpha1.UnitCommandName(strings.ToUpper(command)))
 		s := atSecondStep(command).ThenUnit(t).ThenUnit(t)
-		s.ThenUnit(t, plugintest.InState(final), plugintest.AtStep(state.Sequence(), v1alpha1.SequenceDone, 3), taken)
+		done := plugintest.AtStep(state.Sequence(), v1alpha1.SequenceDone, 3)
+		if final == v1alpha1.UnitIdle {
+			done = func(u *v1alpha1.Unit) { u.Status.Sequence = nil }
+		}
+		s.ThenUnit(t, plugintest.InState(final), done, taken)
 		s.Run(t, command, "mixer").WantOK(t)
 		plugintest.WantContains(t, s.Out, "executed, state "+string(state)+"\n"+
 			command+" sequence, step 1 of 3: write 0 to pump-3/speed\n"+

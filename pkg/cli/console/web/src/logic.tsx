@@ -11,8 +11,7 @@ function Live({ name, unit }: { name: string; unit: UnitHead }) {
 
 // Progress shows all steps of a sequence, and marks the step that runs or has failed.
 export function Progress({ of, unit }: { of: Sequence; unit: UnitHead }) {
-  const state = (number: number) =>
-    number < of.current ? 'done' : number > of.current ? (of.failed ? 'not executed' : '') : of.failed ? 'failed' : since(of.since)
+  const state = (number: number) => (number < of.current ? 'done' : number > of.current ? '' : of.failed ? 'failed' : since(of.since))
   return (
     <section class="panel">
       <h2>

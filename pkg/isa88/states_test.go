@@ -13,20 +13,21 @@ import (
 // (state complete) is the next state without a command.
 const expected = `
 state       START    PAUSE    RESUME   HOLD     RESTART     STOP      ABORT     RESET      SC
-Idle        Running  –        –        –        –           Stopping  Aborting  –          –
+Idle        Starting –        –        –        –           Stopping  Aborting  –          –
+Starting    –        –        –        Holding  –           Stopping  Aborting  –          Running
 Running     –        Pausing  –        Holding  –           Stopping  Aborting  –          Completing
 Pausing     –        –        –        Holding  –           Stopping  Aborting  –          Paused
 Paused      –        –        Running  Holding  –           Stopping  Aborting  –          –
 Holding     –        –        –        no-op    –           Stopping  Aborting  –          Held
 Held        –        –        –        no-op    Restarting  Stopping  Aborting  –          –
 Restarting  –        –        –        Holding  –           Stopping  Aborting  –          Running
-Completing  –        –        –        –        –           Stopping  Aborting  –          Complete
+Completing  –        –        –        Holding  –           Stopping  Aborting  –          Complete
 Complete    –        –        –        –        –           –         –         Resetting  –
 Stopping    –        –        –        –        –           no-op     Aborting  –          Stopped
 Stopped     –        –        –        –        –           no-op     Aborting  Resetting  –
 Aborting    –        –        –        –        –           –         no-op     –          Aborted
 Aborted     –        –        –        –        –           –         no-op     Resetting  –
-Resetting   –        –        –        –        –           –         –         –          Idle
+Resetting   –        –        –        Holding  –           Stopping  Aborting  –          Idle
 `
 
 // Req: P-16
@@ -66,8 +67,8 @@ func TestTableHasExpectedStates(t *testing.T) {
 		assert.Equal(t, want, got, state)
 		assert.Equal(t, wantOK, ok, state)
 	}
-	assert.Equal(t, 14*8, cells, "want 112 and 8")
-	assert.Equal(t, 8, completions)
+	assert.Equal(t, 15*8, cells)
+	assert.Equal(t, 9, completions)
 	assert.Equal(t, States(), states, "want the states of the table")
 	var all []string
 	for _, c := range Commands() {
@@ -83,6 +84,7 @@ func TestStateProperties(t *testing.T) {
 		holdable, active, transient bool
 	}{
 		{state: Idle},
+		{state: Starting, holdable: true, active: true, transient: true},
 		{state: Running, holdable: true, active: true},
 		{state: Pausing, holdable: true, active: true, transient: true},
 		{state: Paused, holdable: true, active: true},
@@ -104,17 +106,25 @@ func TestStateProperties(t *testing.T) {
 	}
 }
 
+// Req: E-02, E-03
+func TestStatesOfRunsHoldValuesAndParameters(t *testing.T) {
+	where := func(is func(State) bool) []State { return slices.DeleteFunc(States(), func(s State) bool { return !is(s) }) }
+	assert.Equal(t, []State{Starting, Running, Pausing, Paused, Holding, Held, Restarting}, where(InRun))
+	assert.Equal(t, []State{Holding, Held, Completing, Complete, Stopping, Stopped, Aborting, Aborted}, where(Holds))
+	assert.Equal(t, []State{Idle, Held}, where(AcceptsParameters))
+}
+
 // Req: P-16
 func TestOnlyStartResumeRestartLeadToRunning(t *testing.T) {
 	for _, state := range States() {
 		for _, command := range Commands() {
 			next, ok := Next(state, command)
-			leads := ok && next != state && (next == Running || next == Restarting)
+			leads := ok && next != state && (next == Running || next == Starting || next == Restarting)
 			want := command == Start && state == Idle || command == Resume && state == Paused || command == Restart && state == Held
 			assert.Equal(t, want, leads, "%s in %s leads to %s", command, state, next)
 		}
 		if next, ok := Completed(state); ok {
-			assert.Equal(t, state == Restarting, next == Running, state)
+			assert.Equal(t, state == Starting || state == Restarting, next == Running, state)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package iomodulerules refuses IOModules whose Controller, probe placement or profile does not fit their protocol, and tags whose
-// addresses or values do not fit their IOModule.
+// Package iomodulerules refuses IOModules whose Controller, probe placement or profile does not fit their protocol, tags whose addresses
+// or values do not fit their IOModule, and Units that use tags in a way that does not fit them. It reads all objects live.
 package iomodulerules
 
 import (
@@ -40,7 +40,10 @@ func New() *Rules {
 // Validate implements admission.ValidationInterface.
 func (r *Rules) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	if a.GetResource().GroupResource() == physical.Resource("controlmodules") && a.GetSubresource() == "" {
-		return r.validateTags(ctx, a)
+		return r.validateControlModule(ctx, a)
+	}
+	if a.GetResource().GroupResource() == physical.Resource("units") && a.GetSubresource() == "" {
+		return r.validateReferences(ctx, a)
 	}
 	if a.GetResource().GroupResource() != physical.Resource("iomodules") || a.GetSubresource() != "" {
 		return nil

@@ -46,37 +46,87 @@ func (r *Rules) profile(ctx context.Context, namespace, name string) (*v1alpha1.
 	return profile, nil
 }
 
-// validateTags refuses tags that can never be read, or whose range or hold value is outside the range of their channel. If the IOModule
-// does not exist yet, the ControlModule's status reports such tags later.
-func (r *Rules) validateTags(ctx context.Context, a admission.Attributes) error {
+// moduleReader reads each IOModule of a request once.
+type moduleReader struct {
+	rules     *Rules
+	namespace string
+	specs     map[string]*v1alpha1.IOModuleSpec
+	// err is the first failure to read. All later modules count as missing.
+	err error
+}
+
+func (r *Rules) newModuleReader(namespace string) *moduleReader {
+	return &moduleReader{rules: r, namespace: namespace, specs: map[string]*v1alpha1.IOModuleSpec{}}
+}
+
+func (m *moduleReader) lookup(ctx context.Context) effective.SpecLookup {
+	return func(name string) *v1alpha1.IOModuleSpec {
+		if _, known := m.specs[name]; !known && m.err == nil {
+			m.specs[name], m.err = m.read(ctx, name)
+		}
+		return m.specs[name]
+	}
+}
+
+// read returns the specification of an IOModule with its profile, or nil if the module does not exist.
+func (m *moduleReader) read(ctx context.Context, name string) (*v1alpha1.IOModuleSpec, error) {
+	module, err := m.rules.client.PhysicalV1alpha1().IOModules(m.namespace).Get(ctx, name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil, nil
+	case err != nil:
+		return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("could not read IOModule %s to check its tags, try again: %v", name, err))
+	}
+	profile, err := m.rules.profile(ctx, m.namespace, effective.ProfileName(&module.Spec))
+	if err != nil {
+		return nil, err
+	}
+	return &effective.WithProfile(module, profile).Spec, nil
+}
+
+// validateControlModule checks the tags of a ControlModule, and warns if it breaks references of its Unit.
+func (r *Rules) validateControlModule(ctx context.Context, a admission.Attributes) error {
 	module, ok := a.GetObject().(*physical.ControlModule)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a ControlModule, have %T", PluginName, a.GetObject()))
 	}
-	if stored, ok := a.GetOldObject().(*physical.ControlModule); ok && equality.Semantic.DeepEqual(stored.Spec.Tags, module.Spec.Tags) {
-		return nil // The channel's range may be newer than the tags. Users must still be able to remove a finalizer.
+	updated := &v1alpha1.ControlModule{}
+	if err := v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(module, updated, nil); err != nil {
+		return apierrors.NewInternalError(err)
 	}
+	var stored *v1alpha1.ControlModule
+	if old, ok := a.GetOldObject().(*physical.ControlModule); ok {
+		stored = &v1alpha1.ControlModule{}
+		if err := v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(old, stored, nil); err != nil {
+			return apierrors.NewInternalError(err)
+		}
+	}
+	modules := r.newModuleReader(a.GetNamespace())
+	// The channel's range may be newer than the tags. Users must still be able to remove a finalizer.
+	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags) {
+		if err := validateTags(ctx, modules, updated); err != nil {
+			return err
+		}
+	}
+	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec, updated.Spec) {
+		r.warnOfReferences(ctx, modules, stored, updated)
+	}
+	return nil
+}
+
+// validateTags refuses tags that can never be read, or whose range or hold value is outside the range of their channel. If the IOModule
+// does not exist yet, the ControlModule's status reports such tags later.
+func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.ControlModule) error {
+	specOf := modules.lookup(ctx)
 	channels := map[string]effective.Channels{}
 	var errs field.ErrorList
 	for i := range module.Spec.Tags {
-		tag := &v1alpha1.Tag{}
-		if err := v1alpha1.Convert_physical_Tag_To_v1alpha1_Tag(&module.Spec.Tags[i], tag, nil); err != nil {
-			return apierrors.NewInternalError(err)
-		}
+		tag := &module.Spec.Tags[i]
 		name := tag.IOModuleRef.Name
 		declared, known := channels[name]
 		if !known {
-			ioModule, err := r.client.PhysicalV1alpha1().IOModules(a.GetNamespace()).Get(ctx, name, metav1.GetOptions{})
-			if err != nil && !apierrors.IsNotFound(err) {
-				return apierrors.NewServiceUnavailable(
-					fmt.Sprintf("could not read IOModule %s to check its tags, try again: %v", name, err))
-			}
-			if err == nil {
-				profile, err := r.profile(ctx, a.GetNamespace(), effective.ProfileName(&ioModule.Spec))
-				if err != nil {
-					return err
-				}
-				declared = effective.ChannelsOf(&effective.WithProfile(ioModule, profile).Spec)
+			if spec := specOf(name); spec != nil {
+				declared = effective.ChannelsOf(spec)
 			}
 			channels[name] = declared
 		}
@@ -84,7 +134,10 @@ func (r *Rules) validateTags(ctx context.Context, a admission.Attributes) error 
 		errs = append(errs, declared.CheckAddress(tag, path)...)
 		errs = append(errs, declared.CheckWritten(tag, path)...)
 	}
-	if len(errs) > 0 {
+	switch {
+	case modules.err != nil:
+		return modules.err
+	case len(errs) > 0:
 		return apierrors.NewInvalid(physical.Kind("ControlModule"), module.Name, errs)
 	}
 	return nil

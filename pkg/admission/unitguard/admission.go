@@ -1,6 +1,6 @@
-// Package unitguard requires the verb override on units/command for commands that override the checks of a Unit's modules, and for edits
-// of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit a
-// second writer, or any Unit too many tags.
+// Package unitguard requires the verb override on units/command for commands that override the checks of a Unit's modules, for bypasses of
+// interlocks, and for edits of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an
+// output of an active Unit a second writer, or any Unit too many tags.
 package unitguard
 
 import (
@@ -170,6 +170,9 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 	if err := g.validateOutOfService(ctx, a, e); err != nil {
 		return err
 	}
+	if err := g.validateBypasses(ctx, a, e, time.Now()); err != nil {
+		return err
+	}
 	if err := g.validateOutputs(ctx, a, e); err != nil {
 		return err
 	}
@@ -235,7 +238,9 @@ func (g *Guard) validateOutputs(ctx context.Context, a admission.Attributes, e *
 
 // validateEffects requires the verb on each Unit that the edit affects in its current state.
 func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
-	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
+	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool {
+		return len(unitEffects.Active) == 0 && len(unitEffects.NewInputs) == 0
+	})
 	if len(effects) == 0 {
 		return nil
 	}

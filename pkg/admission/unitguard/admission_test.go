@@ -475,7 +475,8 @@ func TestFailedLookupAsksToTryAgain(t *testing.T) {
 		w, objects := w.in(physical.UnitIdle)
 		p := &plant{objects: objects, failing: "units", reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
 		want := int32(http.StatusOK)
-		if w.needs != "" && !unit {
+		// The Unit's interlocks may name a new tag.
+		if w.needs != "" && !unit || strings.Contains(w.name, "new tag") {
 			want = http.StatusServiceUnavailable
 		}
 		err := p.write(t, w.stored, w.updated, "ada", true)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/admission"
 
@@ -23,8 +24,11 @@ func (g *Guard) validateOutOfService(ctx context.Context, a admission.Attributes
 	if !ok || a.GetOperation() == admission.Delete {
 		return nil
 	}
-	stored, _ := a.GetOldObject().(*physical.IOModule)
-	if !extends(stored, module) {
+	var former *physical.OutOfService
+	if stored, ok := a.GetOldObject().(*physical.IOModule); ok {
+		former = stored.Spec.OutOfService
+	}
+	if !extends((*suspension)(former), (*suspension)(module.Spec.OutOfService)) {
 		return nil
 	}
 	e.warn("IOModule %q is out of service: its failure holds no Unit", module.Name)
@@ -53,16 +57,14 @@ func (g *Guard) validateOutOfService(ctx context.Context, a admission.Attributes
 	return nil
 }
 
-// extends reports whether a write takes a module out of service, extends the time, or changes the reason.
+// suspension is a time without a protection: outOfService, or the bypass of an interlock.
+type suspension struct {
+	Reason string
+	Until  metav1.Time
+}
+
+// extends reports whether a write begins a suspension, extends its time, or changes its reason. Both arguments may be nil.
 // Users may end the time, or shorten it, without the verb.
-func extends(stored, updated *physical.IOModule) bool {
-	after := updated.Spec.OutOfService
-	if after == nil {
-		return false
-	}
-	if stored == nil || stored.Spec.OutOfService == nil {
-		return true
-	}
-	before := stored.Spec.OutOfService
-	return before.Reason != after.Reason || before.Until.Before(&after.Until)
+func extends(before, after *suspension) bool {
+	return after != nil && (before == nil || before.Reason != after.Reason || before.Until.Before(&after.Until))
 }

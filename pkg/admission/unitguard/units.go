@@ -65,14 +65,21 @@ func isActive(u *v1alpha1.Unit) bool {
 
 // guardedEffects returns the effects that need the verb in the Unit's current state.
 func guardedEffects(u *v1alpha1.Unit, effects *effective.Effects) []string {
-	switch {
-	case isActive(u) && len(effects.Leaving) > 0:
-		held := "the Unit is held first, because it loses the output of tag " + effective.ShortList(effects.Leaving, ", ")
-		return append([]string{held}, effects.Active...)
-	case isActive(u):
-		return effects.Active
-	case u.Status.State != v1alpha1.UnitIdle && len(effects.AtRest) > 0:
+	if isActive(u) {
+		var held []string
+		if len(effects.Leaving) > 0 {
+			held = []string{"the Unit is held first, because it loses the output of tag " + effective.ShortList(effects.Leaving, ", ")}
+		}
+		return slices.Concat(held, effects.Active, effects.OnLogic(&u.Spec))
+	}
+	if u.Status.State == v1alpha1.UnitIdle {
+		return nil
+	}
+	if len(effects.AtRest) > 0 {
 		return append([]string{"its runtime writes hold values and applies the edit at once"}, effects.AtRest...)
+	}
+	if onSteps := effects.OnStepsAtRest(&u.Spec); len(onSteps) > 0 {
+		return append([]string{"ABORT and RESET run their sequences without a START"}, onSteps...)
 	}
 	return nil
 }

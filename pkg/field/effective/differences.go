@@ -32,7 +32,10 @@ func differences(before, after any, ignored ...string) []string {
 		case a.Kind() == reflect.Struct && !scalar:
 			for i := range a.NumField() {
 				name, _, _ := strings.Cut(a.Type().Field(i).Tag.Get("json"), ",")
-				compare(a.Field(i), b.Field(i), field+"."+name, shown+"."+name)
+				if name != "" { // An inlined struct has no name.
+					name = "." + name
+				}
+				compare(a.Field(i), b.Field(i), field+name, shown+name)
 			}
 		default:
 			found = append(found, fmt.Sprintf("%s %s → %s", strings.TrimPrefix(shown, "."), display(a), display(b)))

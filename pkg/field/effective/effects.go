@@ -10,20 +10,24 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // These lists name the harmless fields. A change of any other field is guarded.
 var (
-	harmlessInUnit = []string{"keyValues", "metrics"}
-	harmlessInTag  = []string{"unit", "texts", "alarm.response"}
-	// Admission has its own rule for outOfService.
+	// Admission has its own rules for bypass and outOfService.
+	harmlessInUnit   = []string{"keyValues", "metrics", "interlocks.bypass"}
+	harmlessInTag    = []string{"unit", "texts", "alarm.response"}
 	harmlessInModule = []string{"channels.unit", "channels.texts", "outOfService"}
 
-	// At rest, no fault holds the Unit and users write no values.
-	harmlessInUnitAtRest = append([]string{"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost"}, harmlessInUnit...)
-	harmlessInTagAtRest  = append([]string{"range", "alarm"}, harmlessInTag...)
+	// At rest, no fault holds the Unit and users write no values. Sequences have their own rule.
+	harmlessInUnitAtRest = append([]string{
+		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "sequences",
+	}, harmlessInUnit...)
+	harmlessInTagAtRest = append([]string{"range", "alarm"}, harmlessInTag...)
 
 	// harmlessInNewTag are the fields that a new read-only tag may set.
 	harmlessInNewTag = append([]string{
@@ -46,6 +50,59 @@ type Effects struct {
 	Leaving []string
 	// Growth is the change of the number of tags.
 	Growth int
+	// NewInputs are the new tags that are harmless, unless the Unit's logic names them.
+	NewInputs []runtimeapi.TagKey
+
+	// onSteps describes the changes of a Unit that concern its steps at rest.
+	onSteps []string
+	// onOutputs describes the changes of where and how each writable tag is written.
+	onOutputs map[runtimeapi.TagKey][]string
+}
+
+// OnLogic describes the new tags that the logic of a Unit names. Such a tag would give an interlock a value that the editor chooses.
+func (e *Effects) OnLogic(spec *v1alpha1.UnitSpec) []string {
+	var found []string
+	for _, r := range LogicOf(spec).References() {
+		if slices.Contains(e.NewInputs, r.Tag) {
+			found = append(found, fmt.Sprintf("tag %s: new (affects %s)", r.Tag.Path(), r.parent))
+		}
+	}
+	return found
+}
+
+// OnStepsAtRest describes the changes that concern steps which can run from Stopped, Aborted or Complete.
+func (e *Effects) OnStepsAtRest(spec *v1alpha1.UnitSpec) []string {
+	found := slices.Clone(e.onSteps)
+	for _, tag := range writtenByStepsAtRest(spec) {
+		for _, text := range e.onOutputs[tag] {
+			if !slices.Contains(found, text) {
+				found = append(found, text)
+			}
+		}
+	}
+	return found
+}
+
+// writtenByStepsAtRest returns the tags that the abort and reset sequences write.
+func writtenByStepsAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
+	var tags []runtimeapi.TagKey
+	for _, r := range LogicOf(spec).References() {
+		if r.Write != nil && (r.Sequence == v1alpha1.SequenceAbort || r.Sequence == v1alpha1.SequenceReset) {
+			tags = append(tags, r.Tag)
+		}
+	}
+	return tags
+}
+
+// addOutput records the changes of a tag, if a step can write it.
+func (e *Effects) addOutput(controlModule string, tag *v1alpha1.Tag, changes []string) {
+	if !writes(tag) || len(changes) == 0 {
+		return
+	}
+	if e.onOutputs == nil {
+		e.onOutputs = map[runtimeapi.TagKey][]string{}
+	}
+	e.onOutputs[runtimeapi.TagKey{ControlModule: controlModule, Name: tag.Name}] = changes
 }
 
 // EffectsOf returns the effects of an edit by the name of the Unit. before is nil for a creation, after for a deletion.
@@ -95,13 +152,29 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	}
 	const effect = "when and from where the Unit is held"
 	e := &Effects{Active: describe("spec", specChanges(before, after, harmlessInUnit...), effect)}
+	atRest := describe("spec", specChanges(before, after, harmlessInUnitAtRest...), effect)
 	for _, m := range x.membersOf(keyOf(before)) {
 		if slices.ContainsFunc(m.Spec.Tags, writtenAtRest) {
-			e.AtRest = describe("spec", specChanges(before, after, harmlessInUnitAtRest...), effect)
+			e.AtRest = atRest
 			break
 		}
 	}
+	updated := &after.(*v1alpha1.Unit).Spec
+	e.onSteps = describe("spec.sequences", sequenceChangesAtRest(&before.(*v1alpha1.Unit).Spec, updated), "what commands write")
+	if len(writtenByStepsAtRest(updated)) > 0 {
+		e.onSteps = append(e.onSteps, atRest...)
+	}
 	return map[string]*Effects{before.GetName(): e}
+}
+
+// sequenceChangesAtRest leaves out the removal of the reset sequence. Users need it to reach Idle if a device has failed.
+func sequenceChangesAtRest(before, after *v1alpha1.UnitSpec) []string {
+	former := ptr.Deref(before.Sequences, v1alpha1.Sequences{})
+	updated := ptr.Deref(after.Sequences, v1alpha1.Sequences{})
+	if len(updated.ResetSteps) == 0 {
+		former.ResetSteps = nil
+	}
+	return differences(former, updated)
 }
 
 func writtenAtRest(tag v1alpha1.Tag) bool { return tag.HoldValue != nil || tag.Watchdog }
@@ -150,12 +223,16 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		} else {
 			changes = checkNew(tag)
 			atRest = changes
+			if len(changes) == 0 {
+				e.NewInputs = append(e.NewInputs, runtimeapi.TagKey{ControlModule: after.Name, Name: tag.Name})
+			}
 		}
 		if tag.HoldValue != nil {
 			effect = "how hold values are written"
 		}
 		name := "tag " + after.Name + "/" + tag.Name
 		e.Active = append(e.Active, describe(name, changes, effect)...)
+		e.addOutput(after.Name, &tag, describe(name, atRest, effect))
 		if writtenAtRest(tag) {
 			e.AtRest = append(e.AtRest, describe(name, atRest, effect)...)
 		}
@@ -196,6 +273,8 @@ func (x *Index) newTagCheck(c *v1alpha1.ControlModule, r resolver) func(v1alpha1
 			return []string{"new, and the Unit does not read IOModule " + module + " yet"}
 		case sourced[tag.Name]:
 			return []string{"replaces a tag of tagsFrom"}
+		case len(c.Spec.Tags)+len(sourced) >= MaxTags:
+			return []string{"displaces a tag of tagsFrom, because the ControlModule is full"}
 		case tag.Period.Duration < minNewTagPeriod:
 			return []string{fmt.Sprintf("new with a period below %s", minNewTagPeriod)}
 		}
@@ -248,8 +327,14 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 		if direct[name] && len(user.Spec.TagsFrom) > 0 {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}
-		if slices.ContainsFunc(user.Spec.Tags, func(tag v1alpha1.Tag) bool { return writtenAtRest(tag) && onLines[tag.IOModuleRef.Name] }) {
-			e.AtRest = e.Active
+		for _, tag := range user.Spec.Tags {
+			if !onLines[tag.IOModuleRef.Name] {
+				continue
+			}
+			e.addOutput(user.Name, &tag, e.Active)
+			if writtenAtRest(tag) {
+				e.AtRest = e.Active
+			}
 		}
 	}
 	return effects

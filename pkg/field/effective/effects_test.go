@@ -67,10 +67,10 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	harmless := []string{
 		"Unit.KeyValues", "Unit.Metrics", "ControlModule.Tags.Unit", "ControlModule.Tags.Texts", "ControlModule.Tags.Alarm.Response",
 		"IOModule.Channels.Unit", "IOModule.Channels.Texts", "IOModule.OutOfService",
-		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts",
+		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts", "Unit.Interlocks.Bypass",
 	}
 	harmlessAtRest := append([]string{
-		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost",
+		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost", "Unit.Interlocks", "Unit.CompleteWhen",
 		"ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Range", "ControlModule.Tags.Alarm",
 	}, harmless...)
 	listed := func(list []string, path string) bool {
@@ -96,7 +96,9 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
 				e := onMixer(x, before, after)
 				assert.Equal(t, listed(harmless, path), len(e.Active) == 0, "seed %d, %s", seed, path)
-				assert.Equal(t, listed(harmlessAtRest, path), len(e.AtRest) == 0, "seed %d, %s", seed, path)
+				atRest := slices.Concat(e.AtRest, e.OnStepsAtRest(&v1alpha1.UnitSpec{}))
+				assert.NotContains(t, fmt.Sprint(e.Active), "..", "seed %d, %s", seed, path)
+				assert.Equal(t, listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
 			})
 		}
 	}

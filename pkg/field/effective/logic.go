@@ -93,6 +93,11 @@ func KeyValueReferences(spec *v1alpha1.UnitSpec) []Reference {
 	return all
 }
 
+// ReferencesOf returns all uses of tags in the spec of a Unit.
+func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
+	return append(LogicOf(spec).References(), KeyValueReferences(spec)...)
+}
+
 // SpecLookup returns the specification of an IOModule with its profile, or nil.
 type SpecLookup func(module string) *v1alpha1.IOModuleSpec
 

@@ -1,8 +1,6 @@
 package unitruntime
 
 import (
-	"slices"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -14,7 +12,7 @@ import (
 
 // referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit's spec names no tag.
 func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
-	references := slices.Concat(effective.LogicOf(&unit.Spec).References(), effective.KeyValueReferences(&unit.Spec))
+	references := effective.ReferencesOf(&unit.Spec)
 	if len(references) == 0 {
 		return nil
 	}

@@ -1,0 +1,52 @@
+package unitguard
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/permission"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// validateBypasses requires the verb to bypass an interlock or to extend the time.
+// A bypass also applies to later runs. Therefore the verb is required in every state, and for a new Unit.
+func (g *Guard) validateBypasses(ctx context.Context, a admission.Attributes, e *edit, now time.Time) error {
+	unit, ok := e.after.(*v1alpha1.Unit)
+	if !ok {
+		return nil
+	}
+	var former []v1alpha1.Interlock
+	if stored, ok := e.before.(*v1alpha1.Unit); ok {
+		former = stored.Spec.Interlocks
+	}
+	var names []string
+	for _, interlock := range unit.Spec.Interlocks {
+		if interlock.BypassedAt(now) && !slices.ContainsFunc(former, func(f v1alpha1.Interlock) bool { return coversBypass(f, interlock) }) {
+			names = append(names, interlock.Name)
+			e.warn("interlock %q is bypassed until %s: it does not hold Unit %q",
+				interlock.Name, interlock.Bypass.Until.UTC().Format(time.RFC3339), unit.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return permission.Require(ctx, g.authorizer, a, permission.Permission{
+		Verb: Verb, Resource: Resource, Subresource: Subresource, Name: unit.Name,
+		To: fmt.Sprintf("bypass interlock %s of Unit %q, or to change it while it is bypassed", effective.ShortList(names, ", "), unit.Name),
+	})
+}
+
+// coversBypass reports whether a stored interlock is the same as a bypassed one, and is bypassed at least as long.
+func coversBypass(stored, updated v1alpha1.Interlock) bool {
+	if extends((*suspension)(stored.Bypass), (*suspension)(updated.Bypass)) {
+		return false
+	}
+	updated.Bypass = stored.Bypass
+	return equality.Semantic.DeepEqual(stored, updated)
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -81,6 +82,9 @@ func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
 func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 	for objectType.Kind() == reflect.Pointer {
 		objectType = objectType.Elem()
+	}
+	if number, ok := value.(json.Number); ok && objectType == reflect.TypeFor[metav1.Duration]() {
+		return fmt.Sprintf("%s: must be a duration with a unit, such as 5s, not %s", path, number)
 	}
 	if reflect.PointerTo(objectType).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return "" // The type decodes itself.

@@ -93,7 +93,8 @@ func TestWaitsOfHoldStopAbortAreLimited(t *testing.T) {
 	} {
 		until := &physical.UntilStep{TagCondition: physical.TagCondition{Tag: "a/b", In: []string{"1"}}, Timeout: lasting(5 * time.Second)}
 		s := []physical.Step{{Wait: lasting(wait)}, {Until: until}}
-		spec := physical.UnitSpec{Sequences: &physical.Sequences{Start: s, Hold: s, Restart: s, Stop: s, Abort: s, Complete: s, ResetSteps: s}}
+		all := &physical.Sequences{Start: s, Hold: s, Restart: s, Stop: s, Abort: s, Complete: s, ResetSteps: s}
+		spec := physical.UnitSpec{Sequences: all}
 		var have []string
 		for _, err := range validateLogic(&spec, field.NewPath("spec")) {
 			have = append(have, err.Field)

@@ -27,7 +27,8 @@ func (g *Guard) validateBypasses(ctx context.Context, a admission.Attributes, e 
 	}
 	var names []string
 	for _, interlock := range unit.Spec.Interlocks {
-		if interlock.BypassedAt(now) && !slices.ContainsFunc(former, func(f v1alpha1.Interlock) bool { return coversBypass(f, interlock) }) {
+		covers := func(stored v1alpha1.Interlock) bool { return coversBypass(stored, interlock) }
+		if interlock.BypassedAt(now) && !slices.ContainsFunc(former, covers) {
 			names = append(names, interlock.Name)
 			e.warn("interlock %q is bypassed until %s: it does not hold Unit %q",
 				interlock.Name, interlock.Bypass.Until.UTC().Format(time.RFC3339), unit.Name)
@@ -38,7 +39,7 @@ func (g *Guard) validateBypasses(ctx context.Context, a admission.Attributes, e 
 	}
 	return permission.Require(ctx, g.authorizer, a, permission.Permission{
 		Verb: Verb, Resource: Resource, Subresource: Subresource, Name: unit.Name,
-		To: fmt.Sprintf("bypass interlock %s of Unit %q, or to change it while it is bypassed", effective.ShortList(names, ", "), unit.Name),
+		To: fmt.Sprintf("bypass interlock %s of Unit %q, or change it while it is bypassed", effective.ShortList(names, ", "), unit.Name),
 	})
 }
 

@@ -231,7 +231,7 @@ func TestSupersedingCommandAlsoChecksTargetState(t *testing.T) {
 			physical.UnitIdle, physical.CommandStart, physical.CommandRefused, physical.CommandHold, false,
 		},
 		"HOLD during RESET": {
-			physical.UnitComplete, physical.CommandReset, physical.CommandAccepted, physical.CommandHold, false,
+			physical.UnitComplete, physical.CommandReset, physical.CommandAccepted, physical.CommandHold, true,
 		},
 		"HOLD of an idle Unit during MANUAL": {
 			physical.UnitIdle, physical.CommandManual, physical.CommandAccepted, physical.CommandHold, false,

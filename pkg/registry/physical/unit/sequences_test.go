@@ -101,7 +101,8 @@ func TestCommandWithStepsListsNoHoldValues(t *testing.T) {
 			limit.BeforeHold = ptr.To("48")
 			store := &memory{unit: in(tc.state), onRead: becomes(physical.CommandDone, "", physical.UnitRunning)}
 			store.unit.Spec.Sequences = &tc.sequences
-			command := &Command{units: store, status: store, runtimes: &runtimes{tags: []runtimeapi.TagValue{limit}}, clock: clock.RealClock{}}
+			r := &runtimes{tags: []runtimeapi.TagValue{limit}}
+			command := &Command{units: store, status: store, runtimes: r, clock: clock.RealClock{}}
 			obj, err := command.Create(as("ada"), "mixer", send(physical.UnitCommandSpec{Command: tc.command}), admitted,
 				&metav1.CreateOptions{})
 			require.NoError(t, err)

@@ -133,6 +133,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{High: ptr.To(80.)}}},
 		},
 	}
+	module.Name = "drive"
 	other := &physical.ControlModule{
 		Spec: physical.ControlModuleSpec{
 			UnitRef: physical.UnitReference{Name: "press"}, Tags: []physical.Tag{{Name: "speed", Access: physical.AccessWrite}},

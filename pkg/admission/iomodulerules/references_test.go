@@ -1,0 +1,128 @@
+package iomodulerules
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/warning"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+)
+
+// line is the Unit mixer, which has the key value tank/level, with its ControlModule and IOModule.
+type line struct {
+	client   *fake.Clientset
+	warnings []string
+}
+
+func (l *line) AddWarning(_, text string) { l.warnings = append(l.warnings, text) }
+
+func inSite(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "site-a", Name: name} }
+
+func tank(unit, tag string) *physical.ControlModule {
+	return &physical.ControlModule{ObjectMeta: inSite("tank"), Spec: physical.ControlModuleSpec{
+		UnitRef: physical.UnitReference{Name: unit},
+		Tags: []physical.Tag{
+			{Name: tag, IOModuleRef: physical.IOModuleReference{Name: "plc"}, Channel: "level", Access: physical.AccessReadWrite},
+		},
+	}}
+}
+
+func newLine(t *testing.T) *line {
+	var controlModule v1alpha1.ControlModule
+	require.NoError(t, v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(tank("mixer", "level"), &controlModule, nil))
+	plc := &v1alpha1.IOModule{ObjectMeta: inSite("plc"), Spec: v1alpha1.IOModuleSpec{
+		Protocol: v1alpha1.ProtocolModbus,
+		Channels: []v1alpha1.Channel{{Name: "level", Address: "holding:1", Range: &v1alpha1.ValueRange{High: ptr.To(100.)}}},
+	}}
+	unit := &v1alpha1.Unit{ObjectMeta: inSite("mixer"), Spec: v1alpha1.UnitSpec{KeyValues: []string{"tank/level"}}}
+	return &line{client: fake.NewSimpleClientset(&controlModule, plc, unit)}
+}
+
+func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
+	rules := New()
+	rules.SetFieldplaneClient(l.client)
+	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
+		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
+			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)
+}
+
+func showing(tags ...string) *physical.Unit {
+	return &physical.Unit{ObjectMeta: inSite("mixer"), Spec: physical.UnitSpec{KeyValues: tags}}
+}
+
+func writing(value string) *physical.Unit {
+	unit := showing()
+	unit.Spec.Sequences = &physical.Sequences{Start: []physical.Step{{Write: &physical.WriteStep{Tag: "tank/level", Value: value}}}}
+	return unit
+}
+
+// Req: E-01, E-02
+func TestOnlyNewInvalidReferencesAreRefused(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stored, updated runtime.Object
+		want            string
+	}{
+		"valid":               {nil, writing("100"), ""},
+		"outside the range":   {nil, writing("101"), "spec.sequences.start[0].write.value"},
+		"unknown tag":         {nil, showing("tank/levl"), "must be a tag of ControlModule tank: level"},
+		"later ControlModule": {nil, showing("pump/speed", "../x"), ""},
+		"former error, moved": {showing("tank/levl"), showing("tank/level", "tank/levl"), ""},
+		"former error, twice": {showing("tank/levl"), showing("tank/levl", "tank/levl"), "spec.keyValues[1]"},
+		"another error":       {writing("101"), writing("102"), "spec.sequences.start[0].write.value"},
+	} {
+		l := newLine(t)
+		err := l.write(t, "units", tc.stored, tc.updated)
+		assert.Empty(t, l.warnings, name)
+		if tc.want == "" {
+			assert.NoError(t, err, name)
+			continue
+		}
+		assert.True(t, apierrors.IsInvalid(err), name)
+		assert.ErrorContains(t, err, tc.want, name)
+	}
+}
+
+func TestUnreadableObjectsDelayOnlyChangedReferences(t *testing.T) {
+	for _, resource := range []string{"controlmodules", "iomodules"} {
+		l := newLine(t)
+		l.client.PrependReactor("get", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, errors.New("the store is away")
+		})
+		assert.True(t, apierrors.IsServiceUnavailable(l.write(t, "units", nil, writing("1"))), resource)
+		assert.NoError(t, l.write(t, "units", writing("1"), writing("1")), resource)
+	}
+}
+
+// Req: E-01
+func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
+	for name, tc := range map[string]struct {
+		stored, updated runtime.Object
+		warns           bool
+	}{
+		"created":             {nil, tank("mixer", "level"), false},
+		"created without tag": {nil, tank("mixer", "height"), true},
+		"tag renamed":         {tank("mixer", "level"), tank("mixer", "height"), true},
+		"moved":               {tank("mixer", "level"), tank("press", "level"), true},
+		"repaired":            {tank("mixer", "height"), tank("mixer", "level"), false},
+	} {
+		l := newLine(t)
+		require.NoError(t, l.write(t, "controlmodules", tc.stored, tc.updated), name)
+		if !tc.warns {
+			assert.Empty(t, l.warnings, name)
+		} else if assert.Len(t, l.warnings, 1, name) {
+			assert.Contains(t, l.warnings[0], `Unit "mixer" cannot start until its references are corrected: spec.keyValues[0]`, name)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package effective
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// vessel is the Unit tank with a ControlModule of the same name, and the IOModule plc.
+type vessel struct {
+	unit v1alpha1.UnitSpec
+	tank *v1alpha1.ControlModule
+	plc  *v1alpha1.IOModuleSpec
+}
+
+func newVessel(unit v1alpha1.UnitSpec) vessel {
+	plc := modbusAt("tcp://192.0.2.1")
+	plc.Channels = []v1alpha1.Channel{
+		{Name: "level", Address: "input:0", DataType: v1alpha1.DataTypeUint16},
+		{Name: "zones", Address: "input:10", DataType: v1alpha1.DataTypeUint16, Count: ptr.To[int32](2)},
+		{Name: "door", Address: "coil:0", DataType: v1alpha1.DataTypeBool},
+	}
+	tank := writer("tank", 1, "plc", "holding:1", func(tag *v1alpha1.Tag) { tag.Range = &v1alpha1.ValueRange{High: ptr.To(100.)} })
+	ref := tank.Spec.Tags[0].IOModuleRef
+	tank.Spec.Tags = append(tank.Spec.Tags,
+		v1alpha1.Tag{Name: "command", IOModuleRef: ref, Address: "holding:2", Access: v1alpha1.AccessWrite},
+		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Watchdog: true},
+		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Parameter: true},
+	)
+	tank.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: ref, Channels: []string{"*"}, Prefix: "in-"}}
+	return vessel{unit: unit, tank: tank, plc: &plc}
+}
+
+func (v vessel) specOf(string) *v1alpha1.IOModuleSpec { return v.plc }
+
+func (v vessel) config() Config {
+	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "tank"}, Spec: v.unit}
+	return Of(Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{v.tank}})
+}
+
+func (v vessel) plan() HoldPlan { return v.config().HoldPlan(v.specOf) }
+
+func completing(tag string, in ...string) v1alpha1.UnitSpec {
+	return v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{Tag: tag, In: in}}
+}
+
+// Req: E-01, E-02
+func TestReferencesMustFitTheirTags(t *testing.T) {
+	write := func(tag, value string) v1alpha1.UnitSpec {
+		steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: tag, Value: value}}}
+		return v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{Hold: steps}}
+	}
+	interlock := func(c v1alpha1.TagCondition) v1alpha1.UnitSpec {
+		return v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{TagCondition: c}}}
+	}
+	for _, tc := range []struct {
+		unit v1alpha1.UnitSpec
+		want string
+	}{
+		{write("tank/out", "100"), ""},
+		{write("tank/out", "101"), `spec.sequences.hold[0].write.value: Invalid value: "101": must be in the range of the tag`},
+		{write("tank/out", ""), "spec.sequences.hold[0].write.value: Invalid"},
+		{write("tank/in-level", "1"), "is read-only"},
+		{write("tank/alive", "1"), "is a watchdog"},
+		{write("tank/size", "1"), "is a parameter"},
+		{completing("tank/out", "101"), ""},
+		{completing("tank/in-zones[1]", "1"), ""},
+		{completing("tank/in-zones[2]", "1"), "must be a tag of ControlModule tank: out, command, alive, size, those of tagsFrom"},
+		{completing("tank/out", "1", "open"), "spec.completeWhen.in[1]: Invalid"},
+		{completing("tank/command", "1"), "is write-only"},
+		{completing("pump/speed", "1"), "spec.completeWhen.tag: Not found"},
+		{interlock(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), "above and below need a number"},
+		{interlock(v1alpha1.TagCondition{Tag: "tank/out", UnchangedFor: &metav1.Duration{Duration: time.Second}}), "must be at least 2s"},
+		{v1alpha1.UnitSpec{KeyValues: []string{"tank/in-level", "tank/level"}}, "spec.keyValues[1]: Invalid"},
+	} {
+		v := newVessel(tc.unit)
+		errs := v.config().CheckReferences(ReferencesOf(&tc.unit), v.specOf)
+		if tc.want == "" {
+			assert.Empty(t, errs)
+		} else if assert.Len(t, errs, 1, tc.want) {
+			assert.ErrorContains(t, errs[0], tc.want)
+		}
+	}
+	v := newVessel(completing("tank/in-level", "1"))
+	v.plc = nil
+	assert.Contains(t, fmt.Sprint(v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf)), "Not found")
+}
+
+// Req: E-01, E-02
+func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
+	assert.Empty(t, newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{}}).plan().Digest)
+	for seed := range int64(3) {
+		f := filler(seed)
+		v := newVessel(v1alpha1.UnitSpec{})
+		f.Fill(&v.unit)
+		before := v.plan().Digest
+		changeEachField(f, reflect.ValueOf(&v.unit), "", func(path string) {
+			name, _, _ := strings.Cut(path, ".")
+			isLogic := slices.Contains([]string{"Interlocks", "CompleteWhen", "Sequences"}, name) && !strings.Contains(path, "Bypass")
+			assert.Equal(t, isLogic, v.plan().Digest != before, "seed %d, %s", seed, path)
+		})
+	}
+}
+
+// Req: E-01
+func TestDigestCoversTagsOfTheLogic(t *testing.T) {
+	unit := completing("tank/in-level", "1")
+	for name, tc := range map[string]struct {
+		edit    func(vessel)
+		changes bool
+	}{
+		"address":     {func(v vessel) { v.plc.Channels[0].Address = "input:1" }, true},
+		"scaling":     {func(v vessel) { v.plc.Channels[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(2.)} }, true},
+		"device":      {func(v vessel) { v.plc.Modbus.Endpoint = "tcp://192.0.2.2" }, true},
+		"unit":        {func(v vessel) { v.plc.Channels[0].Unit = "%" }, false},
+		"another tag": {func(v vessel) { v.tank.Spec.Tags[0].Address = "holding:9" }, false},
+	} {
+		v := newVessel(unit)
+		tc.edit(v)
+		assert.Equal(t, tc.changes, v.plan().Digest != newVessel(unit).plan().Digest, name)
+	}
+}
+
+// Req: E-01
+func TestPlanMissesTagsThatLogicNewlyLacks(t *testing.T) {
+	complete := newVessel(completing("tank/out", "1"))
+	broken := complete
+	broken.plc = nil
+	none := newVessel(v1alpha1.UnitSpec{})
+	for name, tc := range map[string]struct {
+		before, after vessel
+		want          []string
+	}{
+		"module lost":          {complete, broken, []string{"tank/out"}},
+		"new logic lacks it":   {none, broken, []string{"tank/out"}},
+		"both lack it":         {broken, broken, nil},
+		"logic removed":        {complete, none, nil},
+		"new logic has it all": {none, complete, nil},
+	} {
+		removed, unresolved := tc.before.plan().Missing(tc.after.plan())
+		assert.Empty(t, removed, name)
+		assert.Equal(t, tc.want, unresolved, name)
+	}
+}
+
+// The server finds a tag of tagsFrom by its name, and the runtime lists them all. Both must have the same tags.
+func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
+	for _, prefix := range []string{"", "in-", "zones"} {
+		for _, pattern := range []string{"*", "z*", "level", "zones[0]"} {
+			v := newVessel(v1alpha1.UnitSpec{})
+			v.tank.Spec.TagsFrom[0].Prefix = prefix
+			v.tank.Spec.TagsFrom[0].Channels = []string{pattern}
+			config := v.config()
+			channels := SpecLookup(v.specOf).channels()
+			listed := map[runtimeapi.TagKey]*Tag{}
+			for tag := range TagsOf(config.Sources, nil, channels) {
+				listed[tag.TagKey] = &tag
+			}
+			var references []Reference
+			for _, name := range strings.Fields("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door") {
+				references = append(references, Reference{Tag: runtimeapi.TagKey{ControlModule: "tank", Name: prefix + name}})
+			}
+			assert.Equal(t, listed, config.findTags(references, channels), "%s %s", prefix, pattern)
+		}
+	}
+}
+
+// Req: S-16
+func TestNewTagCannotDisplaceTagOfFullModule(t *testing.T) {
+	press := module("press", modbusAt("tcp://192.0.2.1"))
+	press.Spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](MaxTags)}}
+	after := writer("mixer", 1, "press", "holding:2", func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead })
+	after.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, Channels: []string{"*"}}}
+	before := after.DeepCopy()
+	before.Spec.Tags = nil
+	assert.Contains(t, fmt.Sprint(onMixer(indexWith(press, before), before, after).Active), "displaces a tag of tagsFrom")
+}

@@ -476,7 +476,7 @@ func TestFailedLookupAsksToTryAgain(t *testing.T) {
 		p := &plant{objects: objects, failing: "units", reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
 		want := int32(http.StatusOK)
 		// The Unit's interlocks may name a new tag.
-		if w.needs != "" && !unit || strings.Contains(w.name, "new tag") {
+		if w.needs != "" && !unit || strings.HasPrefix(w.name, "ControlModule: new") {
 			want = http.StatusServiceUnavailable
 		}
 		err := p.write(t, w.stored, w.updated, "ada", true)

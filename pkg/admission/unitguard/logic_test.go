@@ -31,7 +31,7 @@ func assertGuarded(
 			}
 			return object
 		}
-		p := &plant{}
+		p := &plant{informed: site(false), live: site(false)}
 		for _, object := range append(others, inState(unit)) {
 			kind := "Unit"
 			switch object.(type) {

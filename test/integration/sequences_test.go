@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -28,8 +27,8 @@ func TestBadInterlocksAndStepsAreExplained(t *testing.T) {
 		`sequences: {hold: [{write: {tag: drive/level, value: "0"}}]}`:          "is read-only",
 		"sequences: {hold: [{wait: 5}]}":                                        "spec.sequences.hold[0].wait: must be a duration",
 	} {
-		manifest := fmt.Sprintf("{apiVersion: physical.fieldplane.dev/v1alpha1, kind: Unit, metadata: {name: mixer}, spec: {%s}}", spec)
-		out, err := env.Kubectl(t, "---\n"+manifest, "replace", "--validate=false", "-n", e.namespace, "-f", "-")
+		out, err := env.Kubectl(t, "", "patch", "units.physical.fieldplane.dev", "mixer", "-n", e.namespace, "--type=merge",
+			"-p", "spec: {"+spec+"}")
 		if assert.Error(t, err, spec) {
 			assert.Contains(t, out+err.Error(), want, spec)
 		}

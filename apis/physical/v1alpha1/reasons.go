@@ -77,7 +77,6 @@ const (
 	ReasonResolved          = "Resolved"
 	ReasonUnitNotFound      = "UnitNotFound"
 	ReasonIOModuleNotFound  = "IOModuleNotFound"
-	ReasonTagNotFound       = "TagNotFound"
 	ReasonTagInvalid        = "TagInvalid"
 	ReasonWrittenByOtherTag = "WrittenByOtherTag"
 )
@@ -161,8 +160,9 @@ const (
 	ReasonRestored            = "Restored"
 )
 
-// Reasons of the conditions InterlockBypassed and CompletionArmed.
+// Reasons of the conditions ReferencesResolved, InterlockBypassed and CompletionArmed of a Unit.
 const (
+	ReasonTagNotFound = "TagNotFound"
 	ReasonBypassed    = "Bypassed"
 	ReasonWasFalse    = "WasFalse"
 	ReasonNotFalseYet = "NotFalseYet"

@@ -2,10 +2,13 @@ package robustness
 
 import (
 	"context"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
+	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
 func (r *run) startDevices() error {
@@ -45,6 +48,23 @@ func (r *run) fault(ctx context.Context, fault history.Fault, duration time.Dura
 	err := setFault(device, fault, false)
 	record(r, &r.history.Faults, history.During[history.Fault]{Span: since(began), Event: fault})
 	return err
+}
+
+func (r *run) beat(ctx context.Context, heartbeat scenario.Heartbeat, duration time.Duration) {
+	const period = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, duration)
+	defer cancel()
+	device := r.devices[heartbeat.Device]
+	for beating := true; beating; beating = sleep(ctx, period) {
+		device.Set(heartbeat.Point, math.Mod(device.Value(heartbeat.Point)+1, 3))
+	}
+}
+
+// awaitWrite returns before the device has replied to the write, or when ctx ends.
+func (r *run) awaitWrite(ctx context.Context, after scenario.AfterWrite) {
+	isAwaited := func(entry devices.Entry) bool { return entry.Requested == after.Value }
+	for !slices.ContainsFunc(r.devices[after.Device].Record(), isAwaited) && sleep(ctx, r.plant.Devices[after.Device].Delay/2) {
+	}
 }
 
 // setFault begins or ends a fault.

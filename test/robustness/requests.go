@@ -38,11 +38,22 @@ func (r *run) start(ctx context.Context, start scenario.Start) {
 		name = v1alpha1.CommandResume
 	case v1alpha1.UnitHeld:
 		name = v1alpha1.CommandRestart
-	case v1alpha1.UnitStopped, v1alpha1.UnitAborted:
+	case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
 		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset})
-		sleep(ctx, time.Second)
+		r.awaitReset(ctx, start.Unit)
 	}
 	r.command(ctx, history.Command{Unit: start.Unit, Name: name, Override: start.Override})
+}
+
+// awaitReset waits for the end of most reset sequences.
+func (r *run) awaitReset(ctx context.Context, name string) {
+	const attempts = 5
+	for range attempts {
+		sleep(ctx, time.Second)
+		if unit, err := r.unitClient(name).Get(ctx, name, metav1.GetOptions{}); err != nil || unit.Status.State != v1alpha1.UnitResetting {
+			return
+		}
+	}
 }
 
 // Plugin is a Form that has the kubectl plugin. Run uses it for HOLD, STOP and ABORT.

@@ -37,6 +37,8 @@ type run struct {
 	namespaces map[string]string
 	// manifests are the objects of the plant, with their defaults.
 	manifests []history.Object
+	// fail ends the run with an error.
+	fail func(error)
 
 	mu      sync.Mutex
 	history history.History
@@ -52,21 +54,13 @@ func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History,
 	defer running.Wait()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	r.fail = stop
 	if err := r.build(ctx, &running); err != nil {
 		return nil, err
 	}
 
 	began := time.Now()
-	for _, step := range s.Steps {
-		if !sleep(ctx, step.At-time.Since(began)) {
-			break
-		}
-		running.Go(func() {
-			if err := r.execute(ctx, step); err != nil {
-				stop(fmt.Errorf("%v: %w", step.Event, err))
-			}
-		})
-	}
+	running.Go(func() { r.play(ctx, s.Steps) })
 	sleep(ctx, s.Duration-time.Since(began))
 	r.history.Span = history.Span{From: began, To: time.Now()}
 	for i, device := range r.devices {
@@ -108,6 +102,23 @@ func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
 	return r.awaitReady(ctx)
 }
 
+// play executes steps, whose times count from now. It returns when all have ended.
+func (r *run) play(ctx context.Context, steps []scenario.Step) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	began := time.Now()
+	for _, step := range steps {
+		if !sleep(ctx, step.At-time.Since(began)) {
+			return
+		}
+		running.Go(func() {
+			if err := r.execute(ctx, step); err != nil {
+				r.fail(fmt.Errorf("%v: %w", step.Event, err))
+			}
+		})
+	}
+}
+
 func (r *run) execute(ctx context.Context, step scenario.Step) error {
 	switch event := step.Event.(type) {
 	case scenario.Start:
@@ -123,6 +134,15 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		}
 	case scenario.LocalChange:
 		r.devices[event.Device].Set(event.Point, event.Value)
+	case scenario.Signal:
+		r.devices[event.Device].Set(event.Point, event.Value)
+		sleep(ctx, step.For)
+		r.devices[event.Device].Set(event.Point, 0)
+	case scenario.Heartbeat:
+		r.beat(ctx, event, step.For)
+	case scenario.AfterWrite:
+		r.awaitWrite(ctx, event)
+		r.play(ctx, event.Steps)
 	case history.Fault:
 		return r.fault(ctx, event, step.For)
 	case history.Disturbance:

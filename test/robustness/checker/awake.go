@@ -52,14 +52,20 @@ func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
 		if !m.has(wholeDevice(required.device), history.PowerOff, history.Silent) {
 			continue
 		}
-		for _, t := range u.promised.outputs {
-			run := history.Span{From: u.phaseBegan, To: m.now}
-			if !m.lineFailed(t.device, m.present()) && !m.rebound(t.device) && len(m.holdWrites(t, run)) == 0 && !m.unrecorded(t, run) {
-				bound := max(orderLifetime, required.faultTime()) + t.module.writeTime()
-				report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
-			}
+		for _, t := range m.unheldOutputs(u) {
+			steps := u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold)
+			bound := max(orderLifetime, required.faultTime()) + steps + t.module.writeTime()
+			report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
 		}
 	}
+}
+
+// unheldOutputs returns the outputs of an active Unit that work, and have not got their hold values since its start.
+func (m *moment) unheldOutputs(u *unit) []*tag {
+	run := history.Span{From: u.phaseBegan, To: m.now}
+	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
+		return m.lineFailed(t.device, m.present()) || m.rebound(t.device) || len(m.holdWrites(t, run)) > 0 || m.unrecorded(t, run)
+	})
 }
 
 func unreadableDevicesHold(m *moment, u *unit, report suspect) {

@@ -30,6 +30,10 @@ const (
 	rewritePause  = 10 * time.Second
 	// settleTime is how long a read before a write may wait for the result of the previous write.
 	settleTime = time.Second
+	// reactionTime is the time from the reading that trips an interlock to the hold.
+	reactionTime = 100 * time.Millisecond
+	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.
+	readingTime = 300 * time.Millisecond
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )
@@ -49,6 +53,47 @@ func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) *
 func (m *module) writeTime() time.Duration {
 	return m.spec.Probe.Period.Duration + time.Duration(2+m.outputs)*m.requestTime() +
 		time.Duration(m.rewrites)*(settleTime+m.requestTime())
+}
+
+// sequenceTime is the longest time of some sequences: their waits, and two requests for each write. Any former plan may be in force.
+func (u *unit) sequenceTime(names ...v1alpha1.SequenceName) (longest time.Duration) {
+	for _, p := range u.plans {
+		var total time.Duration
+		for _, name := range names {
+			for _, a := range p.Event.sequences[name] {
+				total += a.longest()
+			}
+		}
+		longest = max(longest, total)
+	}
+	return longest
+}
+
+func (a action) longest() time.Duration {
+	switch {
+	case a.Wait != nil:
+		return a.Wait.Duration
+	case a.Until != nil:
+		return a.Until.Timeout.Duration
+	case a.tag != nil:
+		return 2 * a.tag.module.requestTime()
+	default:
+		return 2 * minRequestTime
+	}
+}
+
+// stepDelay is the time by which sequences may delay the hold values of a Unit that holds.
+func (u *unit) stepDelay() time.Duration {
+	if u.Status.State.Sequence() == "" {
+		return 0
+	}
+	var names []v1alpha1.SequenceName
+	for _, state := range u.past {
+		if !state.From.Before(u.phaseBegan) {
+			names = append(names, state.Event.Sequence())
+		}
+	}
+	return u.sequenceTime(names...)
 }
 
 // faultTime is the longest time until a silent device counts as lost.

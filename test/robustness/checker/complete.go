@@ -15,7 +15,7 @@ func stopCommandsAreObeyed(m *moment, u *unit, report suspect) {
 			continue
 		}
 		around := m.before(command.From, 0)
-		refusable := u.wasIn(around, v1alpha1.UnitResetting) || command.Event.Name == v1alpha1.CommandHold && u.wasInPhase(around, idle)
+		refusable := command.Event.Name == v1alpha1.CommandHold && u.wasIn(around, "", v1alpha1.UnitIdle)
 		if !refusable && !u.wasInPhase(sent, holding) && !m.disturbed(sent, history.Server) {
 			report(0, "%s has no effect", command.Event)
 		}
@@ -53,9 +53,10 @@ func (u *unit) inForce(t *tag) bool {
 func holdValuesAreWritten(m *moment, u *unit, report suspect) {
 	for _, t := range m.dueOutputs(u) {
 		// A user's write can have replaced the hold value just before the hold.
-		hold := history.Span{From: u.holdBegan, To: m.now}
-		if !m.hadHoldValue(t, hold) && len(m.holdWrites(t, m.since(u.holdBegan))) == 0 {
-			bound := t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device) + m.returnDelay(u, t)
+		due := m.holdSpan(u, t)
+		hold := history.Span{From: latest(u.holdBegan, due.From), To: m.now}
+		if !m.hadHoldValue(t, hold) && len(m.holdWrites(t, due)) == 0 {
+			bound := u.stepDelay() + t.module.writeTime() + m.lossDelay() + m.connectionDelay(t.device) + m.returnDelay(u, t)
 			report(bound, "%s holds, but %s does not get its hold value %v", u, t, t.hold)
 		}
 	}
@@ -93,7 +94,7 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 			writes++
 		}
 		if writes > 0 && writes <= maxRewrites {
-			bound := t.module.noticeTime() + rewritePause + m.lossDelay()
+			bound := t.module.noticeTime() + rewritePause + m.lossDelay() + u.stepDelay()
 			report(bound, "%s differs from its hold value after %d writes, and is not written again", t, writes)
 		}
 	}
@@ -138,7 +139,7 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 		}
 		bound = max(bound, aftermath+t.module.writeTime())
 	}
-	report(bound, "all outputs of %s have their hold values, but it does not report success", u)
+	report(bound+u.stepDelay(), "all outputs of %s have their hold values, but it does not report success", u)
 }
 
 // removedOutputsAreHeld checks the outputs that an edit has taken from an active Unit.
@@ -155,7 +156,8 @@ func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
 		for _, t := range former.Event.outputs {
 			after := m.since(former.To)
 			if u.removedAt(t, former.To) && m.writable(u, t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
-				report(graceTime+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
+				steps := u.sequenceTime(v1alpha1.SequenceHold, v1alpha1.SequenceAbort)
+				report(graceTime+steps+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
 			}
 		}
 	}

@@ -20,6 +20,35 @@ func (m *moment) before(t time.Time, d time.Duration) history.Span {
 	return history.Span{From: t.Add(-d - m.slack), To: t.Add(m.slack)}
 }
 
+// recent reports whether the rules must judge an event now. They wait until the API can show what came with it.
+func (m *moment) recent(at time.Time) bool {
+	for _, d := range m.Disturbances {
+		if d.Event.Program == history.Server && d.Overlaps(m.before(at, 0)) {
+			at = latest(at, d.To)
+		}
+	}
+	age := m.now.Sub(at)
+	return age >= 0 && age <= m.slack+2*step
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// steady reports whether the runtime has had the present, plain plan since a time.
+func (m *moment) steady(u *unit, since time.Time) bool {
+	span := m.since(m.causesOf(since, aftermath).From)
+	for _, d := range m.Disturbances {
+		if d.Event.Program == history.Runtime && d.Overlaps(span) && d.From.Before(span.From) {
+			span.From = d.From
+		}
+	}
+	return u.promised.plain && u.declared.plain && !m.edited(span)
+}
+
 func happened[E any](events []history.During[E], span history.Span, matches func(E) bool) bool {
 	return slices.ContainsFunc(events, func(e history.During[E]) bool { return e.Overlaps(span) && matches(e.Event) })
 }
@@ -33,17 +62,19 @@ func (m *moment) edited(span history.Span) bool {
 }
 
 // hadHoldValue reports whether an output had its hold value at some time of a span.
-func (m *moment) hadHoldValue(t *tag, span history.Span) bool {
+func (m *moment) hadHoldValue(t *tag, span history.Span) bool { return m.hadValue(t, t.hold, span) }
+
+func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 	var value float64
 	for _, entry := range m.Devices[t.device].Record {
-		if entry.At.After(span.To) || entry.At.After(span.From) && value == t.hold {
+		if entry.At.After(span.To) || entry.At.After(span.From) && value == wanted {
 			break
 		}
 		if entry.Point == t.point {
 			value = entry.Value
 		}
 	}
-	return value == t.hold
+	return value == wanted
 }
 
 // holdWrites returns the times at which the device got and answered the hold value of an output.

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -18,6 +19,8 @@ type moment struct {
 	// future has the versions after now.
 	future  []history.Version
 	objects map[string]history.Object
+	// writes has the writes after now, of all devices.
+	writes []write
 	// units includes deleted Units.
 	units []*unit
 }
@@ -34,9 +37,10 @@ const (
 
 func phaseOf(state v1alpha1.UnitState) phase {
 	switch state {
-	case v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused, v1alpha1.UnitRestarting:
+	case v1alpha1.UnitStarting, v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused, v1alpha1.UnitRestarting:
 		return active
-	case v1alpha1.UnitHolding, v1alpha1.UnitHeld, v1alpha1.UnitStopping, v1alpha1.UnitStopped, v1alpha1.UnitAborting, v1alpha1.UnitAborted:
+	case v1alpha1.UnitHolding, v1alpha1.UnitHeld, v1alpha1.UnitStopping, v1alpha1.UnitStopped, v1alpha1.UnitAborting, v1alpha1.UnitAborted,
+		v1alpha1.UnitCompleting, v1alpha1.UnitComplete:
 		return holding
 	}
 	return idle
@@ -53,6 +57,36 @@ type unit struct {
 	declared, promised *plan
 	// plans has all declared plans. The last one lasts until now.
 	plans []history.During[*plan]
+	// runBegan is the time of the last START, and resultShown that of the last change of name or phase in status.sequence.
+	runBegan, resultShown time.Time
+	// arrivals has the steps that devices have got.
+	arrivals []arrival
+}
+
+// entered returns the state with which a Unit that holds began to hold, or "".
+func (u *unit) entered() v1alpha1.UnitState {
+	if i := u.lastBeforeHold(); u.phase == holding {
+		return u.past[i+1].Event
+	}
+	return ""
+}
+
+// stateBefore returns the last state in which the Unit did not hold.
+func (u *unit) stateBefore() v1alpha1.UnitState { return u.past[max(u.lastBeforeHold(), 0)].Event }
+
+func (u *unit) lastBeforeHold() int {
+	i := len(u.past) - 1
+	for i >= 0 && phaseOf(u.past[i].Event) == holding {
+		i--
+	}
+	return i
+}
+
+// stayedIn reports whether the Unit has had only some states since a time.
+func (u *unit) stayedIn(since time.Time, states ...v1alpha1.UnitState) bool {
+	return !slices.ContainsFunc(u.past, func(s history.During[v1alpha1.UnitState]) bool {
+		return !s.To.Before(since) && !slices.Contains(states, s.Event)
+	})
 }
 
 func (u *unit) String() string { return u.Name }
@@ -80,7 +114,16 @@ func (u *unit) wasInPhase(span history.Span, p phase) bool {
 }
 
 func newMoment(h *history.History, slack time.Duration) *moment {
-	return &moment{History: h, slack: slack, now: h.From.Add(-step), future: h.Versions, objects: map[string]history.Object{}}
+	m := &moment{History: h, slack: slack, now: h.From.Add(-step), future: h.Versions, objects: map[string]history.Object{}}
+	for i, device := range h.Devices {
+		for _, entry := range device.Record {
+			if entry.Kind == devices.Write {
+				m.writes = append(m.writes, write{entry, i})
+			}
+		}
+	}
+	slices.SortStableFunc(m.writes, func(a, b write) int { return a.At.Compare(b.At) })
+	return m
 }
 
 // advance goes to the next moment, and reports whether it is in the history.
@@ -89,6 +132,10 @@ func (m *moment) advance() bool {
 	for len(m.future) > 0 && !m.future[0].At.After(m.now) {
 		m.apply(m.future[0])
 		m.future = m.future[1:]
+	}
+	for len(m.writes) > 0 && !m.writes[0].At.After(m.now) {
+		m.attribute(m.writes[0])
+		m.writes = m.writes[1:]
 	}
 	// If the server is lost right after an edit, the API shows the edit only when the server is back.
 	recent := history.Span{From: m.causesOf(m.now, 0).From, To: m.now}
@@ -102,6 +149,15 @@ func (m *moment) advance() bool {
 		}
 	}
 	return m.now.Before(m.To)
+}
+
+// attribute adds the write of a step to the arrivals of its Unit.
+func (m *moment) attribute(w write) {
+	for _, u := range m.units {
+		if at, ok := u.placeOf(w); ok && !m.lostRace(w.device, w.Entry) {
+			u.arrivals = append(u.arrivals, arrival{w, at})
+		}
+	}
 }
 
 func (m *moment) apply(version history.Version) {
@@ -144,6 +200,13 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	}
 	if id := executedStop(object); next != u.phase || id != "" && id != executedStop(u.Unit) {
 		u.holdBegan = version.At
+	}
+	if next == active && u.phase == idle {
+		u.runBegan = version.At
+	}
+	if shown, before := object.Status.Sequence, u.Status.Sequence; shown != nil &&
+		(before == nil || before.Name != shown.Name || before.Phase != shown.Phase) {
+		u.resultShown = version.At
 	}
 	u.Unit = object
 	u.phase = next

@@ -28,6 +28,7 @@ type plan struct {
 	tags, outputs []*tag
 	// complete means that all tags are in the plan, and plain that the Unit and all its tags are plain.
 	complete, plain bool
+	logic
 }
 
 type module struct {
@@ -83,7 +84,9 @@ func (t *tag) raw(text string) float64 {
 }
 
 func (m *moment) planOf(u *v1alpha1.Unit) *plan {
-	p := &plan{complete: true, plain: hasOnly(u.Spec, "HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues")}
+	p := &plan{complete: true}
+	p.plain = hasOnly(u.Spec,
+		"HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences")
 	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue
@@ -98,6 +101,7 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 			p.add(t)
 		}
 	}
+	m.addLogic(p, &u.Spec)
 	p.plain = p.plain && p.complete
 	return p
 }
@@ -122,7 +126,7 @@ func (p *plan) outputAt(at devicePoint) *tag {
 // locate finds the point and the raw hold value of a tag, and reports whether both are known.
 func (t *tag) locate(device *history.Device) bool {
 	t.plain = t.module.plain && hasOnly(t.spec,
-		"Name", "IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference")
+		"Name", "IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference", "Parameter")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType

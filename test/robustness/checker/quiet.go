@@ -13,14 +13,18 @@ import (
 
 func startsNeedCommands(m *moment, u *unit, report suspect) {
 	starts := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandResume, v1alpha1.CommandRestart}
-	isStart := func(c history.Command) bool { return c.Unit == u.Name && slices.Contains(starts, c.Name) }
+	isCause := func(c history.Command) bool { return c.Unit == u.Name && slices.Contains(starts, c.Name) }
 	for i, state := range u.past[1:] {
 		from := u.past[i].Event
-		started := state.Event == v1alpha1.UnitRestarting || state.Event == v1alpha1.UnitRunning && from != v1alpha1.UnitRestarting
-		if started && !requested(m.Commands, m.causesOf(state.From, commandTime), isStart) {
+		if isStart(from, state.Event) && !requested(m.Commands, m.causesOf(state.From, commandTime), isCause) {
 			report(0, "%s went from %s to %s without a command", u, from, state.Event)
 		}
 	}
+}
+
+func isStart(from, to v1alpha1.UnitState) bool {
+	begins := func(s v1alpha1.UnitState) bool { return s == v1alpha1.UnitStarting || s == v1alpha1.UnitRestarting }
+	return begins(to) || to == v1alpha1.UnitRunning && !begins(from)
 }
 
 // causesOf returns the span in which the cause of a change must be. The change may have waited for the server.
@@ -35,7 +39,7 @@ func (m *moment) causesOf(change time.Time, delay time.Duration) history.Span {
 }
 
 func holdsNeedCauses(m *moment, u *unit, report suspect) {
-	if u.phase != holding || m.now.Sub(u.phaseBegan) > 3*m.slack {
+	if u.phase != holding || u.entered() == v1alpha1.UnitCompleting || m.now.Sub(u.phaseBegan) > 3*m.slack {
 		return
 	}
 	span := m.causesOf(u.phaseBegan, aftermath)
@@ -46,7 +50,13 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	})
 	strict := slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown) || u.Spec.UnknownHoldAfter.Duration < time.Minute
 	lost := m.disturbed(span, history.Probe, history.Runtime) || strict && (m.anyDisturbed(span) || m.edited(span))
-	if u.promised.plain && !commanded && !overridden && !failed && !lost {
+	if !u.promised.plain || commanded || overridden || failed || lost {
+		return
+	}
+	from := u.stateBefore()
+	name := from.Sequence()
+	began := m.since(u.opened(name, m.now))
+	if !m.mayHaveTripped(u, from, span) && (len(u.promised.sequences[name]) == 0 || !m.mayFail(u, name, began)) {
 		report(0, "%s holds, but its plant is healthy", u)
 	}
 }
@@ -101,10 +111,19 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 		if p.To.Before(m.From) {
 			return false
 		}
-		return !p.Event.complete || slices.ContainsFunc(p.Event.tags, func(t *tag) bool {
+		return !p.Event.complete || m.stepWrote(u, p.Event, write{entry, device}) || slices.ContainsFunc(p.Event.tags, func(t *tag) bool {
 			return t.devicePoint == devicePoint{device, entry.Point} && (m.mayHold(u, t, entry) || m.userWrote(u, t, entry))
 		})
 	})
+}
+
+func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
+	for name, actions := range p.sequences {
+		if slices.ContainsFunc(actions, func(a action) bool { return a.writes(w.target(), w.Requested) && m.mayStep(u, name, a.tag, w.At) }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
@@ -123,7 +142,11 @@ func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
 		raw := t.raw(w.Tag.Value)
 		return w.Tag.ControlModule+"/"+w.Tag.Name == t.name && (raw == entry.Requested || math.IsNaN(raw))
 	})
-	return sent && u.wasIn(m.before(entry.At, delay), v1alpha1.UnitRunning)
+	states := []v1alpha1.UnitState{v1alpha1.UnitRunning}
+	if t.spec.Parameter {
+		states = append(states, v1alpha1.UnitIdle, v1alpha1.UnitHeld)
+	}
+	return sent && u.wasIn(m.before(entry.At, delay), states...)
 }
 
 func otherMachinesGetNoWrites(m *moment, report suspect) {

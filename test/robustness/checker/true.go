@@ -11,8 +11,8 @@ func successNeedsHoldValues(m *moment, u *unit, report suspect) {
 	if !u.reportsSuccess() || m.serverAway() {
 		return
 	}
-	hold := m.since(u.holdBegan)
 	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
+		hold := m.holdSpan(u, t)
 		reached := m.hadHoldValue(t, hold) || !m.observable(u, t) && m.served(t, hold)
 		if !reached && !m.rebound(t.device) {
 			report(0, "%s reports success, but %s never got its hold value %v", u, t, t.hold)

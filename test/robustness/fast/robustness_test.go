@@ -16,6 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/checker"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
@@ -46,7 +47,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Req: S-13, S-14, S-15, S-16, S-17, S-18
+// Req: S-13, S-14, S-15, S-16, S-17, S-18, E-01, E-02, E-03
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64
@@ -54,9 +55,12 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 		seed := *firstSeed + count
 		shrinks := *shrink && !t.Failed()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
+			_, failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
 			if shrinks && len(failures) > 0 {
-				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure { return run(t, s) })
+				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure {
+					_, again := run(t, s)
+					return again
+				})
 			}
 			for _, failure := range failures {
 				t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
@@ -66,14 +70,15 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	t.Logf("%d seeds from %d", count, *firstSeed)
 }
 
-func run(t *testing.T, s scenario.Scenario) (failures []robustness.Failure) {
+func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robustness.Failure) {
 	watchdog := time.AfterFunc(stuckAfter, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d: virtual time does not pass, because a goroutine loops or waits for a mutex", s.Seed))
 	})
 	defer watchdog.Stop()
 	synctest.Test(t, func(t *testing.T) {
-		h, err := robustness.Run(t.Context(), Start(t), s)
+		var err error
+		h, err = robustness.Run(t.Context(), Start(t), s)
 		require.NoError(t, err, s.Plant)
 		if *verbose {
 			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))
@@ -82,5 +87,5 @@ func run(t *testing.T, s scenario.Scenario) (failures []robustness.Failure) {
 			failures = append(failures, robustness.Failure{Scenario: s, History: h, Violation: violation})
 		}
 	})
-	return failures
+	return h, failures
 }

@@ -11,6 +11,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
+// Each number at a device shows its origin. Hold values are below FirstUserValue.
+const (
+	FirstUserValue = 30
+	FirstStepValue = 500
+	LocalValue     = 1000
+)
+
 // History is all that the checker knows.
 type History struct {
 	Span

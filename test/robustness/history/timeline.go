@@ -98,6 +98,12 @@ func statusOf(object Object) string {
 		if status.Hold != nil {
 			text += fmt.Sprintf(" (%s)", status.Hold.Cause)
 		}
+		if status.Sequence != nil {
+			text += fmt.Sprintf(", %s %s %d", status.Sequence.Name, status.Sequence.Phase, status.Sequence.Step)
+		}
+		for _, tripped := range status.Interlocks {
+			text += ", tripped: " + tripped.Name
+		}
 		if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); ready != nil {
 			text += fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason)
 		}

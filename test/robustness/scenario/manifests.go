@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -15,7 +16,7 @@ func (p Plant) Manifests(started []history.Device) []history.Object {
 	var objects []history.Object
 	declared := map[string]bool{}
 	for _, unit := range p.Units {
-		objects = append(objects, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}})
+		objects = append(objects, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}, Spec: unit.spec()})
 		for i, device := range started {
 			if !declared[unit.Namespace] {
 				objects = append(objects, p.module(unit.Namespace, i, device)...)
@@ -56,7 +57,7 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alpha1.ControlModule {
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: controlModuleName(unit, index)}}
 	module.Spec.UnitRef.Name = unit.Name
-	for _, tag := range unit.Tags {
+	for _, tag := range slices.Concat(unit.Tags, unit.LogicTags) {
 		if tag.Device != index {
 			continue
 		}
@@ -66,6 +67,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Access:       tag.Access,
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
+			Parameter:    tag.Name == parameterTag,
 		}
 		if p.Devices[index].Declared == InTags {
 			declared.Address = device.Addresses[tag.Point]
@@ -73,7 +75,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 		} else {
 			declared.Channel = channelName(tag.Point)
 		}
-		if tag.Access != v1alpha1.AccessRead {
+		if tag.Access != v1alpha1.AccessRead && slices.Contains(unit.Tags, tag) {
 			declared.HoldValue = new(p.text(tag, tag.Point))
 		}
 		module.Spec.Tags = append(module.Spec.Tags, declared)
@@ -84,7 +86,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 // text returns a number as the value of a tag. A bool is true for users' values and false for hold values.
 func (p Plant) text(tag Tag, value int) string {
 	if p.Devices[tag.Device].Points[tag.Point] == v1alpha1.DataTypeBool {
-		return strconv.FormatBool(value >= firstUserValue)
+		return strconv.FormatBool(value >= history.FirstUserValue)
 	}
 	return strconv.Itoa(value)
 }

@@ -109,7 +109,7 @@ func (m *mutator) fill(value reflect.Value, field string) {
 	case reflect.Struct:
 		optional := m.r.IntN(value.NumField())
 		for i := range value.NumField() {
-			if i == optional || slices.Contains(schemaOf(value).Required, jsonName(value.Type().Field(i))) {
+			if i == optional || value.Type().Field(i).Anonymous || slices.Contains(schemaOf(value).Required, jsonName(value.Type().Field(i))) {
 				m.fill(value.Field(i), m.learn(value, i))
 			}
 		}

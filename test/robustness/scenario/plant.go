@@ -43,9 +43,14 @@ type Device struct {
 type Unit struct {
 	Namespace, Name string
 	Tags            []Tag
+	// LogicTags are the tags that only Units with Logic have. They have no hold values.
+	LogicTags []Tag
+	Logic
 }
 
-// Tag is a tag for a point. Tags that can be written have a hold value.
+func (u Unit) hasLogic() bool { return len(u.LogicTags) > 0 }
+
+// Tag is a tag for a point. In Unit.Tags, those that can be written have a hold value.
 type Tag struct {
 	Name          string
 	Device, Point int
@@ -127,6 +132,9 @@ func (p *Plant) addUnit(r *rand.Rand, namespace string) {
 			unit.Tags = append(unit.Tags, tag)
 		}
 	}
+	if oneIn(r, 2) {
+		p.addLogic(r, &unit)
+	}
 	p.Units = append(p.Units, unit)
 }
 
@@ -137,13 +145,13 @@ func (p Plant) String() string {
 			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Habits)
 	}
 	for _, unit := range p.Units {
-		fmt.Fprintf(&text, "%s/%s: %v\n", unit.Namespace, unit.Name, unit.Tags)
+		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, slices.Concat(unit.Tags, unit.LogicTags), unit.describe())
 	}
 	return text.String()
 }
 
 func (t Tag) String() string {
-	return strings.TrimSpace(fmt.Sprintf("device%d/%s %s %s %s", t.Device, t.Name, t.Access, t.Period, t.OnDifference)) + ";"
+	return strings.TrimSpace(fmt.Sprintf("device%d/%s at %d %s %s %s", t.Device, t.Name, t.Point, t.Access, t.Period, t.OnDifference)) + ";"
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

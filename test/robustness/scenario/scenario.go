@@ -13,11 +13,10 @@ import (
 )
 
 const (
-	// Hold values are below firstUserValue, and users' values are below localValue. So each number in a timeline shows its origin.
-	firstUserValue = 30
-	localValue     = 1000
 	// long is longer than the bounds of the promises with default settings.
 	long = 40 * time.Second
+	// sequenceTime is the time in which most sequences end.
+	sequenceTime = 3 * time.Second
 )
 
 // Scenario is the input of one run.
@@ -29,10 +28,10 @@ type Scenario struct {
 	Duration time.Duration
 }
 
-// Step is an event at a time after the plant has become ready. Faults, disturbances and edits are undone after For.
+// Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange or Edit, or a Command, Write, Fault or Disturbance of package history.
+	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite or Edit, or a Command, Write, Fault or Disturbance of package history.
 	Event any
 }
 
@@ -73,25 +72,47 @@ func Generate(seed uint64, options Options) Scenario {
 	for range options.Rounds {
 		g.round()
 	}
+	for _, unit := range g.Plant.Units {
+		if slices.ContainsFunc(unit.Interlocks, func(i Interlock) bool { return i.UnchangedFor != nil }) {
+			g.beat(unit)
+		}
+	}
 	g.Duration = g.now
-	slices.SortStableFunc(g.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
+	g.Steps = sorted(g.Steps)
 	return g.Scenario
+}
+
+func sorted(steps []Step) []Step {
+	return slices.SortedStableFunc(slices.Values(steps), func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 }
 
 // round runs the Units and holds one, with random events in each phase. Purely random commands would rarely get that far.
 func (g *generator) round() {
 	unit := pick(g.r, g.Plant.Units...)
 	g.events(unit, pick(g.r, 0, 0, 0, 1))
+	if unit.hasLogic() {
+		pick(g.r, g.writeParameter, g.writeParameter, g.writeParameter, g.trip, g.complete)(unit)
+		g.pause(0, sequenceTime, 2*sequenceTime)
+	}
 	for _, each := range g.Plant.Units {
 		g.add(Start{Unit: each.Name, Override: oneIn(g.r, 10)}, 0)
 	}
+	g.duringSequence(unit)
 	g.now += 3 * time.Second
+	if unit.hasLogic() {
+		g.now += sequenceTime
+	}
 	g.write(unit)
 	g.pause(0, 2*time.Second, 2*time.Second)
 	g.events(unit, pick(g.r, 0, 1, 2, 2, 3, 4))
 	g.pause(0, 0, long)
 	stop := pick(g.r, v1alpha1.CommandHold, v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort)
-	g.add(history.Command{Unit: unit.Name, Name: stop}, 0)
+	if unit.hasLogic() && oneIn(g.r, 2) {
+		g.endBySignal(unit)
+	} else {
+		g.add(history.Command{Unit: unit.Name, Name: stop}, 0)
+	}
+	g.duringSequence(unit)
 	g.pause(0, 3*time.Second)
 	g.events(unit, pick(g.r, 0, 1, 2, 3))
 	g.now += long
@@ -104,6 +125,9 @@ func (g *generator) events(unit Unit, count int) {
 	for range count {
 		generate := pick(g.r, g.fault, g.fault, g.habit, g.habit, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.edit,
 			g.operate)
+		if unit.hasLogic() && oneIn(g.r, 4) {
+			generate = pick(g.r, g.trip, g.complete, g.jam, g.writeParameter, g.writeParameter)
+		}
 		generate(unit)
 		g.pause(0, 0, time.Second, 5*time.Second)
 	}
@@ -124,20 +148,23 @@ func (g *generator) operate(Unit) {
 // write gives each output of a Unit a new value.
 func (g *generator) write(unit Unit) {
 	for _, tag := range unit.Tags {
-		if tag.Access == v1alpha1.AccessRead {
-			continue
+		if tag.Access != v1alpha1.AccessRead {
+			g.writeTag(unit, tag)
 		}
-		value := g.Plant.text(tag, firstUserValue+g.writes)
-		write := v1alpha1.TagWrite{ControlModule: controlModuleName(unit, tag.Device), Name: tag.Name, Value: value}
-		g.add(history.Write{Unit: unit.Name, Tag: write}, 0)
-		g.writes++
-		g.now += 20 * time.Millisecond
 	}
+}
+
+func (g *generator) writeTag(unit Unit, tag Tag) {
+	value := g.Plant.text(tag, history.FirstUserValue+g.writes)
+	write := v1alpha1.TagWrite{ControlModule: controlModuleName(unit, tag.Device), Name: tag.Name, Value: value}
+	g.add(history.Write{Unit: unit.Name, Tag: write}, 0)
+	g.writes++
+	g.now += 20 * time.Millisecond
 }
 
 func (g *generator) localChange(unit Unit) {
 	tag := pick(g.r, unit.Tags...)
-	g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: localValue}, 0)
+	g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: history.LocalValue}, 0)
 }
 
 func (g *generator) fault(unit Unit) {
@@ -150,7 +177,7 @@ func (g *generator) fault(unit Unit) {
 	g.addLasting(fmt.Sprint("line", device.Line), history.Fault{Kind: pick(g.r, kinds...), Device: tag.Device, Point: history.AllPoints})
 	if oneIn(g.r, 2) {
 		g.now += 10 * time.Millisecond
-		g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: localValue}, 0)
+		g.add(LocalChange{Device: tag.Device, Point: tag.Point, Value: history.LocalValue}, 0)
 	}
 }
 

@@ -1,0 +1,140 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// trigger is a condition that is true, and must end the run within a bound.
+type trigger struct {
+	name  string
+	bound time.Duration
+}
+
+// triggers returns the interlocks that must hold a Unit now, and completeWhen if it must complete the Unit.
+func (m *moment) triggers(u *unit) (all []trigger) {
+	if u.phase != active || !m.judges(u) {
+		return nil
+	}
+	for _, i := range u.promised.interlocks {
+		since := m.now.Add(-i.delay)
+		armed := !i.whileRunning() || u.stayedIn(since, v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused)
+		if armed && !i.bypassed(m.now) && i.certain(history.Span{From: since, To: m.now}) {
+			all = append(all, trigger{"interlock " + i.spec.Name, m.tripTime(i.condition)})
+		}
+	}
+	if c := u.promised.completion; c != nil && m.mustComplete(u, c) {
+		all = append(all, trigger{"completeWhen", m.tripTime(c)})
+	}
+	return all
+}
+
+// judges reports whether a working runtime has the conditions of a Unit. A planned move leaves no gap.
+func (m *moment) judges(u *unit) bool {
+	lost := happened(m.Disturbances, m.last(0), func(d history.Disturbance) bool {
+		return d.Kind == history.NodeLost || d.Program == history.Runtime && d.Kind != history.Deleted && d.Kind != history.NewerMessages
+	})
+	overridden := requested(m.Edits, m.causesOf(m.now, aftermath), func(e history.Edit) bool { return e.User == history.Administrator })
+	return u.promised.plain && !lost && !overridden
+}
+
+// tripTime returns the longest time in which the runtime does not know that a condition is true.
+func (m *moment) tripTime(c *condition) time.Duration {
+	period := c.tag.spec.Period.Duration
+	bound := period + reactionTime
+	if !m.readsWork(c, m.last(aftermath)) {
+		// A value stays Good for three periods.
+		required := c.tag.module
+		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + c.delay + m.connectionDelay(c.tag.device)
+	}
+	if m.anyDisturbed(m.last(aftermath)) {
+		// A new runtime counts the delay again.
+		bound += c.delay + lossTime
+	}
+	return bound
+}
+
+func (m *moment) readsWork(c *condition, span history.Span) bool {
+	return !m.lineFailed(c.tag.device, span) && !m.disturbed(span, history.Probe) && !m.rebound(c.tag.device)
+}
+
+func (m *moment) mustComplete(u *unit, c *condition) bool {
+	since := m.now.Add(-c.delay)
+	i := slices.IndexFunc(c.stretches, func(s history.Span) bool { return !s.From.After(since) && !s.To.Before(m.now) })
+	if i < 0 || !u.stayedIn(since, v1alpha1.UnitRunning) || !m.readsWork(c, m.last(aftermath)) {
+		return false
+	}
+	// The runtime must have had the time to find the condition false, and to report that.
+	wasFalse := c.stretches[i].From.Add(-c.tag.spec.Period.Duration - 2*m.slack)
+	return u.runBegan.Before(wasFalse) && (i == 0 || c.stretches[i-1].To.Before(wasFalse)) && m.steady(u, wasFalse) &&
+		m.readsWork(c, m.before(wasFalse, aftermath)) && !m.anyDisturbed(m.before(wasFalse, aftermath))
+}
+
+func conditionsEndRuns(m *moment, u *unit, report suspect) {
+	if m.serverAway() {
+		return
+	}
+	for _, t := range m.triggers(u) {
+		report(t.bound, "%s runs, but %s is true", u, t.name)
+	}
+}
+
+func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
+	// The runtime may have missed the order to run, and a deleted pod gets no successor.
+	if !m.serverAway() || m.disturbed(m.before(u.phaseBegan, 0), history.Server) || m.disturbed(m.last(aftermath), history.Runtime) {
+		return
+	}
+	for _, cause := range m.triggers(u) {
+		for _, t := range m.unheldOutputs(u) {
+			bound := cause.bound + u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold) + t.module.writeTime()
+			report(bound, "the server is away and %s is true, but %s does not get its hold value", cause.name, t)
+		}
+	}
+}
+
+func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
+	for n, state := range u.past[1:] {
+		resets := state.Event == v1alpha1.UnitResetting && len(u.promised.sequences[v1alpha1.SequenceReset]) > 0
+		if !m.recent(state.From) || !resets && !isStart(u.past[n].Event, state.Event) || !m.judges(u) || !m.steady(u, state.From) {
+			continue
+		}
+		for _, i := range u.promised.interlocks {
+			known := history.Span{From: m.causesOf(state.From, i.delay+m.tripTime(i.condition)).From, To: state.From}
+			if !i.whileRunning() && !i.bypassed(known.From) && i.certain(known) {
+				report(0, "%s became %s, but interlock %s was tripped", u, state.Event, i.spec.Name)
+			}
+		}
+	}
+}
+
+// mayHaveTripped reports whether a condition of an interlock explains a hold. from is the state before it.
+func (m *moment) mayHaveTripped(u *unit, from v1alpha1.UnitState, span history.Span) bool {
+	name := from.Sequence()
+	ran := name == "" || name != v1alpha1.SequenceReset && m.firstMissing(u, name, len(u.promised.sequences[name]), m.now) < 0
+	return slices.ContainsFunc(u.promised.interlocks, func(i interlock) bool {
+		return (ran || !i.whileRunning()) && !i.bypassed(span.To) && i.possible(span)
+	})
+}
+
+func completionsNeedConditions(m *moment, u *unit, report suspect) {
+	if u.entered() != v1alpha1.UnitCompleting || !m.recent(u.phaseBegan) || !m.steady(u, u.runBegan) {
+		return
+	}
+	c := u.promised.completion
+	run := m.since(m.causesOf(u.runBegan, 0).From)
+	becameTrue := func(s history.Span) bool { return s.From.After(run.From) && s.From.Before(m.now) }
+	delay := time.Duration(0)
+	if m.anyDisturbed(m.last(aftermath)) {
+		// A runtime that was silent reports late.
+		delay = m.now.Sub(run.From)
+	}
+	switch {
+	case c == nil || !c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run)):
+		report(0, "%s completes, but completeWhen is not true", u)
+	case !slices.ContainsFunc(c.stretches, becameTrue):
+		report(0, "%s completes, but completeWhen was never false in this run", u)
+	}
+}

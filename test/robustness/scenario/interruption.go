@@ -1,0 +1,170 @@
+package scenario
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// AfterWrite executes steps when a device has got a value. Their times count from then.
+type AfterWrite struct {
+	Device int
+	Value  float64
+	Steps  []Step
+}
+
+// Interruption is a scenario in which the runtime is lost at one moment of a sequence.
+type Interruption struct {
+	Scenario
+	Name     string
+	Sequence v1alpha1.SequenceName
+	// Values are the values of the sequence's writes. The first Arrived of them reach the device.
+	Values  []float64
+	Arrived int
+}
+
+const (
+	// Each write of an interrupted sequence is followed by a step that waits for stepPause.
+	stepPause = time.Second
+	// triggerAt leaves time for the commands before the sequence.
+	triggerAt = 6 * time.Second
+	// serverLoss is how long the server is away.
+	serverLoss = 12 * time.Second
+)
+
+// trigger is a way to begin a sequence.
+type trigger struct {
+	name     string
+	sequence v1alpha1.SequenceName
+	// The last command begins the sequence, unless there is the name of a tag whose signal does.
+	commands []v1alpha1.UnitCommandName
+	signal   string
+}
+
+// Interruptions returns a scenario for each sequence, each moment of it, and each loss of the runtime, with and without the server.
+func Interruptions() (all []Interruption) {
+	type commands = []v1alpha1.UnitCommandName
+	const start = v1alpha1.CommandStart
+	for _, t := range []trigger{
+		{"start", v1alpha1.SequenceStart, commands{start}, ""},
+		{"hold", v1alpha1.SequenceHold, commands{start, v1alpha1.CommandHold}, ""},
+		{"interlock", v1alpha1.SequenceHold, commands{start}, levelTag},
+		{"restart", v1alpha1.SequenceRestart, commands{start, v1alpha1.CommandHold, v1alpha1.CommandRestart}, ""},
+		{"stop", v1alpha1.SequenceStop, commands{start, v1alpha1.CommandStop}, ""},
+		{"abort", v1alpha1.SequenceAbort, commands{start, v1alpha1.CommandAbort}, ""},
+		{"complete", v1alpha1.SequenceComplete, commands{start}, stateTag},
+		{"reset", v1alpha1.SequenceReset, commands{start, v1alpha1.CommandStop, v1alpha1.CommandReset}, ""},
+	} {
+		for _, moment := range moments() {
+			for _, loss := range []history.DisturbanceKind{history.Killed, history.NodeLost} {
+				all = append(all, t.interrupt(moment, loss, false), t.interrupt(moment, loss, true))
+			}
+		}
+	}
+	return all
+}
+
+// moment is a time after a number of writes have reached the device.
+type moment struct {
+	name    string
+	arrived int
+	delay   time.Duration
+	// losesNext is true if the next write is on its way, and never arrives.
+	losesNext bool
+}
+
+func moments() []moment {
+	const onItsWay = 300 * time.Millisecond
+	return []moment{
+		{"before write 1", 0, stepPause + onItsWay, true},
+		{"after write 1", 1, 0, false},
+		{"in wait", 1, stepPause / 2, false},
+		{"before write 2", 1, stepPause + onItsWay, true},
+		{"after write 2", 2, 0, false},
+		{"in until", 2, stepPause / 2, false},
+	}
+}
+
+func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bool) Interruption {
+	i := Interruption{Name: fmt.Sprintf("%s/%s/%s", t.name, m.name, loss), Sequence: t.sequence, Arrived: m.arrived}
+	i.build()
+	unit := i.Plant.Units[0]
+	for n, name := range t.commands {
+		i.Steps = append(i.Steps, Step{At: time.Duration(n) * 2 * time.Second, Event: history.Command{Unit: unit.Name, Name: name}})
+	}
+	if t.signal == "" {
+		i.Steps[len(i.Steps)-1].At = triggerAt
+	} else {
+		tag := unit.logicTag(t.signal)
+		i.Steps = append(i.Steps, Step{At: triggerAt, Event: LocalChange{Device: tag.Device, Point: tag.Point, Value: history.LocalValue}})
+	}
+
+	// A killed program starts again in its pod. A lost node never comes back, and a silent runtime is replaced after at most 30 s.
+	lasts := 300 * time.Millisecond
+	i.Duration = triggerAt + 12*time.Second
+	if loss == history.NodeLost {
+		i.Duration = triggerAt + 45*time.Second
+		lasts = time.Hour
+	}
+	steps := []Step{{At: m.delay, For: lasts, Event: history.Disturbance{Kind: loss, Program: history.Runtime, Unit: unit.Name}}}
+	if m.losesNext {
+		silence := history.Fault{Kind: history.Silent, Point: history.AllPoints}
+		from := time.Duration(m.arrived)*stepPause - stepPause/2
+		steps = append(steps, Step{At: from, For: m.delay - from + time.Millisecond, Event: silence})
+	}
+	if serverAway {
+		i.Name += " without the server"
+		i.Duration += serverLoss
+		away := Step{At: m.delay, For: serverLoss, Event: history.Disturbance{Kind: history.Killed, Program: history.Server}}
+		if t.signal == "" {
+			steps = append(steps, away)
+		} else {
+			// The server never sees the begin of the sequence.
+			away.At = triggerAt - time.Second
+			i.Steps = append(i.Steps, away)
+		}
+	}
+	if m.arrived > 0 {
+		i.Steps = append(i.Steps, Step{At: triggerAt - time.Second, Event: AfterWrite{Value: i.Values[m.arrived-1], Steps: sorted(steps)}})
+	} else {
+		for _, step := range steps {
+			step.At += triggerAt
+			i.Steps = append(i.Steps, step)
+		}
+	}
+	i.Steps = sorted(i.Steps)
+	return i
+}
+
+// build makes a plant whose first device gets all writes, and whose second one has the sensors.
+func (i *Interruption) build() {
+	for line := range 2 {
+		device := Device{Line: line, Delay: 10 * time.Millisecond, Declared: InTags}
+		device.Options = devices.Options{Protocol: v1alpha1.ProtocolModbus, Points: []v1alpha1.DataType{v1alpha1.DataTypeInt16}}
+		i.Plant.Devices = append(i.Plant.Devices, device)
+	}
+	i.Plant.Devices[0].Points = append(i.Plant.Devices[0].Points, v1alpha1.DataTypeInt16)
+	// Its hold value differs from the 0 that it begins with.
+	output := Tag{Name: "output", Point: 1, Access: v1alpha1.AccessReadWrite, Period: time.Minute}
+	unit := Unit{Namespace: "north", Name: "unit0", Tags: []Tag{output}}
+	i.Plant.addLogicTags(&unit, 0, 1)
+	above := func(tag string) v1alpha1.TagCondition {
+		return v1alpha1.TagCondition{Tag: unit.path(unit.logicTag(tag)), Above: new(0.0)}
+	}
+	unit.Interlocks = []Interlock{{Interlock: v1alpha1.Interlock{Name: levelTag, TagCondition: above(levelTag)}}}
+	unit.CompleteWhen = new(above(stateTag))
+	value := func(index int) int {
+		i.Values = append(i.Values, float64(stepValue(0, i.Sequence, index)))
+		return stepValue(0, i.Sequence, index)
+	}
+	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{i.Sequence: {
+		unit.writeStep(unit.logicTag(commandTag), value(0)),
+		{Wait: duration(stepPause)},
+		unit.writeStep(output, value(2)),
+		unit.untilFeedback(stepPause),
+	}}
+	i.Plant.Units = []Unit{unit}
+}

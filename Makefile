@@ -108,13 +108,14 @@ test-losses: build-test ## Lose two parts of a plant at a time, and write docs/r
 		-run TestOutputsAreHeldWhateverIsLost -v ./e2e/units
 
 test-robustness: build-test ## Try generated faults and edits on real processes: DURATION=20m SEED=1 BATCH=10
+	@$(DEV) cd test && go test -count=1 -run TestLostRuntimeRepeatsNoStep ./robustness/fast -all-losses
 	@$(DEV) cd test && GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration $(DURATION) -seed $(SEED) -batch $(BATCH)
 
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)
 
-test-mutants: ## Check that the robustness test finds five faults that are put into the product.
+test-mutants: ## Check that the robustness test finds seven faults that are put into the product.
 	@$(DEV) cd test && go test -count=1 -timeout 30m -v ./robustness/mutants -build
 
 test-fresh: ## Run make run and make test on a fresh Debian. Needs root.

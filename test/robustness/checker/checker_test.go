@@ -19,6 +19,7 @@ import (
 type script struct {
 	history.History
 	tags *v1alpha1.ControlModule
+	spec v1alpha1.UnitSpec
 }
 
 func at(second float64) time.Time {
@@ -38,6 +39,13 @@ func newScript() *script {
 			Name: address, Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, HoldValue: new("5"),
 		})
 	}
+	for _, name := range []string{"register", "parameter", "sensor"} {
+		device.Addresses = append(device.Addresses, name)
+		device.Points = append(device.Points, v1alpha1.DataTypeInt16)
+		s.tags.Spec.Tags = append(s.tags.Spec.Tags, v1alpha1.Tag{
+			Name: name, Address: name, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, Parameter: name == "parameter",
+		})
+	}
 	v1alpha1.SetObjectDefaults_ControlModule(s.tags)
 	s.Devices = []history.Device{device}
 	s.Versions = []history.Version{{At: at(-1), Object: module}, {At: at(-1), Object: s.tags}}
@@ -45,7 +53,7 @@ func newScript() *script {
 }
 
 func (s *script) state(second float64, state v1alpha1.UnitState, written metav1.ConditionStatus) *script {
-	u := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{State: state}}
+	u := &v1alpha1.Unit{Spec: s.spec, Status: v1alpha1.UnitStatus{State: state}}
 	u.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: written}}
 	v1alpha1.SetObjectDefaults_Unit(u)
 	s.Versions = append(s.Versions, history.Version{At: at(second), Object: u})
@@ -87,17 +95,20 @@ func (s *script) edit(user history.User, holdValue *string) *script {
 	return s
 }
 
+const (
+	yes = metav1.ConditionTrue
+	no  = metav1.ConditionFalse
+)
+
+type expectation struct {
+	script *script
+	// rule is empty if all promises are kept.
+	rule string
+}
+
 func TestRulesFindOnlyBrokenPromises(t *testing.T) {
-	const (
-		yes = metav1.ConditionTrue
-		no  = metav1.ConditionFalse
-	)
 	differs := func() *script { return newScript().hold(yes, 0, 1).record(60, devices.LocalChange, 0, 9) }
-	for name, test := range map[string]struct {
-		script *script
-		// rule is empty if all promises are kept.
-		rule string
-	}{
+	checkScripts(t, map[string]expectation{
 		"correct hold":           {newScript().hold(yes, 0, 1), ""},
 		"false success":          {newScript().hold(yes, 0), "True/reached"},
 		"corrected difference":   {differs().record(62, devices.Write, 0, 5), ""},
@@ -120,7 +131,11 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 		"other machine":          {newScript().hold(yes, 0, 1).record(51, devices.Misdirected, 0, 5), "Quiet/misdirected"},
 		"administrator's value":  {newScript().edit(history.Administrator, new("0")).hold(yes, 0), ""},
 		"editor's value":         {newScript().edit(history.Editor, new("0")).hold(yes, 0), "True/reached"},
-	} {
+	})
+}
+
+func checkScripts(t *testing.T, tests map[string]expectation) {
+	for name, test := range tests {
 		var broken []string
 		for _, violation := range Check(&test.script.History, time.Second) {
 			broken = append(broken, violation.Rule)

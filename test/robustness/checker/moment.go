@@ -74,6 +74,10 @@ func (u *unit) entered() v1alpha1.UnitState {
 // stateBefore returns the last state in which the Unit did not hold.
 func (u *unit) stateBefore() v1alpha1.UnitState { return u.past[max(u.lastBeforeHold(), 0)].Event }
 
+func (u *unit) stoppedFromIdle() bool {
+	return u.phase == holding && u.stateBefore() == v1alpha1.UnitIdle
+}
+
 func (u *unit) lastBeforeHold() int {
 	i := len(u.past) - 1
 	for i >= 0 && phaseOf(u.past[i].Event) == holding {

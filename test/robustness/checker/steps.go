@@ -118,7 +118,10 @@ func stepsComeInOrder(m *moment, u *unit, report suspect) {
 
 // identifies reports whether the checker knows all writes of a sequence that was running at a time.
 func (m *moment) identifies(u *unit, name v1alpha1.SequenceName, at time.Time) bool {
-	return m.steady(u, at.Add(-u.sequenceTime(name))) && !m.hasNamesake(u) && !slices.ContainsFunc(u.promised.sequences[name], func(a action) bool {
+	if !m.steady(u, at.Add(-u.sequenceTime(name))) || m.hasNamesake(u) {
+		return false
+	}
+	return !slices.ContainsFunc(u.promised.sequences[name], func(a action) bool {
 		if a.tag == nil {
 			return false
 		}
@@ -170,7 +173,7 @@ func doneNeedsSteps(m *moment, u *unit, report suspect) {
 
 // sequencesAreExecuted prevents a product from keeping all other rules by never executing a step.
 func sequencesAreExecuted(m *moment, u *unit, report suspect) {
-	if len(u.past) < 2 || u.phase == deleted || u.entered() != "" && u.stateBefore() == v1alpha1.UnitIdle {
+	if len(u.past) < 2 || u.phase == deleted || u.stoppedFromIdle() {
 		return
 	}
 	current := u.past[len(u.past)-1]
@@ -228,7 +231,8 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	case u.phase == deleted:
 		return name.EndsWithHoldValues() || happened(u.past, sent, wasDue)
 	case happened(u.past, sent, wasDue):
-		return !name.EndsWithHoldValues() || u.stateBefore() != v1alpha1.UnitIdle || m.now.Sub(u.phaseBegan) < m.slack || u.phase != holding
+		// STOP and ABORT from Idle have no steps.
+		return !u.stoppedFromIdle() || at.Before(u.phaseBegan)
 	case name != v1alpha1.SequenceHold && name != v1alpha1.SequenceComplete:
 		// The server can be lost before the API shows the new state.
 		return m.serverAway() && requested(m.Commands, m.causesOf(at, commandTime), func(c history.Command) bool { return c.Unit == u.Name })

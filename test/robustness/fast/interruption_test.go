@@ -1,6 +1,7 @@
 package fast
 
 import (
+	"flag"
 	"slices"
 	"testing"
 
@@ -12,9 +13,15 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
+var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at each moment of a sequence")
+
 // Req: E-02
 func TestLostRuntimeRepeatsNoStep(t *testing.T) {
-	for _, i := range scenario.Interruptions() {
+	for n, i := range scenario.Interruptions() {
+		// Each moment of a sequence has four losses. So every third scenario still has all moments.
+		if n%3 != 0 && !*allLosses {
+			continue
+		}
 		t.Run(i.Name, func(t *testing.T) {
 			t.Parallel()
 			h, failures := run(t, i.Scenario)

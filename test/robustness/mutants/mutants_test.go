@@ -46,6 +46,18 @@ func mutants() []mutant {
 		faulty:  `final != "" || order.State == isa88.Idle {`,
 		rule:    "Quiet/written",
 	}, {
+		name:    "a new runtime repeats a sequence",
+		file:    "pkg/field/runtime/outputs/sequence.go",
+		correct: `if m.refusal != "" {`,
+		faulty:  `if false {`,
+		rule:    "Quiet/repeated",
+	}, {
+		name:    "an interlock needs the server",
+		file:    "pkg/field/runtime/outputs/latch.go",
+		correct: `case first >= 0:`,
+		faulty:  `case first >= 0 && !unsupervised:`,
+		rule:    "Awake/autonomous",
+	}, {
 		name:    "the guard ignores ControlModules",
 		file:    "pkg/admission/unitguard/admission.go",
 		correct: `if len(current.effects) > 0 {`,

@@ -104,7 +104,7 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 
 	// A killed program starts again in its pod. A lost node never comes back, and a silent runtime is replaced after at most 30 s.
 	lasts := 300 * time.Millisecond
-	i.Duration = triggerAt + 12*time.Second
+	i.Duration = triggerAt + 8*time.Second
 	if loss == history.NodeLost {
 		i.Duration = triggerAt + 45*time.Second
 		lasts = time.Hour

@@ -125,8 +125,8 @@ func (p *plan) outputAt(at devicePoint) *tag {
 
 // locate finds the point and the raw hold value of a tag, and reports whether both are known.
 func (t *tag) locate(device *history.Device) bool {
-	t.plain = t.module.plain && hasOnly(t.spec,
-		"Name", "IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference", "Parameter")
+	t.plain = t.module.plain && hasOnly(t.spec, "Name",
+		"IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference", "Parameter")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType

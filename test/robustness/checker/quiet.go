@@ -119,8 +119,10 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 
 func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 	for name, actions := range p.sequences {
-		if slices.ContainsFunc(actions, func(a action) bool { return a.writes(w.target(), w.Requested) && m.mayStep(u, name, a.tag, w.At) }) {
-			return true
+		for _, a := range actions {
+			if a.writes(w.target(), w.Requested) && m.mayStep(u, name, a.tag, w.At) {
+				return true
+			}
 		}
 	}
 	return false

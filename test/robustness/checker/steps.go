@@ -235,7 +235,8 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 		return !u.stoppedFromIdle() || at.Before(u.phaseBegan)
 	case name != v1alpha1.SequenceHold && name != v1alpha1.SequenceComplete:
 		// The server can be lost before the API shows the new state.
-		return m.serverAway() && requested(m.Commands, m.causesOf(at, commandTime), func(c history.Command) bool { return c.Unit == u.Name })
+		isOwn := func(c history.Command) bool { return c.Unit == u.Name }
+		return m.serverAway() && requested(m.Commands, m.causesOf(at, commandTime), isOwn)
 	default:
 		// The runtime begins these by itself.
 		withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)

@@ -92,6 +92,7 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		s.Versions = s.Versions[:len(s.Versions)-1]
 		return s.state(1, v1alpha1.UnitStarting, "").write(1, register, 511).write(4, 0, 513)
 	}
+	overwritten := begun().write(50, 0, 5).write(53, 0, 513)
 	failed := func(s *script) *script { return s.held(11, v1alpha1.UnitHeld) }
 	checkScripts(t, map[string]expectation{
 		"correct hold":             {done(written()), ""},
@@ -110,7 +111,7 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		"step in Running":          {running().write(20, register, 511), "Quiet/written"},
 		"step after ABORT":         {aborted().write(53, 0, 513).held(54, v1alpha1.UnitAborted), "Quiet/overtaken"},
 		"step after hold value":    {done(begun().write(51, 1, 5).write(53, 0, 513)), "Quiet/overtaken"},
-		"step's value stays":       {begun().write(50, 0, 5).write(53, 0, 513).write(54, 1, 5).state(54, v1alpha1.UnitHeld, yes), "True/reached"},
+		"step's value stays":       {overwritten.write(54, 1, 5).state(54, v1alpha1.UnitHeld, yes), "True/reached"},
 		"user after hold value":    {newScript().hold(yes, 0, 1).userWrites(50.5, "a", 0).write(51, 0, 5), "Quiet/overtaken"},
 		"parameter in Held":        {newScript().hold(yes, 0, 1).userWrites(60, "parameter", parameter), ""},
 		"register in Held":         {newScript().hold(yes, 0, 1).userWrites(60, "register", register), "Quiet/written"},

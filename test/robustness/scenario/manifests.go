@@ -16,7 +16,8 @@ func (p Plant) Manifests(started []history.Device) []history.Object {
 	var objects []history.Object
 	declared := map[string]bool{}
 	for _, unit := range p.Units {
-		objects = append(objects, &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}, Spec: unit.spec()})
+		name := metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}
+		objects = append(objects, &v1alpha1.Unit{ObjectMeta: name, Spec: unit.spec()})
 		for i, device := range started {
 			if !declared[unit.Namespace] {
 				objects = append(objects, p.module(unit.Namespace, i, device)...)

@@ -109,7 +109,8 @@ func (m *mutator) fill(value reflect.Value, field string) {
 	case reflect.Struct:
 		optional := m.r.IntN(value.NumField())
 		for i := range value.NumField() {
-			if i == optional || value.Type().Field(i).Anonymous || slices.Contains(schemaOf(value).Required, jsonName(value.Type().Field(i))) {
+			part := value.Type().Field(i)
+			if i == optional || part.Anonymous || slices.Contains(schemaOf(value).Required, jsonName(part)) {
 				m.fill(value.Field(i), m.learn(value, i))
 			}
 		}

@@ -106,7 +106,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 		if !u.promised.plain || m.contested(u, t) || !m.calm(t.device, window.From) {
 			continue
 		}
-		// The hold and each repetition of its command allow a first write.
+		// The hold, the runtime's own hold before it, and each repetition of its command allow a first write.
 		allowed := 0
 		for _, command := range m.Commands {
 			if command.Event.Unit == u.Name && isStop(command.Event.Name) && command.Overlaps(m.last(rewriteWindow+aftermath)) {
@@ -114,7 +114,7 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 			}
 		}
 		if u.phaseBegan.After(window.From.Add(-aftermath)) {
-			allowed++
+			allowed += u.holdsByItself + 1
 		}
 		if t.rewritten() {
 			allowed += max(allowed, 1) * maxRewrites

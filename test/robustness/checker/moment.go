@@ -59,6 +59,8 @@ type unit struct {
 	plans []history.During[*plan]
 	// runBegan is the time of the last START, and resultShown that of the last change of name or phase in status.sequence.
 	runBegan, resultShown time.Time
+	// holdsByItself counts how often the runtime has completed or held the Unit in this phase, before the server did.
+	holdsByItself int
 	// arrivals has the steps that devices have got.
 	arrivals []arrival
 }
@@ -201,6 +203,10 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	}
 	if next != u.phase {
 		u.phaseBegan = version.At
+		u.holdsByItself = 0
+	}
+	if state != u.Status.State && (state == v1alpha1.UnitCompleting || state == v1alpha1.UnitHolding && byRuntime(object.Status.Hold)) {
+		u.holdsByItself++
 	}
 	if id := executedStop(object); next != u.phase || id != "" && id != executedStop(u.Unit) {
 		u.holdBegan = version.At
@@ -215,6 +221,11 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	u.Unit = object
 	u.phase = next
 	u.past = follow(u.past, state, version.At)
+}
+
+// byRuntime reports whether a hold has a cause that the runtime acts on by itself.
+func byRuntime(hold *v1alpha1.UnitHold) bool {
+	return hold != nil && (hold.Cause == v1alpha1.HoldCauseInterlock || hold.Cause == v1alpha1.HoldCauseSequenceFailed)
 }
 
 // executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.

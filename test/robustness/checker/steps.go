@@ -244,9 +244,11 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	}
 }
 
-// mayStraggle reports whether a runtime or probe that has missed an order can have sent a write.
+// mayStraggle reports whether a probe can have sent a write that the runtime could not cancel.
 func (m *moment) mayStraggle(at time.Time) bool {
-	return happened(m.Disturbances, m.before(at, minRequestTime), func(d history.Disturbance) bool { return d.Kind == history.CutOff })
+	return happened(m.Disturbances, m.before(at, minRequestTime), func(d history.Disturbance) bool {
+		return d.Kind == history.CutOff && d.Program == history.Probe
+	})
 }
 
 // lastEnd returns the time of the last write before another one that ends a run or a sequence: a hold value at the same device, or a

@@ -50,7 +50,7 @@ func (m *moment) tripTime(c *condition) time.Duration {
 		required := c.tag.module
 		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + c.delay + m.connectionDelay(c.tag.device)
 	}
-	if m.anyDisturbed(m.last(aftermath)) {
+	if m.disturbed(m.last(aftermath), history.Probe, history.Runtime) || !m.serverAway() && m.anyDisturbed(m.last(aftermath)) {
 		// A new runtime counts the delay again.
 		bound += c.delay + lossTime
 	}

@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -128,7 +129,8 @@ func newMoment(h *history.History, slack time.Duration) *moment {
 			}
 		}
 	}
-	slices.SortStableFunc(m.writes, func(a, b write) int { return a.At.Compare(b.At) })
+	// In virtual time, two steps can reach two devices at the same moment. Their values have their order.
+	slices.SortStableFunc(m.writes, func(a, b write) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Requested, b.Requested)) })
 	return m
 }
 

@@ -210,6 +210,10 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 	if !m.steady(u, span.From) || m.anyDisturbed(around) || happened(m.Faults, around, func(history.Fault) bool { return true }) {
 		return true
 	}
+	// Like users' values, steps that set equipment in motion need programs that understand each message completely.
+	if !name.EndsWithHoldValues() && happened(m.Disturbances, around, func(history.Disturbance) bool { return true }) {
+		return true
+	}
 	return slices.ContainsFunc(u.promised.modules, func(required *module) bool { return m.rebound(required.device) }) ||
 		slices.ContainsFunc(u.promised.sequences[name], func(a action) bool {
 			return a.until != nil && (!a.until.certain(m.since(span.From)) || a.Until.Timeout.Duration < a.until.delay+time.Second)
@@ -274,8 +278,10 @@ func (m *moment) lastEnd(u *unit, later write, aborts bool) (last time.Time) {
 func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 	m.recentSteps(u, func(a arrival, previous *arrival) {
 		end := m.lastEnd(u, a.write, a.sequence != v1alpha1.SequenceAbort)
-		// Hold values can be on their way when a state begins, and a stop sequence waits for those of a hold.
-		late := a.sequence != v1alpha1.SequenceStop && end.After(u.opened(a.sequence, m.now).Add(minRequestTime+m.slack))
+		// A stop sequence follows the hold values of a hold, and a hold sequence those of a complete run.
+		follows := a.sequence == v1alpha1.SequenceStop || a.sequence == v1alpha1.SequenceHold && u.entered() == v1alpha1.UnitCompleting
+		// Hold values can be on their way when a state begins.
+		late := !follows && end.After(u.opened(a.sequence, m.now).Add(minRequestTime+m.slack))
 		if (late || previous != nil && end.After(previous.At)) && m.steady(u, end) && !m.mayStraggle(a.At) {
 			report(0, "%s of %s comes after a hold value or the abort sequence", a.place, u)
 		}

@@ -52,11 +52,11 @@ func mutants() []mutant {
 		faulty:  `if false {`,
 		rule:    "Quiet/repeated",
 	}, {
-		name:    "an interlock needs the server",
-		file:    "pkg/field/runtime/outputs/latch.go",
-		correct: `case first >= 0:`,
-		faulty:  `case first >= 0 && !unsupervised:`,
-		rule:    "Awake/autonomous",
+		name:    "the end of the last batch completes a run",
+		file:    "pkg/field/runtime/conditions/monitor.go",
+		correct: ` && (w.wasFalse || m.inheritedArming) {`,
+		faulty:  ` {`,
+		rule:    "Quiet/completed",
 	}, {
 		name:    "the guard ignores ControlModules",
 		file:    "pkg/admission/unitguard/admission.go",

@@ -46,6 +46,18 @@ func mutants() []mutant {
 		faulty:  `final != "" || order.State == isa88.Idle {`,
 		rule:    "Quiet/written",
 	}, {
+		name:    "a new runtime repeats a sequence",
+		file:    "pkg/field/runtime/outputs/sequence.go",
+		correct: `if m.refusal != "" {`,
+		faulty:  `if false {`,
+		rule:    "Quiet/repeated",
+	}, {
+		name:    "the end of the last batch completes a run",
+		file:    "pkg/field/runtime/conditions/monitor.go",
+		correct: ` && (w.wasFalse || m.inheritedArming) {`,
+		faulty:  ` {`,
+		rule:    "Quiet/completed",
+	}, {
 		name:    "the guard ignores ControlModules",
 		file:    "pkg/admission/unitguard/admission.go",
 		correct: `if len(current.effects) > 0 {`,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
@@ -241,9 +242,27 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 		path := r.parent.Child("in").Index(i)
 		if resolved.ScaleFrom == "" {
 			errs = append(errs, c.checkValue(&resolved, value, path)...)
+			errs = append(errs, checkReachable(&resolved, value, path)...)
 		} else if _, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
 			errs = append(errs, field.Invalid(path, validation.Cut(value), "must be a number"))
 		}
 	}
 	return errs
+}
+
+// checkReachable refuses a number between two values of a scaled integer. A write rounds it, but a reading never equals it.
+func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList {
+	scaling := ScalingOf(r.Scaling)
+	dataType := driver.DataType(r.DataType)
+	raw, err := scaling.Raw(text, dataType)
+	if err != nil || !scaling.On() || !dataType.Integer() {
+		return nil
+	}
+	whole, err := strconv.ParseInt(fmt.Sprint(raw), 10, 64)
+	nearest, _ := scaling.ScaleInt(whole, 0)
+	if wanted, _ := strconv.ParseFloat(text, 64); err != nil || wanted == nearest {
+		return nil
+	}
+	return field.ErrorList{field.Invalid(path, validation.Cut(text),
+		fmt.Sprintf("must be a value that the scaled tag can have, such as %v. Or use above or below", nearest))}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -184,4 +185,30 @@ func TestNewTagCannotDisplaceTagOfFullModule(t *testing.T) {
 	before := after.DeepCopy()
 	before.Spec.Tags = nil
 	assert.Contains(t, fmt.Sprint(onMixer(indexWith(press, before), before, after).Active), "displaces a tag of tagsFrom")
+}
+
+// Req: E-01
+func TestConditionNeedsValueThatTagCanHave(t *testing.T) {
+	tenths := &Resolved{}
+	tenths.DataType = v1alpha1.DataTypeInt16
+	tenths.Scaling = &v1alpha1.Scaling{Factor: new(0.1), Offset: new(-40.0)}
+	for raw := -300; raw < 900; raw++ {
+		text := strconv.FormatFloat(float64(raw)/10, 'f', 1, 64)
+		assert.Empty(t, checkReachable(tenths, text, nil), text)
+		assert.Len(t, checkReachable(tenths, text+"4", nil), 1, text)
+	}
+}
+
+// Req: E-04
+func TestCommandRegisterNeedsHoldStopAndAbort(t *testing.T) {
+	steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "tank/command", Value: "1"}}}
+	for sequences, warns := range map[*v1alpha1.Sequences]bool{
+		{Hold: steps, Stop: steps, Abort: steps}: false,
+		{Hold: steps, Stop: steps}:               true,
+		{Hold: steps, Abort: steps}:              true,
+		{Stop: steps, Abort: steps}:              true,
+	} {
+		tags := newVessel(v1alpha1.UnitSpec{Sequences: sequences}).config().WithoutHoldValue()
+		assert.Equal(t, warns, slices.Contains(tags, runtimeapi.ParseTagKey("tank/command")))
+	}
 }

@@ -79,15 +79,18 @@ func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) 
 	return slices.Compact(tags)
 }
 
-// WithoutHoldValue returns the tags that users can write and that HOLD does not write, except for parameters.
+// WithoutHoldValue returns the tags that users can write and that HOLD, STOP or ABORT does not write, except for parameters.
 func (c Config) WithoutHoldValue() []runtimeapi.TagKey {
-	holdSteps := c.Logic.Sequences.Steps(v1alpha1.SequenceHold)
 	var tags []runtimeapi.TagKey
 	for _, tag := range c.Tags {
 		if !tag.writes() || tag.HoldValue != nil || tag.Watchdog || tag.Parameter {
 			continue
 		}
-		if !slices.ContainsFunc(holdSteps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag.Path() }) {
+		writesTag := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag.Path() }
+		omitsTag := func(name v1alpha1.SequenceName) bool {
+			return !slices.ContainsFunc(c.Logic.Sequences.Steps(name), writesTag)
+		}
+		if omitsTag(v1alpha1.SequenceHold) || omitsTag(v1alpha1.SequenceStop) || omitsTag(v1alpha1.SequenceAbort) {
 			tags = append(tags, tag.TagKey)
 		}
 	}

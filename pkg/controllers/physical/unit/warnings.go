@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
@@ -31,7 +32,11 @@ func (d *draft) withWarnings(message string) string {
 	}
 	warnings := warning("active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
 	warnings += warning("bypassed interlocks", bypassed, 0)
-	warnings += warning("these outputs have no hold value, so HOLD does not change them", qualifiedNames(d.withoutHoldValue), 0)
+	unchanged := "these outputs have no hold value, so HOLD does not change them"
+	if hasSteps(d.unit, isa88.Holding) {
+		unchanged = "these outputs have no hold value, and no step for HOLD, STOP or ABORT"
+	}
+	warnings += warning(unchanged, qualifiedNames(d.withoutHoldValue), 0)
 	warnings += warning("a Unit in another namespace writes the same endpoint and address as", qualifiedNames(d.writtenElsewhere), 0)
 	warnings += warning(fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime), late, 0)
 	return notice.Cut(message, notice.Max-len(warnings)) + warnings

@@ -69,6 +69,9 @@ func TestAllWarningsFitIntoMessage(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
 		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
+		if length%2 == 0 {
+			d.unit.Spec.Sequences = &v1alpha1.Sequences{Hold: []v1alpha1.Step{{}}}
+		}
 		for range 100 {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)

@@ -251,3 +251,91 @@ func TestConditionComparesEachType(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-01
+func TestOneBadReadingOfSlowTagTripsNothing(t *testing.T) {
+	for _, period := range []time.Duration{2 * time.Second, 10 * time.Second, time.Hour} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(overfill, period)
+			s.next(isa88.Running)
+			plc.with(func(f *fakeDevice) {
+				f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+			})
+			for s.tag("m/level").Status.Good() {
+				after(500 * time.Millisecond)
+			}
+			plc.with(func(f *fakeDevice) { clear(f.refused) })
+			after(time.Minute)
+			assert.Empty(t, plc.writes(), period)
+		})
+	}
+}
+
+// Req: E-01
+func TestExtraReadingIsRepeatedAfterFailure(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"armed":"Running"}]`, time.Hour)
+		after(250 * time.Millisecond)
+		plc.cut()
+		s.next(isa88.Running)
+		after(time.Millisecond)
+		plc.restore()
+		after(time.Minute)
+		assert.Empty(t, plc.writes())
+	})
+}
+
+// Req: E-01
+func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill, time.Second)
+		s.apply(strings.Replace(string(s.Config().File), `"spec"`, `"via":{"address":"127.0.0.1:9443"},"spec"`, 1))
+		require.True(t, s.Config().Modules["plc"].Shared)
+		s.next(isa88.Running)
+		defer s.keepAlive()()
+		after(5 * time.Second)
+		s.setPaths(probeLost, nil)
+		after(30 * time.Second)
+		require.Nil(t, s.Report().Latch, inJSON(s.Report().Latch))
+		plc.set("level", uint16(93))
+		after(2 * time.Second)
+		assert.Equal(t, holdValues, plc.writes())
+		assert.Contains(t, s.Report().Latch.Interlock.Message, "above 90")
+	})
+}
+
+// Req: E-03
+func TestRunCompletesAfterHoldWhileCompleting(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"completeWhen":{"tag":"m/level","above":80},"sequences":{"complete":[{"wait":"5s"}]}`, time.Second)
+		s.next(isa88.Running)
+		after(time.Second)
+		plc.set("level", uint16(81))
+		after(2 * time.Second)
+		for _, state := range []isa88.State{isa88.Completing, isa88.Holding, isa88.Held, isa88.Restarting} {
+			s.next(state)
+			after(time.Second)
+		}
+		require.NotNil(t, s.Report().Latch)
+		assert.NotEmpty(t, s.Report().Latch.Completion)
+	})
+}
+
+// Req: E-03
+func TestTimeWithoutDeviceDoesNotCompleteRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"completeWhen":{"tag":"m/level","above":80,"for":"20s"}`, time.Second)
+		s.next(isa88.Running)
+		defer s.keepAlive()()
+		after(time.Second)
+		plc.set("level", uint16(81))
+		after(2 * time.Second)
+		plc.cut()
+		after(time.Minute)
+		plc.restore()
+		after(19 * time.Second)
+		assert.Nil(t, s.Report().Latch)
+		after(10 * time.Second)
+		assert.NotNil(t, s.Report().Latch)
+	})
+}

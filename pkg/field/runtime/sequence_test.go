@@ -381,3 +381,61 @@ func TestSuccessorNoticesOutputsThatLostTheirStep(t *testing.T) {
 		assert.Empty(t, s.Report().Alarms)
 	})
 }
+
+// Req: E-02
+func TestTimeWithoutDeviceDoesNotCompleteStep(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[{"until":{"tag":"m/flow","below":1,"for":"3s","timeout":"1m"}}]}`, time.Second)
+		s.next(isa88.Starting)
+		after(500 * time.Millisecond)
+		plc.cut()
+		after(2 * time.Second)
+		plc.restore()
+		after(2900 * time.Millisecond)
+		assert.Contains(t, s.sequence(), "step 1 of 1")
+		after(time.Second)
+		assert.Equal(t, "start sequence done", s.sequence())
+	})
+}
+
+// Req: E-02
+func TestDelayedOrderBeginsNoStartSteps(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[`+write("command", "1")+`]}`, time.Second)
+		heard := s.Report().Runtime.Uptime
+		after(40 * time.Second)
+		s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Heard = heard })
+		after(time.Second)
+		s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsExpired })
+		after(time.Minute)
+		assert.Equal(t, "H", commands(plc))
+	})
+}
+
+// Req: E-02
+func TestFailedDiskRepeatsNoStep(t *testing.T) {
+	for name, hold := range map[string]func(*site, *fakeDevice) (resume func()){
+		"interlock": func(_ *site, plc *fakeDevice) func() {
+			plc.set("level", uint16(93))
+			return func() {}
+		},
+		"command": func(s *site, _ *fakeDevice) func() {
+			s.next(isa88.Holding)
+			return func() { s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsBegun }) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(overfill+","+threeSteps(), time.Second)
+				s.next(isa88.Running)
+				require.NoError(t, os.Mkdir(s.state+".next", 0o700))
+				resume := hold(s, plc)
+				after(1100 * time.Millisecond)
+				s.restartProgram()
+				resume()
+				after(time.Minute)
+				assert.Equal(t, "21 H", commands(plc))
+			})
+		})
+	}
+}

@@ -115,7 +115,14 @@ func (m *Monitor) observe(readings []values.Reading) {
 			continue
 		}
 		for _, i := range m.interlocks {
-			if i.record(r) && i.met() && i.armed(runs(m.state)) && i.trip == nil {
+			if !i.record(r) {
+				continue
+			}
+			if _, d := m.source(i.key); !i.unusable && d != nil && d.ProbeAway() {
+				// The runtime's own connection has delivered the value, although the quality shows the lost probe.
+				i.badSince = time.Time{}
+			}
+			if i.met() && i.armed(runs(m.state)) && i.trip == nil {
 				i.setTripped(m.clock.Now(), m.describe(&i.watch))
 			}
 		}
@@ -189,6 +196,9 @@ func (m *Monitor) Judge(state isa88.State, armedCompletion string) Verdict {
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if w := m.completion; w != nil && isa88.InRun(state) {
+		if _, d := m.source(w.key); d != nil && d.State().Failing && !d.ProbeAway() {
+			w.interrupt()
+		}
 		m.inheritedArming = armedCompletion == w.condition.Describe()
 		if w.wasFalse || m.inheritedArming {
 			verdict.ArmedCompletion = w.condition.Describe()
@@ -217,7 +227,8 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 	}
 	switch {
 	case m.completion == nil:
-	case !isa88.InRun(former):
+	case !isa88.InRun(former) && former != isa88.Completing:
+		// A new run begins. A Unit that is held while Completing still has its former one.
 		*m.completion = newWatch(m.completion.condition, now)
 		m.inheritedArming = false
 	case state == isa88.Running:
@@ -285,19 +296,24 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 	next := m.qualityDue
 	tags := map[*values.Device][]*config.Tag{}
 	for _, w := range watches {
-		due := w.due()
+		t, d := m.source(w.key)
+		var retry time.Duration
+		if d != nil && t.Period > d.Interval() {
+			retry = d.Interval()
+		}
+		due := w.due(retry)
 		if due.IsZero() || due.After(now) {
 			next = earliest(next, due)
 			continue
 		}
-		w.requested = due
+		w.requestedAt = now
 		// The reader finds out when a failing device is back.
-		if t, d := m.source(w.key); d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
+		if d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
 			tags[d] = append(tags[d], t)
 		}
 	}
 	for d, list := range tags {
-		// After an error, the next scheduled reading decides.
+		// After an error, a later reading decides.
 		m.reads.Go(func() { _ = d.ReadNow(ctx, d.Driver, list) })
 	}
 	return next
@@ -328,6 +344,13 @@ func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 
 // Met returns a channel that is closed when the condition is true.
 func (s *Step) Met() <-chan struct{} { return s.met }
+
+// Missed records that the tag could not be read.
+func (s *Step) Missed() {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	s.watch.interrupt()
+}
 
 // Observed describes the last value, such as "it is 3.5 l/min".
 func (s *Step) Observed() string {

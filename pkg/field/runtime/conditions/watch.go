@@ -33,8 +33,8 @@ type watch struct {
 	since time.Time
 	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
 	wasFalse bool
-	// requested is the last result of due for which an extra reading was requested.
-	requested time.Time
+	// requestedAt is the time of the last extra reading.
+	requestedAt time.Time
 }
 
 func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
@@ -75,10 +75,13 @@ func (w *watch) confirms(r values.Reading) bool {
 		return false
 	}
 	if w.unusable {
-		w.since = time.Time{}
+		w.interrupt()
 	}
 	return w.met()
 }
+
+// interrupt begins the delay again, because the value is not observed.
+func (w *watch) interrupt() { w.since = time.Time{} }
 
 // met reports whether the comparison has been true for its delay.
 func (w *watch) met() bool { return !w.since.IsZero() && w.readAt.Sub(w.since) >= w.condition.Delay() }
@@ -88,8 +91,9 @@ func (w *watch) decided(now time.Time) bool {
 	return w.value.Exists() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
 }
 
-// due returns when an extra reading is needed, or zero: for the first value, and at the end of the delay.
-func (w *watch) due() time.Time {
+// due returns when an extra reading is needed, or zero: for the first value, after an unusable one, and at the end of the delay.
+// One that has not helped is repeated after retry, unless that is 0.
+func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
 	case !w.value.Exists():
@@ -97,10 +101,16 @@ func (w *watch) due() time.Time {
 	case !w.since.IsZero() && !w.met():
 		due = w.since.Add(w.condition.Delay())
 	}
-	if due.Equal(w.requested) {
+	pending := !due.IsZero() && w.requestedAt.Before(due)
+	switch {
+	case retry == 0 && !pending:
 		return time.Time{}
+	case retry > 0 && w.unusable, !due.IsZero() && !pending:
+		// The next scheduled reading may come after the fault time.
+		return w.requestedAt.Add(retry)
+	default:
+		return due
 	}
-	return due
 }
 
 // compare applies in, above or below to a value. comparable is false if the value has the wrong type.

@@ -102,11 +102,12 @@ func newGate(o *Options, s *setpoints) *Gate {
 		o.Log.Info("Loaded the previous order", "state", state.Order.State, "revision", state.Order.Revision, "latched", state.Latch != nil)
 	}
 	o.Store.SetBeforeHold(state.BeforeHold)
+	// The former program would have stored its latch before the first step, unless the disk fails.
+	neverLatched := state.Order != nil && state.Latch == nil && o.State.Save(state) == nil
 	g.update(func(m *mandate) {
 		m.order = state.Order
 		m.latch = state.Latch
-		// The former program would have stored its latch before the first step.
-		m.soleWitness = state.Latch == nil && m.names(o.PodUID)
+		m.soleWitness = neverLatched && m.names(o.PodUID)
 	})
 	return g
 }

@@ -115,7 +115,7 @@ func (m *mandate) schedule(before mandate, pod string, overwritten bool, now tim
 		}
 		m.goal = goal
 		m.due = goal != ""
-		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten)
+		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten, now)
 	}
 	if !m.due || m.config == nil {
 		return
@@ -150,15 +150,16 @@ func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 }
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
-func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool) string {
+func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool, now time.Time) string {
 	switch {
 	case m.goal == "":
 		return ""
-	case !before.names(pod), m.goal == v1alpha1.SequenceComplete && !byLatch:
+	case !before.names(pod), m.goal == v1alpha1.SequenceComplete && !byLatch, m.order.Steps == runtimeapi.StepsBegun:
 		return refusalInherited
 	case !m.goal.EndsWithHoldValues() && !before.fresh:
 		return refusalInherited
-	case !m.goal.EndsWithHoldValues() && m.order.Steps == runtimeapi.StepsExpired:
+	case !m.goal.EndsWithHoldValues() && (m.order.Steps == runtimeapi.StepsExpired || now.Sub(m.lastContact) > runtimeapi.Contact):
+		// An order that was delayed on its way cannot say that it has expired.
 		return refusalExpired
 	case !byLatch && m.order.Steps != runtimeapi.StepsAfterFault:
 		return ""

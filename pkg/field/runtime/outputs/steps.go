@@ -205,7 +205,9 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closi
 			return err
 		}
 		asked := o.options.Clock.Now()
-		readForStep(ctx, d, t, closing)
+		if !readForStep(ctx, d, t, closing) {
+			condition.Missed()
+		}
 		// Others need the line, too.
 		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
@@ -220,15 +222,16 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closi
 	}
 }
 
-// readForStep reads a tag on the first path that works. The store passes the reading on. Errors show in the quality of the tag.
-func readForStep(ctx context.Context, d *values.Device, t *config.Tag, closing bool) {
+// readForStep reads a tag on the first path that works. The store passes the reading on. It returns false if no path works.
+func readForStep(ctx context.Context, d *values.Device, t *config.Tag, closing bool) bool {
 	read := func(path driver.Device) error { return d.ReadNow(ctx, path, []*config.Tag{t}) }
 	for _, r := range stepRoutes(d, closing) {
 		switch {
 		case d.Exchanged() != nil, ctx.Err() != nil:
-			return
+			return false
 		case r == otherRoute && d.OnOtherPath(read) == nil, r == usualRoute && !d.Stalled() && read(d.Driver) == nil:
-			return
+			return true
 		}
 	}
+	return false
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 )
 
@@ -149,11 +150,21 @@ func (r *reader) readWithoutProbe(ctx context.Context) {
 		}
 		if err == nil {
 			r.identify(ctx, path)
+			r.readConditions(ctx, path)
 		}
 		return err
 	})
 	if ctx.Err() == nil {
 		r.recordHealth(started, err, true)
+	}
+}
+
+// readConditions reads the tags that conditions compare, so that a lost probe neither blinds an interlock nor trips it.
+func (r *reader) readConditions(ctx context.Context, path driver.Device) {
+	tags := slices.DeleteFunc(slices.Clone(r.scheduled.tags), func(t *config.Tag) bool { return !t.InCondition || !t.Readable() })
+	if len(tags) > 0 && r.Exchanged() == nil {
+		// Without readings, the interlocks trip after the fault time.
+		_ = r.ReadNow(ctx, path, tags)
 	}
 }
 

@@ -96,6 +96,8 @@ const (
 	StepsNone StepPolicy = "None"
 	// StepsAfterFault means that no command began the hold. So a former runtime may have held the Unit for the same cause.
 	StepsAfterFault StepPolicy = "AfterFault"
+	// StepsBegun means that a runtime has begun the steps before the hold values. No other one may begin them again.
+	StepsBegun StepPolicy = "Begun"
 	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
 	StepsExpired StepPolicy = "Expired"
 )
@@ -136,6 +138,10 @@ func (o *Order) SameTask(other *Order) bool {
 	order.Revision = other.Revision
 	order.Alarms = other.Alarms
 	order.Commanded = other.Commanded
+	if order.Steps == StepsBegun || other.Steps == StepsBegun {
+		// It only matters to a runtime that does not know the state yet.
+		order.Steps = other.Steps
+	}
 	return order == *other
 }
 

@@ -79,6 +79,8 @@ type runtime struct {
 	skipped string
 	// doubtful: a former runtime may have written hold values, and the server does not know.
 	doubtful bool
+	// formerHolds: another runtime has held the Unit by itself.
+	formerHolds bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.

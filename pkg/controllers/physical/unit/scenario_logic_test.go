@@ -65,13 +65,16 @@ func logicEvents() []phrase[eventFunc] {
 // logicExpectations returns the expectations for interlocks and sequences.
 func logicExpectations() []phrase[expectationFunc] {
 	steps := func(s *scene, _ []string) string {
-		texts := map[runtimeapi.StepPolicy]string{runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired"}
+		texts := map[runtimeapi.StepPolicy]string{
+			runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired", runtimeapi.StepsBegun: "steps begun",
+		}
 		return cmp.Or(texts[s.runtime().Report.Order.Steps], "steps allowed")
 	}
 	return []phrase[expectationFunc]{
 		{"steps allowed", steps},
 		{"no steps", steps},
 		{"steps expired", steps},
+		{"steps begun", steps},
 		{"sequence: TEXT", func(s *scene, _ []string) string {
 			if sequence := s.unit.Status.Sequence; sequence != nil {
 				return "sequence: " + string(sequence.Name) + " " + string(sequence.Phase)

@@ -49,6 +49,8 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 		return ""
 	case stoppedFromIdle(unit), !isa88.Holds(state) && !hasSteps(unit, state):
 		return runtimeapi.StepsNone
+	case isa88.Holds(state) && stepsBegun(unit, r):
+		return runtimeapi.StepsBegun
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired
 	case state == isa88.Holding && hasSteps(unit, state) && (hold == nil || hold.Cause != v1alpha1.HoldCauseOperator):
@@ -56,6 +58,14 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	default:
 		return ""
 	}
+}
+
+// stepsBegun reports whether a runtime has begun the sequence of the stored state, or a former writer may have.
+func stepsBegun(unit *v1alpha1.Unit, r runtime) bool {
+	if stateOf(unit) == isa88.Holding && r.formerHolds {
+		return true
+	}
+	return unit.Status.Sequence != nil && unit.Status.Sequence.Name == unit.Status.State.Sequence()
 }
 
 // stepsExpired reports whether it is too late to begin the sequence of a command. inState is as in facts.
@@ -68,7 +78,12 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 // setSequence copies the progress of the sequence from the report. Call it before the state changes.
 func (d *draft) setSequence() {
 	report := d.runtime.report
-	if !d.runtime.inContact || !report.IsWriter || report.Order == nil || !d.runtime.reportsOn(d.unit) || report.Order.State != d.state() {
+	if !d.runtime.inContact || !report.IsWriter || report.Order == nil || !d.runtime.reportsOn(d.unit) {
+		return
+	}
+	// The runtime completes a run before it gets the order for that.
+	ahead := d.state() == isa88.Completing && report.Sequence != nil && report.Sequence.Name == v1alpha1.SequenceComplete
+	if report.Order.State != d.state() && !ahead {
 		return
 	}
 	stored := d.status.Sequence
@@ -122,7 +137,7 @@ func (d *draft) setCompletionArmed() {
 		return
 	}
 	reported := d.runtime.reportsOn(d.unit) && d.runtime.report.ArmedCompletion == when.Describe()
-	if isa88.InRun(stateOf(d.unit)) && (reported || armedCompletion(d.unit) != "") {
+	if before := stateOf(d.unit); before == isa88.Completing || isa88.InRun(before) && (reported || armedCompletion(d.unit) != "") {
 		d.setCondition(v1alpha1.ConditionCompletionArmed, metav1.ConditionTrue, v1alpha1.ReasonWasFalse, armedMessage(when))
 		return
 	}

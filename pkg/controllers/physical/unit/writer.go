@@ -55,6 +55,7 @@ func runtimeOf(contacts []runtimelink.Contact, named types.UID, young bool) runt
 				r.report.Latch = other.Report.Latch
 			}
 		}
+		r.formerHolds = r.formerHolds || other.Report.Latch.Holds() && !other.Gone
 		r.doubtful = r.doubtful || other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
 		// A former writer that answers gets the new order and stands down.
 		if !other.Gone && !other.InContact && mayWrite(other, writer) {

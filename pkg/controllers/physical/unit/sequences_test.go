@@ -1,0 +1,41 @@
+package unit
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Req: E-03
+func TestFaultAfterCompleteSequenceHoldsNothing(t *testing.T) {
+	s := newScene(isa88.Running)
+	require.Empty(t, s.apply([]string{"has sequences", "has completeWhen", "has an interlock"}))
+	report := &s.runtime().Report
+	report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
+	report.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceComplete, Phase: v1alpha1.SequenceDone, Step: 1, Steps: 1}
+	report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill"}}
+	// The runtime does not have the order for Completing yet.
+	for range 2 {
+		s.unit.Status = decide(s.facts(true)).status
+		assert.Equal(t, v1alpha1.UnitCompleting, s.unit.Status.State)
+	}
+}
+
+// Req: E-02
+func TestSuccessorSkipsHoldStepsOfFormerLatch(t *testing.T) {
+	s := newScene(isa88.Running)
+	require.Empty(t, s.apply([]string{"has sequences", "has an interlock", "another runtime starts"}))
+	require.Equal(t, "successor", s.unit.Status.RuntimePodName)
+	// The interlock tripped just before the former writer stood down.
+	s.runtimes[0].Report.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &v1alpha1.TrippedInterlock{Name: "overfill"}}
+	f := s.facts(true)
+	s.unit.Status = decide(f).status
+	order := orderOf(s.unit, f.runtime)
+	assert.Equal(t, isa88.Holding, order.State)
+	assert.Equal(t, runtimeapi.StepsBegun, order.Steps)
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -47,7 +48,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		}
 		r, problem := channels.Resolve(tag)
 		_ = encoder.Encode([]any{
-			tag.IOModule, accessOf(specOf(tag.IOModule)), r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling,
+			tag.IOModule, accessOf(specOf(tag.IOModule)), r.Address, r.DataType, r.Count, r.WordOrder, r.Access, r.Scaling, r.ScaleFrom,
 		})
 		if channels.registers != nil {
 			hash.Write([]byte(channels.registers.WriteSettings()))
@@ -70,8 +71,13 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 	references := c.Logic.References()
 	tags := c.findTags(references, channelsOf)
 	for _, r := range references {
-		if _, seen := plan.resolved[r.Tag]; !seen {
-			plan.resolved[r.Tag] = tags[r.Tag] != nil && encode(tags[r.Tag])
+		if _, seen := plan.resolved[r.Tag]; seen {
+			continue
+		}
+		tag := tags[r.Tag]
+		plan.resolved[r.Tag] = tag != nil && encode(tag)
+		if tag != nil {
+			_ = encoder.Encode([]any{tag.Period, strings.Join(tag.NoValue, " ")})
 		}
 	}
 	if !c.Logic.Empty() {

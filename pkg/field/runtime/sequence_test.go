@@ -338,6 +338,26 @@ func TestWatchdogStopsAfterMissedCommand(t *testing.T) {
 	}
 }
 
+// Req: E-02, E-04
+func TestAbortWithoutStepsReportsMissedCommand(t *testing.T) {
+	for tag, missed := range map[string]bool{"command": true, "valve": false} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"sequences":{"hold":[{"wait":"5s"},`+write(tag, "4")+`]}`, time.Second,
+				tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))
+			s.next(isa88.Running)
+			s.next(isa88.Holding)
+			after(time.Second)
+			s.next(isa88.Aborting)
+			after(time.Second)
+			assert.Contains(t, plc.writes(), holdValues)
+			after(10 * time.Second)
+			assert.Equal(t, missed, plc.writes() == "", "the watchdog stops")
+			assert.Equal(t, missed, strings.Contains(s.sequence(), "the Unit has no abort sequence"))
+			assert.True(t, s.Report().Applied)
+		})
+	}
+}
+
 // Req: E-02
 func TestHoldSequenceFitsAfterSIGTERM(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

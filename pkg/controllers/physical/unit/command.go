@@ -134,6 +134,9 @@ func (d *draft) executeIfReady() {
 		why += "; overridden: " + joinSome(obstacles)
 		message += "; overridden: " + joinSome(obstacles)
 	}
+	if hold := d.status.Hold; next == isa88.Restarting && hold != nil && hold.PreviousState == v1alpha1.UnitStarting {
+		message += "; warning: the start sequence did not end, and RESTART does not continue it"
+	}
 	if next == isa88.Resetting {
 		// The outputs are checked now, as after START.
 		d.status.Hold = nil

@@ -1,7 +1,6 @@
 package outputs
 
 import (
-	"slices"
 	"strconv"
 	"time"
 
@@ -68,18 +67,33 @@ func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Nam
 // unfinished reports whether steps keep the state from ending.
 func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
 
-// missedCommand reports whether a failed sequence has left out a write to a module that no hold value makes up for.
-func (s sequencing) missedCommand(c *config.Config, module string) bool {
-	if !s.failed() || !s.execution.Name.EndsWithHoldValues() {
-		return false
+// missedModules returns the modules for which a failed sequence has left out a write that no hold value makes up for.
+func (e *execution) missedModules(c *config.Config) []string {
+	if e == nil || e.Phase != v1alpha1.SequenceFailed || !e.Name.EndsWithHoldValues() {
+		return nil
 	}
-	return slices.ContainsFunc(s.execution.steps[max(s.execution.Step-1, 0):], func(step v1alpha1.Step) bool {
+	var modules []string
+	for _, step := range e.steps[max(e.Step-1, 0):] {
 		if step.Write == nil {
-			return false
+			continue
 		}
-		t := c.Tag(runtimeapi.ParseTagKey(step.Write.Tag))
-		return t != nil && t.IOModule == module && t.HoldValue == nil
-	})
+		if t := c.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.HoldValue == nil {
+			modules = append(modules, t.IOModule)
+		}
+	}
+	return modules
+}
+
+// interrupted returns what remains of the execution when the goal changes. That is nothing, unless a device now misses its command.
+func (m *mandate) interrupted(goal v1alpha1.SequenceName, now time.Time) *execution {
+	e := m.execution
+	if m.executes() {
+		e = e.advanced(v1alpha1.SequenceFailed, e.Step, "it was interrupted, and the Unit has no "+string(goal)+" sequence", now)
+	}
+	if !goal.EndsWithHoldValues() || len(m.stepsOf(goal)) > 0 || len(e.missedModules(m.config)) == 0 {
+		return nil
+	}
+	return e
 }
 
 // goalOf returns the sequence that an order and a latch ask for, and whether the latch does. Both may be nil.
@@ -111,7 +125,7 @@ func (m *mandate) schedule(before mandate, pod string, overwritten bool, now tim
 	if goal != m.goal {
 		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.order.State != isa88.Held
 		if !m.afterHold {
-			m.execution = nil
+			m.execution = m.interrupted(goal, now)
 		}
 		m.goal = goal
 		m.due = goal != ""

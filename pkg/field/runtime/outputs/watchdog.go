@@ -99,7 +99,7 @@ func (w *writer) supervises(m mandate) bool {
 	if !m.fresh || m.stoodDown || !m.names(w.options.PodUID) || s.Lost() && s.Failing || w.device.Exchanged() != nil {
 		return false
 	}
-	if m.missedCommand(w.config, w.device.Module().Name) && !w.outOfService() {
+	if slices.Contains(m.execution.missedModules(w.config), w.device.Module().Name) && !w.outOfService() {
 		return false
 	}
 	for o, c := range w.compareAll(m) {

@@ -110,7 +110,7 @@ func TestNamedMakeTargetsExist(t *testing.T) {
 func TestNamedTestsExist(t *testing.T) {
 	declared := map[string]bool{}
 	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	for _, dir := range []string{"cmd", "hack", "pkg", "test"} {
+	for _, dir := range []string{"apis", "cmd", "hack", "pkg", "test"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, "_test.go") {
 				return err

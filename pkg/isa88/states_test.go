@@ -108,7 +108,9 @@ func TestStateProperties(t *testing.T) {
 
 // Req: E-02, E-03
 func TestStatesOfRunsHoldValuesAndParameters(t *testing.T) {
-	where := func(is func(State) bool) []State { return slices.DeleteFunc(States(), func(s State) bool { return !is(s) }) }
+	where := func(is func(State) bool) []State {
+		return slices.DeleteFunc(States(), func(s State) bool { return !is(s) })
+	}
 	assert.Equal(t, []State{Starting, Running, Pausing, Paused, Holding, Held, Restarting}, where(InRun))
 	assert.Equal(t, []State{Holding, Held, Completing, Complete, Stopping, Stopped, Aborting, Aborted}, where(Holds))
 	assert.Equal(t, []State{Idle, Held}, where(AcceptsParameters))

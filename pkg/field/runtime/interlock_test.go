@@ -199,7 +199,10 @@ func TestSuccessorCompletesArmedRun(t *testing.T) {
 	}{"met later": {6, "command=10 " + holdValues}, "met before: the former runtime may have run the steps": {17, holdValues}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
-				plc := s.equip(`"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[`+write("command", "10")+`]}`, time.Second)
+				plc := s.equip(
+					`"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[`+write("command", "10")+`]}`,
+					time.Second,
+				)
 				plc.set("level", tc.level)
 				s.replacePod()
 				s.next(isa88.Running, func(o *runtimeapi.Order) { o.ArmedCompletion = "m/level is 17" })

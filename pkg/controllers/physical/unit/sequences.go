@@ -89,7 +89,12 @@ func (d *draft) setSequence() {
 	stored := d.status.Sequence
 	next := storableSequence(report.Sequence)
 	if next == nil && stored != nil && stored.Phase == v1alpha1.SequenceRunning && report.Applied {
-		next = &v1alpha1.SequenceStatus{Name: stored.Name, Phase: v1alpha1.SequenceFailed, Steps: stored.Steps, Message: "the runtime ended"}
+		next = &v1alpha1.SequenceStatus{
+			Name:    stored.Name,
+			Phase:   v1alpha1.SequenceFailed,
+			Steps:   stored.Steps,
+			Message: "the runtime ended",
+		}
 	}
 	if next == nil {
 		return

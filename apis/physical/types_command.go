@@ -28,8 +28,8 @@ type UnitCommandSpec struct {
 	Command UnitCommandName
 	// Why you send the command, at most 1024 characters. Required with override.
 	Reason string
-	// START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond.
-	// Requires a reason and the verb override on units/command.
+	// START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	Override bool
 }
 
@@ -39,6 +39,7 @@ type UnitCommandStatus struct {
 	Record *UnitCommandRecord
 	// State of the Unit after the command.
 	State UnitState
-	// After START and RESTART: the tags that still have their hold values, with their values before the hold. Never stored.
+	// After a START or RESTART without a sequence: the tags that still have their hold values, with their values before the hold.
+	// Never stored.
 	AtHoldValues []TagValue
 }

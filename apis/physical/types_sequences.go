@@ -24,7 +24,8 @@ type Interlock struct {
 	Name string
 	// When the interlock trips.
 	TagCondition
-	// Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.
+	// Always (default): the interlock also refuses commands that move equipment, such as START.
+	// Running: it is checked only after the start or restart sequence.
 	Armed InterlockArming
 	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
 	Bypass *InterlockBypass
@@ -107,7 +108,7 @@ const (
 	SequenceReset    SequenceName = "reset"
 )
 
-// SequencePhase is how far a sequence is.
+// SequencePhase shows whether a sequence runs or how it has ended.
 type SequencePhase string
 
 const (
@@ -121,7 +122,7 @@ const (
 
 // SequenceStatus is the progress of a sequence.
 type SequenceStatus struct {
-	// Which sequence it is.
+	// Name of the sequence.
 	Name SequenceName
 	// Running, Done or Failed.
 	Phase SequencePhase

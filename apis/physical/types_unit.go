@@ -8,7 +8,7 @@ import (
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
 // Unit is an ISA-88 unit: equipment that runs a batch. The server holds it when an
-// IOModule that its ControlModules use becomes Fault.
+// IOModule that its ControlModules use becomes Fault, or when an interlock trips.
 type Unit struct {
 	metav1.TypeMeta
 	// Standard object metadata.
@@ -79,7 +79,7 @@ const (
 // UnitState is a state of the ISA-88 procedural state machine.
 type UnitState string
 
-// The states of ISA-88.
+// The states of ISA-88. Starting is from PackML.
 const (
 	UnitIdle       UnitState = "Idle"
 	UnitStarting   UnitState = "Starting"
@@ -210,7 +210,7 @@ const (
 	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
 )
 
-// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.
+// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHold struct {
 	// First cause of the hold.
 	Cause HoldCause

@@ -35,8 +35,8 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
-	// START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond.
-	// Requires a reason and the verb override on units/command.
+	// START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,4,opt,name=override"`
@@ -52,7 +52,8 @@ type UnitCommandStatus struct {
 	// +optional
 	// +k8s:optional
 	State UnitState `json:"state,omitempty" protobuf:"bytes,2,opt,name=state,casttype=UnitState"`
-	// After START and RESTART: the tags that still have their hold values, with their values before the hold. Never stored.
+	// After a START or RESTART without a sequence: the tags that still have their hold values, with their values before the hold.
+	// Never stored.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional

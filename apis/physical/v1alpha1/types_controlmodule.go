@@ -130,8 +130,8 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	Unit string `json:"unit,omitempty" protobuf:"bytes,8,opt,name=unit"`
-	// Value that the Unit writes to the device when it is held, in engineering units
-	// and as text ("0", "false"). If absent, the Unit writes nothing.
+	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
+	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -192,7 +192,7 @@ type Tag struct {
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
 	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
-	// ReadWrite. It has no holdValue, is no watchdog, and no step writes it.
+	// ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
 	// +optional
 	// +k8s:optional
 	Parameter bool `json:"parameter,omitempty" protobuf:"varint,20,opt,name=parameter"`

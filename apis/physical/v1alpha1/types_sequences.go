@@ -39,7 +39,8 @@ type Interlock struct {
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// When the interlock trips.
 	TagCondition `json:",inline" protobuf:"bytes,2,opt,name=tagCondition"`
-	// Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.
+	// Always (default): the interlock also refuses commands that move equipment, such as START.
+	// Running: it is checked only after the start or restart sequence.
 	// +optional
 	// +k8s:optional
 	Armed InterlockArming `json:"armed,omitempty" protobuf:"bytes,3,opt,name=armed,casttype=InterlockArming"`
@@ -169,7 +170,7 @@ const (
 	SequenceReset    SequenceName = "reset"
 )
 
-// SequencePhase is how far a sequence is.
+// SequencePhase shows whether a sequence runs or how it has ended.
 // +enum
 // +k8s:enum
 type SequencePhase string
@@ -185,7 +186,7 @@ const (
 
 // SequenceStatus is the progress of a sequence.
 type SequenceStatus struct {
-	// Which sequence it is.
+	// Name of the sequence.
 	// +k8s:required
 	Name SequenceName `json:"name" protobuf:"bytes,1,opt,name=name,casttype=SequenceName"`
 	// Running, Done or Failed.

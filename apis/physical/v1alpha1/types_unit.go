@@ -13,7 +13,7 @@ import (
 // +k8s:supportsSubresource="/status"
 
 // Unit is an ISA-88 unit: equipment that runs a batch. The server holds it when an
-// IOModule that its ControlModules use becomes Fault.
+// IOModule that its ControlModules use becomes Fault, or when an interlock trips.
 type Unit struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
@@ -125,7 +125,7 @@ const (
 // +k8s:enum
 type UnitState string
 
-// The states of ISA-88.
+// The states of ISA-88. Starting is from PackML.
 const (
 	UnitIdle       UnitState = "Idle"
 	UnitStarting   UnitState = "Starting"
@@ -329,7 +329,7 @@ const (
 	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
 )
 
-// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.
+// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHold struct {
 	// First cause of the hold.
 	// +optional

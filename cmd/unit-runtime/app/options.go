@@ -62,11 +62,13 @@ Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
   GET /metrics                           values of the tags that spec.metrics of the Unit selects
 and only the controllers:
   PUT /v1/unit                           an order: the state of the Unit
-  PUT /v1/tags                           values to write; refused unless the Unit is Running
+  PUT /v1/tags                           values to write in Running; parameters also in Idle and Held
 
-In Holding, Held, Stopping, Stopped, Aborting and Aborted, the runtime writes the hold value of every tag that has one,
-and nothing else. If a device is lost and no order came for 10 s, the runtime holds the Unit. It stays held, also after
-a restart (--state-file), until the controllers confirm that they know.`,
+When the state changes, the runtime executes the Unit's sequence for the new state. When the Unit holds, stops, aborts or
+completes, it then writes the hold value of every tag that has one.
+
+The runtime holds the Unit itself if an interlock trips, or if a device is lost and no order came for 10 s. The Unit stays
+held, also after a restart (--state-file), until the controllers confirm that they know.`,
 		Args:          cobra.NoArgs,
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -141,9 +141,10 @@ func Active(s State) bool {
 
 // Holdable reports whether a fault always holds a unit in this state: it runs, or is about to. Completing and Resetting are not holdable,
 // because a unit with a failed device must be able to come to rest.
-func Holdable(s State) bool {
-	return s == Starting || s == Running || s == Pausing || s == Paused || s == Restarting
-}
+func Holdable(s State) bool { return s == Starting || s == Restarting || Started(s) }
+
+// Started reports whether the start or restart sequence has ended, and the unit has not been held or ended since.
+func Started(s State) bool { return s == Running || s == Pausing || s == Paused }
 
 // InRun reports whether a run has begun and can still go on.
 func InRun(s State) bool { return Holdable(s) || HoldOf(s) == Held }

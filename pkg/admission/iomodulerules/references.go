@@ -47,7 +47,7 @@ func (r *Rules) validateReferences(ctx context.Context, a admission.Attributes) 
 	modules := r.newModuleReader(a.GetNamespace())
 	config := effective.Of(effective.Objects{Unit: &after, ControlModules: controlModules})
 	errs := config.CheckReferences(references, modules.lookup(ctx))
-	errs = slices.DeleteFunc(errs, func(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound })
+	errs = slices.DeleteFunc(errs, mayComeLater)
 	if len(errs) > 0 {
 		errs = newErrors(config.CheckReferences(effective.ReferencesOf(&before.Spec), modules.lookup(ctx)), errs)
 	}
@@ -81,9 +81,9 @@ func (r *Rules) controlModules(ctx context.Context, namespace string, references
 	return found, nil
 }
 
-// warnOfReferences warns if a ControlModule breaks references of its Unit. It never refuses, because the Unit's edit may come next.
+// warnAboutReferences warns if a ControlModule breaks references of its Unit. It never refuses, because the Unit's edit may come next.
 // stored is nil for a new ControlModule.
-func (r *Rules) warnOfReferences(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) {
+func (r *Rules) warnAboutReferences(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) {
 	units := []string{updated.Spec.UnitRef.Name}
 	var former []*v1alpha1.ControlModule
 	if stored != nil {
@@ -102,19 +102,20 @@ func (r *Rules) warnOfReferences(ctx context.Context, modules *moduleReader, sto
 			config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
 			return config.CheckReferences(references, modules.lookup(ctx))
 		}
-		var messages []string
-		for _, err := range newErrors(check(former...), check(updated)) {
-			// For a new ControlModule, the IOModule of a tagsFrom may be the next object of the same apply.
-			if stored != nil || err.Type != field.ErrorTypeNotFound {
-				messages = append(messages, err.Error())
-			}
+		errs := newErrors(check(former...), check(updated))
+		if stored == nil {
+			// The IOModule of a tagsFrom may be the next object of the same apply.
+			errs = slices.DeleteFunc(errs, mayComeLater)
 		}
-		if len(messages) > 0 {
+		if len(errs) > 0 {
 			warning.AddWarning(ctx, "", fmt.Sprintf("Unit %q cannot start until its references are corrected: %s",
-				name, effective.ShortList(messages, "; ")))
+				name, effective.ShortList(effective.Messages(errs), "; ")))
 		}
 	}
 }
+
+// mayComeLater reports whether an error is about an object that does not exist yet.
+func mayComeLater(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 

@@ -109,7 +109,7 @@ func (r *Rules) validateControlModule(ctx context.Context, a admission.Attribute
 		}
 	}
 	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec, updated.Spec) {
-		r.warnOfReferences(ctx, modules, stored, updated)
+		r.warnAboutReferences(ctx, modules, stored, updated)
 	}
 	return nil
 }

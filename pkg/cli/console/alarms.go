@@ -320,7 +320,7 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 			if units.HeldInReset(unit) {
 				cause = "reset/" + name
 				candidate.What = "was held while Resetting. Its equipment works again."
-				candidate.Todo = "Check the equipment, then " + howToGoOn(unit)
+				candidate.Todo = "Check the equipment, then " + restartAdvice(unit)
 			} else if len(hold.Modules) > 0 {
 				cause = hold.Modules[0]
 				candidate.Subject = cause

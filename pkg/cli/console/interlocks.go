@@ -65,7 +65,7 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 		if a.ofModule[s.declarations(unit.Name)[tagReference(interlock.Tag)].IOModule] != nil {
 			continue // The tag has no value, and the alarm of its device names the cause.
 		}
-		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + howToGoOn(unit)}
+		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + restartAdvice(unit)}
 		if cause != nil {
 			alarm.What = "Held by " + cause.Message + "."
 			alarm.Since = milliseconds(cause.At)
@@ -76,7 +76,7 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 		// An interlock that is not armed does not show whether its cause is gone.
 		if cause != nil && (interlock.State == units.InterlockClear || interlock.Bypass != nil) {
 			alarm.Priority = priorityMedium
-			alarm.Todo = "It no longer prevents a restart. Check the equipment, then " + howToGoOn(unit)
+			alarm.Todo = "It no longer prevents a restart. Check the equipment, then " + restartAdvice(unit)
 		}
 		a.addOfUnit(unit, "interlock/"+interlock.Name, alarm)
 	}

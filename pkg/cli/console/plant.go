@@ -12,6 +12,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -183,7 +184,7 @@ func formatDuration(d time.Duration) string {
 // nextCommand returns the command that the plant offers for a Unit, or "".
 func nextCommand(unit *physical.Unit) string {
 	state := unit.Status.State
-	hasSteps := len(unit.Spec.Sequences.Steps(state.Sequence())) > 0
+	hasSteps := effective.HasSteps(unit, state)
 	switch {
 	case isa88.Holdable(isa88.State(state)), hasSteps && (state == physical.UnitCompleting || state == physical.UnitResetting):
 		return string(isa88.Hold)

@@ -88,14 +88,14 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 		if cause.Cause == physical.HoldCauseSequenceFailed {
 			a.addOfUnit(unit, string(cause.Cause), Alarm{
 				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.At),
-				Todo: "Check the equipment, then " + howToGoOn(unit),
+				Todo: "Check the equipment, then " + restartAdvice(unit),
 			})
 		}
 	}
 }
 
-// howToGoOn returns the end of the advice for a held Unit.
-func howToGoOn(unit *physical.Unit) string {
+// restartAdvice returns the end of the advice for a held Unit.
+func restartAdvice(unit *physical.Unit) string {
 	if units.HeldInReset(unit) {
 		return "send STOP and RESET."
 	}

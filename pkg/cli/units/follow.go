@@ -205,7 +205,7 @@ func runEnded(state v1alpha1.UnitState) bool {
 	return isa88.HoldOf(isa88.State(state)) == isa88.Complete
 }
 
-// divertedBy returns why the Unit has another state than the command leads to, after a comma, or "". The Unit may be nil.
+// divertedBy returns a comma and the reason why the Unit did not reach the state of the command, or "". The Unit may be nil.
 func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	if unit == nil {
 		return ""

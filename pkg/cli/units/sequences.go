@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // RunningSequence returns the progress of the sequence that runs now, or nil. The Unit may be nil.
@@ -26,7 +27,7 @@ func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	return sequence
 }
 
-// StepsOf returns the steps that a progress counts. It returns nil if an edit has changed their number.
+// StepsOf returns the steps of the sequence in a status. It returns nil if an edit has changed their number.
 func StepsOf(unit *v1alpha1.Unit, sequence *v1alpha1.SequenceStatus) []v1alpha1.Step {
 	if steps := unit.Spec.Sequences.Steps(sequence.Name); len(steps) == int(sequence.Steps) {
 		return steps
@@ -39,16 +40,15 @@ func HeldInReset(unit *v1alpha1.Unit) bool {
 	return unit != nil && unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitResetting
 }
 
-// SetByStart reports whether the start or restart sequence that runs, or has led to Running, writes a tag. Such a tag has the value that
-// its Unit wants, also if that is the hold value.
+// SetByStart reports whether the start or restart sequence that runs, or has led to Running, writes a tag.
+// The value of such a tag is intended, even if it equals the hold value.
 func SetByStart(unit *v1alpha1.Unit, tag string) bool {
 	name := unit.Status.State.Sequence()
 	if name == "" && unit.Status.Sequence != nil {
 		name = unit.Status.Sequence.Name
 	}
-	writes := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag }
 	starts := name == v1alpha1.SequenceStart || name == v1alpha1.SequenceRestart
-	return starts && slices.ContainsFunc(unit.Spec.Sequences.Steps(name), writes)
+	return starts && effective.WritesTag(unit.Spec.Sequences.Steps(name), tag)
 }
 
 // sequencesOf returns the sequences that can run until a command has reached its state.

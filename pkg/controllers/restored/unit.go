@@ -15,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -128,7 +129,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
-		state == isa88.Resetting && len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)) == 0:
+		state == isa88.Resetting && !effective.HasSteps(unit, state):
 		return "", false
 	case state == isa88.Holding, state == isa88.Held:
 		if status.Hold == nil {

@@ -19,7 +19,7 @@ import (
 // DefaultPeriod is the period of a tag that sets none.
 const DefaultPeriod = time.Second
 
-// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. Bypasses are not: orders carry them.
+// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no bypasses, which are in orders.
 type Logic struct {
 	Interlocks   []v1alpha1.Interlock   `json:"interlocks,omitempty"`
 	CompleteWhen *v1alpha1.TagCondition `json:"completeWhen,omitempty"`
@@ -85,6 +85,16 @@ func (l Logic) Empty() bool {
 	return len(l.Interlocks) == 0 && l.CompleteWhen == nil && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
 }
 
+// HasSteps reports whether a Unit has a sequence for a state.
+func HasSteps[State ~string](unit *v1alpha1.Unit, state State) bool {
+	return len(unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())) > 0
+}
+
+// WritesTag reports whether one of the steps writes a tag, given as CONTROLMODULE/TAG.
+func WritesTag(steps []v1alpha1.Step, tag string) bool {
+	return slices.ContainsFunc(steps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag })
+}
+
 // KeyValueReferences returns the tags in spec.keyValues.
 func KeyValueReferences(spec *v1alpha1.UnitSpec) []Reference {
 	var all []Reference
@@ -101,6 +111,19 @@ func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
 
 // SpecLookup returns the specification of an IOModule with its profile, or nil.
 type SpecLookup func(module string) *v1alpha1.IOModuleSpec
+
+// NewSpecLookup returns the lookup for modules and their profiles. Both functions return nil for an object that does not exist.
+func NewSpecLookup(
+	moduleOf func(name string) *v1alpha1.IOModule, profileOf func(namespace, name string) *v1alpha1.DeviceProfile,
+) SpecLookup {
+	return func(name string) *v1alpha1.IOModuleSpec {
+		module := moduleOf(name)
+		if module == nil {
+			return nil
+		}
+		return &WithProfile(module, profileOf(module.Namespace, ProfileName(&module.Spec))).Spec
+	}
+}
 
 // channels returns a function that parses equal channels only once. A module whose profile is missing is unknown.
 func (specOf SpecLookup) channels() func(module string) Channels {
@@ -162,6 +185,15 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 		}
 	}
 	return errs
+}
+
+// Messages returns the text of each error.
+func Messages(errs field.ErrorList) []string {
+	var messages []string
+	for _, err := range errs {
+		messages = append(messages, err.Error())
+	}
+	return messages
 }
 
 func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
@@ -235,6 +267,11 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
 			fmt.Sprintf("has dataType %s, but above and below need a number: use in", resolved.DataType))}
 	}
+	return c.checkIn(r, resolved)
+}
+
+// checkIn checks that the tag of a condition can have each value of in.
+func (c Channels) checkIn(r Reference, resolved Resolved) field.ErrorList {
 	// A device can report values outside the range for writes.
 	resolved.Limits = nil
 	var errs field.ErrorList

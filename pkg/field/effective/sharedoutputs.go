@@ -86,10 +86,7 @@ func (c Config) WithoutHoldValue() []runtimeapi.TagKey {
 		if !tag.writes() || tag.HoldValue != nil || tag.Watchdog || tag.Parameter {
 			continue
 		}
-		writesTag := func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag.Path() }
-		omitsTag := func(name v1alpha1.SequenceName) bool {
-			return !slices.ContainsFunc(c.Logic.Sequences.Steps(name), writesTag)
-		}
+		omitsTag := func(name v1alpha1.SequenceName) bool { return !WritesTag(c.Logic.Sequences.Steps(name), tag.Path()) }
 		if omitsTag(v1alpha1.SequenceHold) || omitsTag(v1alpha1.SequenceStop) || omitsTag(v1alpha1.SequenceAbort) {
 			tags = append(tags, tag.TagKey)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -88,7 +89,7 @@ func (d *draft) executeIfReady() {
 	if !ok {
 		return
 	}
-	if next == isa88.Starting && !hasSteps(d.unit, next) {
+	if next == isa88.Starting && !effective.HasSteps(d.unit, next) {
 		next = isa88.Running
 	}
 	if d.unsupervised != "" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -262,7 +263,7 @@ func (d *draft) checkTimeout() {
 		limit = timeout.Duration
 	}
 	limit += d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
-	if d.status.Sequence == nil && hasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
+	if d.status.Sequence == nil && effective.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
 		// The order must expire on time.
 		d.recheckIn(confirmationPause)
 	}

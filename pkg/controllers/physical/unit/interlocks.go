@@ -37,7 +37,7 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 	return all
 }
 
-// storableTrip returns a trip from a runtime, which may be manipulated, as a status can store it.
+// storableTrip returns a reported trip in a form that a status can store. The runtime may be compromised.
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxAlarmText)
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
@@ -93,7 +93,7 @@ func (d *draft) setInterlocks() {
 		case d.interlock(stored.Name) == nil:
 		case !d.runtime.inContact || indexOfTrip(current, stored.Name) >= 0:
 			next = append(next, stored)
-		case !d.stateChanged && stored.Since != nil && !stored.Since.After(d.now.Time) && !d.elapsed(minTripShown, 0, stored.Since):
+		case !d.stateChanged && d.trippedRecently(stored):
 			next = append(next, stored)
 		}
 	}
@@ -103,6 +103,11 @@ func (d *draft) setInterlocks() {
 		}
 	}
 	d.status.Interlocks = next
+}
+
+// trippedRecently reports whether a trip is younger than minTripShown.
+func (d *draft) trippedRecently(trip v1alpha1.TrippedInterlock) bool {
+	return trip.Since != nil && !trip.Since.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.Since)
 }
 
 // setInterlockBypassed sets or removes the condition, and asks for another decision when a bypass ends.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -68,7 +69,7 @@ func storesLatch(unit *v1alpha1.Unit, latch *runtimeapi.Latch) bool {
 	case isa88.Holding, isa88.Held:
 		return listsLatch(unit.Status.Hold, latch)
 	case isa88.Completing, isa88.Resetting:
-		return !latch.Holds() || !hasSteps(unit, state)
+		return !latch.Holds() || !effective.HasSteps(unit, state)
 	default:
 		return !isa88.Holdable(state)
 	}

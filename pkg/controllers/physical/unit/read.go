@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -96,26 +95,19 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	f.live = true
 	f.invalid = invalid
 	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
-	specOf := c.specLookup(key.Namespace, func(name string) *v1alpha1.IOModule { return stored[name] })
+	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
 		f.withoutHoldValue = config.WithoutHoldValue()
 		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
-		f.invalidLogic = messagesOf(config.CheckReferences(config.Logic.References(), specOf))
+		f.invalidLogic = effective.Messages(config.CheckReferences(config.Logic.References(), specOf))
 		if last.Command == v1alpha1.CommandStart {
 			// Editors can change keyValues at any time. That must not keep a held batch from going on.
-			f.invalid = append(f.invalid, messagesOf(config.CheckReferences(effective.KeyValueReferences(&unit.Spec), specOf))...)
+			errs := config.CheckReferences(effective.KeyValueReferences(&unit.Spec), specOf)
+			f.invalid = append(f.invalid, effective.Messages(errs)...)
 		}
 	}
 	f.holdPlan = config.HoldPlan(specOf).Digest
 	return f, nil
-}
-
-func messagesOf(errs field.ErrorList) []string {
-	var messages []string
-	for _, err := range errs {
-		messages = append(messages, err.Error())
-	}
-	return messages
 }
 
 // readModules reads the named modules that exist.
@@ -189,19 +181,8 @@ func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
 			members = append(members, controlModule)
 		}
 	}
-	specOf := c.specLookup(unit.Namespace, func(name string) *v1alpha1.IOModule { return c.Modules.Get(unit.Namespace, name) })
+	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(unit.Namespace, name) }, c.Profiles.Get)
 	return effective.Of(effective.Objects{Unit: unit, ControlModules: members}).HoldPlan(specOf).Digest
-}
-
-// specLookup adds the cached profiles to modules. moduleOf returns an IOModule, or nil.
-func (c *Controller) specLookup(namespace string, moduleOf func(name string) *v1alpha1.IOModule) effective.SpecLookup {
-	return func(name string) *v1alpha1.IOModuleSpec {
-		if module := moduleOf(name); module != nil {
-			profile := c.Profiles.Get(namespace, effective.ProfileName(&module.Spec))
-			return &effective.WithProfile(module, profile).Spec
-		}
-		return nil
-	}
 }
 
 func seconds(t *metav1.Time) int64 {

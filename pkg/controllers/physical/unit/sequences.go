@@ -15,15 +15,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// hasSteps reports whether a Unit has a sequence for a state.
-func hasSteps(unit *v1alpha1.Unit, state isa88.State) bool {
-	return len(unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())) > 0
-}
-
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c v1alpha1.UnitCommandName) bool {
 	return c == v1alpha1.CommandStart || c == v1alpha1.CommandResume || c == v1alpha1.CommandRestart ||
-		c == v1alpha1.CommandReset && hasSteps(unit, isa88.Resetting)
+		c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting)
 }
 
 // holdable reports whether a fault holds the Unit now. In Completing and Resetting it only ends a sequence.
@@ -33,12 +28,12 @@ func (d *draft) holdable() bool {
 		return isa88.Holdable(state)
 	}
 	ended := d.status.Sequence != nil && d.status.Sequence.Phase != v1alpha1.SequenceRunning
-	return hasSteps(d.unit, state) && (!ended || d.runtime.latch(d.unit).Holds())
+	return effective.HasSteps(d.unit, state) && (!ended || d.runtime.latch(d.unit).Holds())
 }
 
 // awaitsSteps reports whether a start, restart or reset sequence has not begun yet, as far as the server knows.
 func awaitsSteps(unit *v1alpha1.Unit) bool {
-	return hasSteps(unit, stateOf(unit)) && !isa88.Holds(stateOf(unit)) && unit.Status.Sequence == nil
+	return effective.HasSteps(unit, stateOf(unit)) && !isa88.Holds(stateOf(unit)) && unit.Status.Sequence == nil
 }
 
 // stepPolicyOf returns the limits for the sequence of the stored state.
@@ -47,13 +42,13 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	switch hold := unit.Status.Hold; {
 	case unit.Status.State.Sequence() == "":
 		return ""
-	case stoppedFromIdle(unit), !isa88.Holds(state) && !hasSteps(unit, state):
+	case stoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
 		return runtimeapi.StepsNone
 	case isa88.Holds(state) && stepsBegun(unit, r):
 		return runtimeapi.StepsBegun
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired
-	case state == isa88.Holding && hasSteps(unit, state) && (hold == nil || hold.Cause != v1alpha1.HoldCauseOperator):
+	case state == isa88.Holding && effective.HasSteps(unit, state) && (hold == nil || hold.Cause != v1alpha1.HoldCauseOperator):
 		return runtimeapi.StepsAfterFault
 	default:
 		return ""
@@ -113,7 +108,7 @@ func (d *draft) setSequence() {
 	}
 }
 
-// storableSequence returns a copy of the progress from a runtime, which may be manipulated, or nil if a status cannot store it.
+// storableSequence returns a copy of the reported progress, or nil if a status cannot store it. The runtime may be compromised.
 func storableSequence(reported *v1alpha1.SequenceStatus) *v1alpha1.SequenceStatus {
 	phases := []v1alpha1.SequencePhase{v1alpha1.SequenceRunning, v1alpha1.SequenceDone, v1alpha1.SequenceFailed}
 	if reported == nil || !slices.Contains(v1alpha1.SequenceNames(), reported.Name) || !slices.Contains(phases, reported.Phase) {
@@ -142,7 +137,8 @@ func (d *draft) setCompletionArmed() {
 		return
 	}
 	reported := d.runtime.reportsOn(d.unit) && d.runtime.report.ArmedCompletion == when.Describe()
-	if before := stateOf(d.unit); before == isa88.Completing || isa88.InRun(before) && (reported || armedCompletion(d.unit) != "") {
+	wasFalse := reported || armedCompletion(d.unit) != ""
+	if before := stateOf(d.unit); before == isa88.Completing || isa88.InRun(before) && wasFalse {
 		d.setCondition(v1alpha1.ConditionCompletionArmed, metav1.ConditionTrue, v1alpha1.ReasonWasFalse, armedMessage(when))
 		return
 	}
@@ -154,7 +150,7 @@ func armedMessage(when *v1alpha1.TagCondition) string {
 	return notice.Bounded("the run ends when " + when.Describe())
 }
 
-// armedCompletion returns completeWhen in the format of runtimeapi.Order if the status says that it was false.
+// armedCompletion returns completeWhen in the format of runtimeapi.Order if the status shows that it was false.
 func armedCompletion(unit *v1alpha1.Unit) string {
 	when := unit.Spec.CompleteWhen
 	c := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionCompletionArmed)
@@ -185,5 +181,5 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	}
 	report := d.runtime.report
 	mayExecute := report.IsWriter && report.Order != nil && !report.Order.Contested
-	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || hasSteps(d.unit, next) && !mayExecute
+	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || effective.HasSteps(d.unit, next) && !mayExecute
 }

@@ -33,7 +33,7 @@ func (d *draft) withWarnings(message string) string {
 	warnings := warning("active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
 	warnings += warning("bypassed interlocks", bypassed, 0)
 	unchanged := "these outputs have no hold value, so HOLD does not change them"
-	if hasSteps(d.unit, isa88.Holding) {
+	if effective.HasSteps(d.unit, isa88.Holding) {
 		unchanged = "these outputs have no hold value, and no step for HOLD, STOP or ABORT"
 	}
 	warnings += warning(unchanged, qualifiedNames(d.withoutHoldValue), 0)

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -48,7 +49,7 @@ func (c *Controller) end(
 		return true, nil
 	}
 	// A Unit in Resetting without steps may be Idle by now, and ABORT would write its hold values.
-	almostIdle := unit.Status.State == v1alpha1.UnitResetting && len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)) == 0
+	almostIdle := unit.Status.State == v1alpha1.UnitResetting && !effective.HasSteps(unit, v1alpha1.UnitResetting)
 	if unit.Status.State == v1alpha1.UnitAborting || almostIdle {
 		return false, nil
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit's spec names no tag.
@@ -17,12 +16,8 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 		return nil
 	}
 	objects := c.objectsOf(unit)
-	errs := effective.Of(objects).CheckReferences(references, func(name string) *v1alpha1.IOModuleSpec {
-		if module := objects.IOModules[name]; module != nil {
-			return &effective.WithProfile(module, c.Profiles.Get(unit.Namespace, effective.ProfileName(&module.Spec))).Spec
-		}
-		return nil
-	})
+	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }, c.Profiles.Get)
+	errs := effective.Of(objects).CheckReferences(references, specOf)
 	condition := &metav1.Condition{
 		Type: v1alpha1.ConditionReferencesResolved, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonResolved,
 		Message: "all tags that the spec names exist and fit their use",
@@ -30,15 +25,11 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	if len(errs) == 0 {
 		return condition
 	}
-	var messages []string
-	for _, err := range errs {
-		messages = append(messages, err.Error())
-	}
 	condition.Status = metav1.ConditionFalse
 	condition.Reason = v1alpha1.ReasonTagInvalid
 	if errs[0].Type == field.ErrorTypeNotFound {
 		condition.Reason = v1alpha1.ReasonTagNotFound
 	}
-	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(messages, 3, "; "))
+	condition.Message = notice.Bounded("START is refused: " + effective.ShortList(effective.Messages(errs), "; "))
 	return condition
 }

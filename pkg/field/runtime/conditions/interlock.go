@@ -13,11 +13,11 @@ type interlock struct {
 	watch
 	name         string
 	whileRunning bool
-	// badSince is since when the tag has had no usable value, or zero.
+	// badSince is when the tag lost its usable value, or zero.
 	badSince time.Time
 	// known is true once the interlock was decided.
 	known bool
-	// trip is set while the interlock is tripped. It stays until a verdict has had it, so that a short trip is not lost.
+	// trip is set while the interlock is tripped. It stays until a verdict has reported it, so that a short trip is not lost.
 	trip     *v1alpha1.TrippedInterlock
 	tripAt   time.Time
 	reported bool

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Verdict is what the conditions of a Unit say at one moment.
+// Verdict is the state of the conditions of a Unit at one moment.
 type Verdict struct {
 	// Tripped are the tripped interlocks, the first to trip first. Undecided are those that were not observed for long enough.
 	Tripped   []v1alpha1.TrippedInterlock
@@ -48,11 +48,14 @@ type Monitor struct {
 	set        *values.Set
 	state      isa88.State
 	interlocks []*interlock
-	// completion is nil without completeWhen. inheritedArming is true if a former runtime saw it false. completed is Verdict.Completion.
-	completion      *watch
+	// completion is nil without completeWhen.
+	completion *watch
+	// inheritedArming is true if a former runtime saw that completeWhen was false.
 	inheritedArming bool
-	completed       string
-	step            *Step
+	// completed is Verdict.Completion.
+	completed string
+	// step is nil until a step waits, and after its condition is met.
+	step *Step
 	// qualityDue is when a tag without a good value trips its interlock, or zero.
 	qualityDue time.Time
 }
@@ -100,9 +103,6 @@ func (m *Monitor) Apply(set *values.Set) {
 	m.set = set
 }
 
-// runs reports whether the start or restart sequence has ended, and the Unit has not been held or ended since.
-func runs(s isa88.State) bool { return s == isa88.Running || s == isa88.Pausing || s == isa88.Paused }
-
 func (m *Monitor) observe(readings []values.Reading) {
 	if !slices.ContainsFunc(readings, func(r values.Reading) bool { return r.Tag.InCondition }) {
 		return
@@ -122,7 +122,7 @@ func (m *Monitor) observe(readings []values.Reading) {
 				// The runtime's own connection has delivered the value, although the quality shows the lost probe.
 				i.badSince = time.Time{}
 			}
-			if i.met() && i.armed(runs(m.state)) && i.trip == nil {
+			if i.met() && i.armed(isa88.Started(m.state)) && i.trip == nil {
 				i.setTripped(m.clock.Now(), m.describe(&i.watch))
 			}
 		}
@@ -157,8 +157,8 @@ func (m *Monitor) display(w *watch) string {
 	return validation.Cut(strings.TrimSpace(value + " " + m.store.Current(w.key).Unit))
 }
 
-// lack returns why a watch has no usable value now, or "".
-func (m *Monitor) lack(w *watch) string {
+// problem returns why a watch has no usable value now, or "".
+func (m *Monitor) problem(w *watch) string {
 	switch status := m.store.Current(w.key).Status; {
 	case !status.Good():
 		return status.String()
@@ -219,7 +219,7 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 	defer m.Changes.Notify()
 	m.completed = ""
 	for _, i := range m.interlocks {
-		if i.whileRunning && runs(state) != runs(former) {
+		if i.whileRunning && isa88.Started(state) != isa88.Started(former) {
 			i.restart(now)
 			i.badSince = time.Time{}
 			i.trip = nil
@@ -228,7 +228,7 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 	switch {
 	case m.completion == nil:
 	case !isa88.InRun(former) && former != isa88.Completing:
-		// A new run begins. A Unit that is held while Completing still has its former one.
+		// A new run begins. A hold in Completing does not begin one.
 		*m.completion = newWatch(m.completion.condition, now)
 		m.inheritedArming = false
 	case state == isa88.Running:
@@ -239,22 +239,24 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 
 // update trips an interlock whose tag has no good value, and clears one whose condition is false.
 func (m *Monitor) update(i *interlock, now time.Time) {
-	lack := m.lack(&i.watch)
+	problem := m.problem(&i.watch)
 	faultTime := effective.MaxFaultTime
 	if _, d := m.source(i.key); d != nil {
 		faultTime = effective.FaultTime(&d.Module().Spec, d.Pace())
 	}
-	remaining := i.recordQuality(now, lack == "", faultTime)
-	armed := i.armed(runs(m.state))
+	remaining := i.recordQuality(now, problem == "", faultTime)
+	armed := i.armed(isa88.Started(m.state))
 	switch {
-	case !armed, lack == "" && i.reported && !i.met():
+	case !armed, problem == "" && i.reported && !i.met():
 		i.trip = nil
 	case remaining <= 0:
-		i.setTripped(now, fmt.Sprintf("%s has had no good value for %s (%s)", i.condition.Tag, faultTime, lack))
-	case lack != "":
+		i.setTripped(now, fmt.Sprintf("%s has had no good value for %s (%s)", i.condition.Tag, faultTime, problem))
+	case problem != "":
 		m.qualityDue = earliest(m.qualityDue, now.Add(remaining))
 	}
-	i.known = i.known || remaining <= 0 || i.decided(now) || !armed && i.value.Exists()
+	if remaining <= 0 || i.decided(now) || !armed && i.value.Exists() {
+		i.known = true
+	}
 }
 
 // source returns a tag and its device. Each may be nil.
@@ -285,7 +287,7 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 	defer m.mu.Unlock()
 	var watches []*watch
 	for _, i := range m.interlocks {
-		if i.armed(runs(m.state)) || !i.value.Exists() {
+		if i.armed(isa88.Started(m.state)) || !i.value.Exists() {
 			watches = append(watches, &i.watch)
 		}
 	}
@@ -356,8 +358,8 @@ func (s *Step) Missed() {
 func (s *Step) Observed() string {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	if lack := s.monitor.lack(&s.watch); lack != "" {
-		return fmt.Sprintf("it has no good value (%s)", lack)
+	if problem := s.monitor.problem(&s.watch); problem != "" {
+		return fmt.Sprintf("it has no good value (%s)", problem)
 	}
 	return "it is " + s.monitor.display(&s.watch)
 }

@@ -14,7 +14,7 @@ import (
 // settleLimit is how long a new watch may observe a comparison that has always been true before it counts as decided.
 const settleLimit = 5 * time.Second
 
-// watch follows one condition. Only a reading makes it true, never the time that has passed since one.
+// watch follows one condition. Only a reading makes it true. The passing of time does not.
 //
 //	comparison   false | true .................... | false
 //	delay              |--------|
@@ -51,8 +51,8 @@ func (w *watch) record(r values.Reading) bool {
 	if r.Tag.TagKey != w.key || r.At.Before(w.began) || r.At.Before(w.readAt) {
 		return false
 	}
-	matches, comparable := compare(w.condition, r.Value)
-	w.unusable = !r.Good || !comparable
+	matches, typeFits := compare(w.condition, r.Value)
+	w.unusable = !r.Good || !typeFits
 	if w.unusable {
 		return true
 	}
@@ -86,13 +86,13 @@ func (w *watch) interrupt() { w.since = time.Time{} }
 // met reports whether the comparison has been true for its delay.
 func (w *watch) met() bool { return !w.since.IsZero() && w.readAt.Sub(w.since) >= w.condition.Delay() }
 
-// decided reports whether the watch knows as much as one that has always run.
+// decided reports whether the watch has observed the tag for long enough to have a result.
 func (w *watch) decided(now time.Time) bool {
 	return w.value.Exists() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
 }
 
 // due returns when an extra reading is needed, or zero: for the first value, after an unusable one, and at the end of the delay.
-// One that has not helped is repeated after retry, unless that is 0.
+// If such a reading fails, the next one is due after retry. With a retry of 0, none is due.
 func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
@@ -101,20 +101,20 @@ func (w *watch) due(retry time.Duration) time.Time {
 	case !w.since.IsZero() && !w.met():
 		due = w.since.Add(w.condition.Delay())
 	}
-	pending := !due.IsZero() && w.requestedAt.Before(due)
+	requested := !due.IsZero() && !w.requestedAt.Before(due)
 	switch {
-	case retry == 0 && !pending:
-		return time.Time{}
-	case retry > 0 && w.unusable, !due.IsZero() && !pending:
+	case retry > 0 && (w.unusable || requested):
 		// The next scheduled reading may come after the fault time.
 		return w.requestedAt.Add(retry)
+	case requested:
+		return time.Time{}
 	default:
 		return due
 	}
 }
 
-// compare applies in, above or below to a value. comparable is false if the value has the wrong type.
-func compare(c *v1alpha1.TagCondition, value reading.Value) (matches, comparable bool) {
+// compare applies in, above or below to a value. typeFits is false if the value has the wrong type.
+func compare(c *v1alpha1.TagCondition, value reading.Value) (matches, typeFits bool) {
 	number, isNumber := value.Number()
 	switch {
 	case !value.Exists():
@@ -129,9 +129,9 @@ func compare(c *v1alpha1.TagCondition, value reading.Value) (matches, comparable
 	for _, text := range c.In {
 		equal, sameType := equals(value, text)
 		matches = matches || equal
-		comparable = comparable || sameType
+		typeFits = typeFits || sameType
 	}
-	return matches, comparable
+	return matches, typeFits
 }
 
 // equals compares a value with its text. Integers are compared with all their digits.

@@ -55,7 +55,7 @@ type mandate struct {
 	stoodDown bool
 	// lastContact is the time of the last order. endRequested is when the program was asked to end, or zero.
 	lastContact, endRequested time.Time
-	// config is nil before the first one. verdict is about the config judged.
+	// config is nil before the first one. judged is the config that verdict is about.
 	config, judged *config.Config
 	verdict        conditions.Verdict
 	sequencing

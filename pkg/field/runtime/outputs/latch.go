@@ -45,7 +45,7 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 	// Only the writer has outputs to hold.
 	writer := m.names(g.options.PodUID) && !m.stoodDown
 	now := g.options.Clock.Now()
-	if writer && m.exposed() {
+	if writer && m.holdable() {
 		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
 	}
 	soleWitness := m.soleWitness || writer && latch == nil && m.latch == nil && (verdict.Settled || !isa88.Holdable(m.order.State))
@@ -69,8 +69,8 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 	return latch
 }
 
-// exposed reports whether an interlock or a lost device holds the Unit now.
-func (m mandate) exposed() bool {
+// holdable reports whether an interlock or a lost device holds the Unit now.
+func (m mandate) holdable() bool {
 	switch m.goal {
 	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
 		return m.executes() || m.failedToStart()
@@ -80,8 +80,8 @@ func (m mandate) exposed() bool {
 }
 
 // causeOfLatch returns a latch without ID and time, or nil. failed are the required devices that have failed.
-// While the server is in contact, it decides what a failed device means. A program that was asked to end holds without that contact, or if
-// it gets no successor in time.
+// While the server is in contact, it decides what a failed device means.
+// A program that was asked to end holds the Unit if it has no contact, or if it gets no successor in time.
 func (m mandate) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
 	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.order.Bypassed(i.Name, now) })
 	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.SuccessorLimit

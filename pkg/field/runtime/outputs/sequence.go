@@ -12,7 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// No step is repeated, because a sequence begins only at a change that this pod saw as the writer. All others write the hold values.
+// A sequence begins only if its goal changes while this pod is the writer. So no step is repeated.
+// In every other case the runtime writes only the hold values.
 
 // Why a runtime does not execute a sequence.
 const (
@@ -43,7 +44,7 @@ type execution struct {
 	steps []v1alpha1.Step
 }
 
-// advanced returns the execution with another progress. step counts from 1.
+// advanced returns a copy with the given progress. step counts from 1.
 func (e execution) advanced(phase v1alpha1.SequencePhase, step int32, message string, now time.Time) *execution {
 	e.Phase = phase
 	e.Step = step
@@ -67,7 +68,7 @@ func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Nam
 // unfinished reports whether steps keep the state from ending.
 func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
 
-// missedModules returns the modules for which a failed sequence has left out a write that no hold value makes up for.
+// missedModules returns the modules that have missed a write of a failed sequence to a tag without a hold value.
 func (e *execution) missedModules(c *config.Config) []string {
 	if e == nil || e.Phase != v1alpha1.SequenceFailed || !e.Name.EndsWithHoldValues() {
 		return nil
@@ -84,7 +85,7 @@ func (e *execution) missedModules(c *config.Config) []string {
 	return modules
 }
 
-// interrupted returns what remains of the execution when the goal changes. That is nothing, unless a device now misses its command.
+// interrupted returns what remains of the execution when the goal changes. It is nil unless a device has missed a write.
 func (m *mandate) interrupted(goal v1alpha1.SequenceName, now time.Time) *execution {
 	e := m.execution
 	if m.executes() {
@@ -173,7 +174,7 @@ func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten 
 	case !m.goal.EndsWithHoldValues() && !before.fresh:
 		return refusalInherited
 	case !m.goal.EndsWithHoldValues() && (m.order.Steps == runtimeapi.StepsExpired || now.Sub(m.lastContact) > runtimeapi.Contact):
-		// An order that was delayed on its way cannot say that it has expired.
+		// An order that was delayed on its way cannot show that it has expired.
 		return refusalExpired
 	case !byLatch && m.order.Steps != runtimeapi.StepsAfterFault:
 		return ""

@@ -56,8 +56,8 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 	// A user's value or a step of an interrupted sequence must not arrive after the first step.
 	o.await(ctx, DrainTime, o.drained)
 	e := m.execution
-	closing := e.Name.EndsWithHoldValues()
-	if closing {
+	forHold := e.Name.EndsWithHoldValues()
+	if forHold {
 		ctx = driver.ForHold(ctx)
 	}
 	for i := range e.steps {
@@ -69,11 +69,11 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 		var err error
 		switch {
 		case step.Write != nil:
-			err = o.writeStep(ctx, m.epoch, step.Write, closing)
+			err = o.writeStep(ctx, m.epoch, step.Write, forHold)
 		case step.Wait != nil:
 			notify.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
 		case step.Until != nil && step.Until.Timeout != nil:
-			err = o.untilStep(ctx, step.Until, closing)
+			err = o.untilStep(ctx, step.Until, forHold)
 		default:
 			err = errors.New("set write, wait, or until with a timeout")
 		}
@@ -120,16 +120,16 @@ func (p *plan) source(name string) (*config.Tag, *values.Device, error) {
 	}
 }
 
-// stepRoutes returns the paths to try. Only a sequence that ends with hold values takes the other one.
-func stepRoutes(d *values.Device, closing bool) []route {
-	if closing {
+// stepRoutes returns the paths to try. forHold is true if hold values follow the sequence. Only then is the other path used.
+func stepRoutes(d *values.Device, forHold bool) []route {
+	if forHold {
 		return (&paths{}).routes(d)
 	}
 	return []route{usualRoute}
 }
 
 // writeStep writes the value of a step. It tries another path only if the value has certainly not been sent.
-func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteStep, closing bool) error {
+func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteStep, forHold bool) error {
 	p := o.plan.Load()
 	t, d, err := p.source(step.Tag)
 	if err != nil {
@@ -139,7 +139,7 @@ func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteS
 		return errors.New("the tag is read-only, a watchdog or a parameter")
 	}
 	limits, _ := d.KnownRange(t)
-	if closing {
+	if forHold {
 		// A silent device must not keep the others from their hold values for long.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 2*d.HoldCallTime(0))
@@ -156,13 +156,13 @@ func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteS
 	}
 	w := p.writers[t.IOModule]
 	var result writeResult
-	for _, r := range stepRoutes(d, closing) {
+	for _, r := range stepRoutes(d, forHold) {
 		result = writeResult{response: notSent}
 		result.err = w.onRoute(ctx, d, r, func(path driver.Device) error {
 			if err := verify(ctx, d, r, path); err != nil {
 				return err
 			}
-			result = w.write(ctx, target{device: d, path: path, epoch: e, needsContact: !closing}, kindStep, t, step.Value)
+			result = w.write(ctx, target{device: d, path: path, epoch: e, needsContact: !forHold}, kindStep, t, step.Value)
 			return result.err
 		})
 		if result.response != notSent || ctx.Err() != nil {
@@ -190,11 +190,11 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 // mayStart reports whether the order allows the writes of a start, restart or reset sequence.
 func (g *Gate) mayStart() bool {
 	m := g.mandate()
-	return m.order != nil && m.order.Entitles(g.options.PodUID, g.options.Clock.Since(m.lastContact))
+	return m.order != nil && m.order.IsSoleWriter(g.options.PodUID, g.options.Clock.Since(m.lastContact))
 }
 
 // untilStep waits until the condition of a step is true. It reads the tag more often than its period.
-func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closing bool) error {
+func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHold bool) error {
 	condition := o.options.Conditions.BeginStep(&step.TagCondition)
 	began := o.options.Clock.Now()
 	ctx, cancel := context.WithTimeout(ctx, step.Timeout.Duration)
@@ -205,10 +205,10 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closi
 			return err
 		}
 		asked := o.options.Clock.Now()
-		if !readForStep(ctx, d, t, closing) {
+		if !readForStep(ctx, d, t, forHold) {
 			condition.Missed()
 		}
-		// Others need the line, too.
+		// Other requests need the line too.
 		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
 		select {
@@ -223,13 +223,16 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, closi
 }
 
 // readForStep reads a tag on the first path that works. The store passes the reading on. It returns false if no path works.
-func readForStep(ctx context.Context, d *values.Device, t *config.Tag, closing bool) bool {
+func readForStep(ctx context.Context, d *values.Device, t *config.Tag, forHold bool) bool {
 	read := func(path driver.Device) error { return d.ReadNow(ctx, path, []*config.Tag{t}) }
-	for _, r := range stepRoutes(d, closing) {
-		switch {
-		case d.Exchanged() != nil, ctx.Err() != nil:
+	for _, r := range stepRoutes(d, forHold) {
+		if d.Exchanged() != nil || ctx.Err() != nil {
 			return false
-		case r == otherRoute && d.OnOtherPath(read) == nil, r == usualRoute && !d.Stalled() && read(d.Driver) == nil:
+		}
+		if r == otherRoute && d.OnOtherPath(read) == nil {
+			return true
+		}
+		if r == usualRoute && !d.Stalled() && read(d.Driver) == nil {
 			return true
 		}
 	}

@@ -132,13 +132,8 @@ func (w *writer) feedWatchdogs(ctx context.Context, d *values.Device, m mandate)
 	}
 	result := writeResult{notSent, d.VerifyRecent(ctx)}
 	if result.err == nil {
-		result = w.write(
-			ctx,
-			target{device: d, path: d.Driver, epoch: m.epoch},
-			kindWatchdog,
-			next.tag,
-			nextValue(next.tag.Channel.DataType, next.count),
-		)
+		value := nextValue(next.tag.Channel.DataType, next.count)
+		result = w.write(ctx, target{device: d, path: d.Driver, epoch: m.epoch}, kindWatchdog, next.tag, value)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -124,11 +124,11 @@ func (o *Order) SkippedTags() map[TagKey]bool {
 
 // LetsUsersWrite reports whether the order allows the runtime of a pod to write users' values.
 func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
-	return o.State == isa88.Running && o.Entitles(pod, age)
+	return o.State == isa88.Running && o.IsSoleWriter(pod, age)
 }
 
-// Entitles reports whether the runtime of a pod is certainly the only one that writes users' values and start, restart and reset steps.
-func (o *Order) Entitles(pod string, age time.Duration) bool {
+// IsSoleWriter reports whether the runtime of a pod is certainly the only writer. Users' values and start, restart and reset steps need it.
+func (o *Order) IsSoleWriter(pod string, age time.Duration) bool {
 	return o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
 }
 
@@ -157,7 +157,7 @@ type Report struct {
 	Order *Order `json:"order,omitempty"`
 	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs.
 	Applied bool `json:"applied"`
-	// IsWriter is true if an order since the start of the program names this pod as the writer. Only then a later order can begin steps.
+	// IsWriter is true if an order since the start of the program names this pod as the writer. Only then can a later order begin steps.
 	IsWriter bool `json:"isWriter,omitempty"`
 	// Sequence is the progress or the result of the steps for the order or the latch, or nil.
 	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
@@ -270,7 +270,7 @@ type HoldWrite struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Latch is the runtime's own decision to hold or to complete the Unit. Without any cause, the program had to end without a successor.
+// Latch is the runtime's own decision to hold or to complete the Unit. If it names no cause, the program had to end with no successor.
 type Latch struct {
 	// ID identifies the latch.
 	ID string `json:"id"`

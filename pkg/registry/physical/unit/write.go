@@ -121,7 +121,7 @@ func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *ph
 	if tag.HoldValue != nil {
 		fix = "A tag with a holdValue cannot be one"
 	}
-	return refuse(unit, "%s can only be written in state Running: it is no parameter (parameters of %s: %s). %s; %s",
+	return refuse(unit, "%s can only be written in state Running: it is not a parameter (parameters of %s: %s). %s; %s",
 		path, module.Name, cmp.Or(shortList(parameters), "none"), fix, allowedCommands(unit))
 }
 
@@ -245,7 +245,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 		if stored.UID != uid {
 			return refuse(stored, "the Unit was deleted and created again")
 		}
-		// If the Unit was Running during the checks, the tags may be other than parameters.
+		// If the Unit was Running during the checks, the request may have tags that are not parameters.
 		if err := checkState(stored, acceptsParameters(unit) && acceptsParameters(stored)); err != nil {
 			return err
 		}

@@ -2039,7 +2039,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 					},
 					"armed": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.\n\nPossible enum values:\n - `\"Always\"` : the interlock is checked in every state.\n - `\"Running\"` : the interlock is checked from the end of the start or restart sequence until the Unit holds or completes.",
+							Description: "Always (default): the interlock also refuses commands that move equipment, such as START. Running: it is checked only after the start or restart sequence.\n\nPossible enum values:\n - `\"Always\"` : the interlock is checked in every state.\n - `\"Running\"` : the interlock is checked from the end of the start or restart sequence until the Unit holds or completes.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Always", "Running"},
@@ -2890,7 +2890,7 @@ func schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Which sequence it is.\n\nPossible enum values:\n - `\"abort\"`\n - `\"complete\"`\n - `\"hold\"`\n - `\"reset\"`\n - `\"restart\"`\n - `\"start\"`\n - `\"stop\"`",
+							Description: "Name of the sequence.\n\nPossible enum values:\n - `\"abort\"`\n - `\"complete\"`\n - `\"hold\"`\n - `\"reset\"`\n - `\"restart\"`\n - `\"start\"`\n - `\"stop\"`",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3239,7 +3239,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"holdValue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the Unit writes to the device when it is held, in engineering units and as text (\"0\", \"false\"). If absent, the Unit writes nothing.",
+							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). If absent, only a step can write the tag then.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3336,7 +3336,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"parameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or ReadWrite. It has no holdValue, is no watchdog, and no step writes it.",
+							Description: "Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -3968,7 +3968,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Unit(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Unit is an ISA-88 unit: equipment that runs a batch. The server holds it when an IOModule that its ControlModules use becomes Fault.",
+				Description: "Unit is an ISA-88 unit: equipment that runs a batch. The server holds it when an IOModule that its ControlModules use becomes Fault, or when an interlock trips.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -4229,7 +4229,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond. Requires a reason and the verb override on units/command.",
+							Description: "START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond. Requires a reason and the verb override on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4269,7 +4269,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "After START and RESTART: the tags that still have their hold values, with their values before the hold. Never stored.",
+							Description: "After a START or RESTART without a sequence: the tags that still have their hold values, with their values before the hold. Never stored.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4292,7 +4292,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.",
+				Description: "UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"cause": {

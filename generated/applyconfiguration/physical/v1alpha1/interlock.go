@@ -16,7 +16,8 @@ type InterlockApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// When the interlock trips.
 	TagConditionApplyConfiguration `json:""`
-	// Always (default): the interlock also refuses START and RESTART. Running: it is checked only after the start or restart sequence.
+	// Always (default): the interlock also refuses commands that move equipment, such as START.
+	// Running: it is checked only after the start or restart sequence.
 	Armed *physicalv1alpha1.InterlockArming `json:"armed,omitempty"`
 	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
 	Bypass *InterlockBypassApplyConfiguration `json:"bypass,omitempty"`

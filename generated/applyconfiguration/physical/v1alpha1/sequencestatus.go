@@ -12,7 +12,7 @@ import (
 //
 // SequenceStatus is the progress of a sequence.
 type SequenceStatusApplyConfiguration struct {
-	// Which sequence it is.
+	// Name of the sequence.
 	Name *physicalv1alpha1.SequenceName `json:"name,omitempty"`
 	// Running, Done or Failed.
 	Phase *physicalv1alpha1.SequencePhase `json:"phase,omitempty"`

@@ -29,8 +29,8 @@ type TagApplyConfiguration struct {
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar".
 	Unit *string `json:"unit,omitempty"`
-	// Value that the Unit writes to the device when it is held, in engineering units
-	// and as text ("0", "false"). If absent, the Unit writes nothing.
+	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
+	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
 	HoldValue *string `json:"holdValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the module's channel, but not widen it.
 	// The hold value must be in the range too.
@@ -62,7 +62,7 @@ type TagApplyConfiguration struct {
 	// Report or Accept. The runtime never writes a user's value again.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
-	// ReadWrite. It has no holdValue, is no watchdog, and no step writes it.
+	// ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
 	Parameter *bool `json:"parameter,omitempty"`
 }
 

@@ -15,7 +15,7 @@ import (
 // with apply.
 //
 // Unit is an ISA-88 unit: equipment that runs a batch. The server holds it when an
-// IOModule that its ControlModules use becomes Fault.
+// IOModule that its ControlModules use becomes Fault, or when an interlock trips.
 type UnitApplyConfiguration struct {
 	v1.TypeMetaApplyConfiguration `json:""`
 	// Standard object metadata.

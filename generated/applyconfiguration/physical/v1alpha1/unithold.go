@@ -10,7 +10,7 @@ import (
 // UnitHoldApplyConfiguration represents a declarative configuration of the UnitHold type for use
 // with apply.
 //
-// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again.
+// UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHoldApplyConfiguration struct {
 	// First cause of the hold.
 	Cause *physicalv1alpha1.HoldCause `json:"cause,omitempty"`

@@ -35,8 +35,8 @@ func (d *draft) completeState() {
 	d.changeState(next, "the runtime is done")
 }
 
-// mayRun reports whether a Unit may go from Starting or Restarting to Running. It holds the Unit if a module is not Online. It waits for modules
-// that are not measured yet, and for a runtime that does not answer.
+// mayRun reports whether a Unit may go from Starting or Restarting to Running. It holds the Unit if a module is not Online. It waits for
+// modules that are not measured yet, and for a runtime that does not answer.
 func (d *draft) mayRun() bool {
 	if !d.live {
 		d.readLive = true

@@ -6,7 +6,8 @@ spec:
   unitRef: {name: packing}
   tags:
   # The PLC clears this register when it has read a command. So it has no hold value.
-  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite}
+  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite,
+     texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}}
   - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, watchdog: true}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
      parameter: true}

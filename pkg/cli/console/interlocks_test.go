@@ -90,6 +90,16 @@ func TestCommandsNameTheirSteps(t *testing.T) {
 	}
 }
 
+// Req: E-03
+func TestConditionsShowTheTextsOfTags(t *testing.T) {
+	plc := wire("mixing", "state")
+	plc.Name = "plc"
+	plc.Spec.Tags[0].DataType = physical.DataTypeUint16
+	plc.Spec.Tags[0].Texts = map[string]string{"17": "Complete"}
+	s := plantOf(withLogic(), plc, device("state", "192.0.2.1:502", physical.ModuleOnline, "Connected"))
+	assert.Equal(t, "plc/state is 17 (Complete)", unitHeadOf(s, alarmsOf(s, now), "mixing", now).Completion.Condition)
+}
+
 func TestAnyReportedStepIsSafeToShow(t *testing.T) {
 	for step := int32(-1); step <= 5; step++ {
 		for steps := int32(2); steps <= 4; steps++ {

@@ -55,7 +55,9 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime), rank: units.Rank(status.State),
-		Step: currentStep(unit),
+	}
+	if units.RunningSequence(unit) != nil {
+		row.Step = currentStep(s.labeled(unit).Status.Sequence)
 	}
 	for _, interlock := range units.Interlocks(unit, now) {
 		if interlock.Bypass != nil {

@@ -25,6 +25,17 @@ type Step struct {
 	Awaits string `json:"awaits,omitempty"`
 }
 
+// labeled returns a Unit with the texts of the values in its conditions and steps.
+func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
+	texts := units.Texts{}
+	for _, r := range units.NamedValues(unit) {
+		if found := d.declarations(unit.Name)[tagReference(r.Tag.Path())].Texts; len(found) > 0 {
+			texts[r.Tag] = found
+		}
+	}
+	return texts.Label(unit)
+}
+
 // sequenceOf returns the sequence that needs the user's attention, or nil.
 func sequenceOf(unit *physical.Unit) *Sequence {
 	status := unit.Status.Sequence
@@ -55,12 +66,8 @@ func stepsOf(declared []physical.Step) []Step {
 	return steps
 }
 
-// currentStep returns a sentence about the step that runs, or "".
-func currentStep(unit *physical.Unit) string {
-	running := units.RunningSequence(unit)
-	if running == nil {
-		return ""
-	}
+// currentStep returns a sentence about the step that runs.
+func currentStep(running *physical.SequenceStatus) string {
 	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, running.Message)
 }
 

@@ -84,6 +84,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	if unit == nil {
 		return UnitHead{UnitRow: UnitRow{Name: name}, Missing: s.synced}
 	}
+	labeled := s.labeled(unit)
 	status := &unit.Status
 	head := UnitHead{
 		UnitRow:  rowOf(s, a, unit, now),
@@ -96,12 +97,12 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Write:    s.permissions.allow(rightWrite, name),
 
 		OnlyParameters: isa88.AcceptsParameters(isa88.State(status.State)),
-		Sequence:       sequenceOf(unit),
-		Interlocks:     interlocksOf(unit, now),
-		Completion:     completionOf(unit),
+		Sequence:       sequenceOf(labeled),
+		Interlocks:     interlocksOf(labeled, now),
+		Completion:     completionOf(labeled),
 	}
 	if s.permissions.allow(rightCommand, name) {
-		head.Commands = commandsOf(unit)
+		head.Commands = commandsOf(labeled)
 	}
 	for _, found := range units.Obstacles(name, unit, s.parts[name], s.modules, now) {
 		head.Obstacles = append(head.Obstacles, obstacleOf(found))

@@ -65,3 +65,20 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 		}
 	}
 }
+
+// Req: E-03
+func TestStatusShowsTextsOfTagOrChannel(t *testing.T) {
+	texts := map[string]string{"17": "Complete"}
+	module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "packer", Namespace: "site-a"}}
+	module.Spec.Protocol = physical.ProtocolModbus
+	module.Spec.Channels = []physical.Channel{{Name: "state", Address: "holding:0", DataType: physical.DataTypeUint16, Texts: texts}}
+	for _, tag := range []physical.Tag{{Channel: "state"}, {Address: "holding:1", DataType: physical.DataTypeUint16, Texts: texts}} {
+		tag.Name = "state"
+		tag.IOModuleRef.Name = module.Name
+		plc := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "plc", Namespace: "site-a"}}
+		plc.Spec.UnitRef.Name = "mixer"
+		plc.Spec.Tags = []physical.Tag{tag}
+		s := newSession(plugintest.Mixer(plugintest.WithLogic), plc, module).Run(t, "status", "mixer").WantOK(t)
+		assert.Contains(t, s.Out, "plc/state is 17 (Complete);")
+	}
+}

@@ -31,6 +31,8 @@ type plant struct {
 	controllers []physical.Controller
 	machines    []talos.TalosMachine
 	clusters    []talos.TalosCluster
+	// texts are those of the Unit that the user named.
+	texts units.Texts
 	// missing has the kinds that could not be read. notes explain why.
 	missing map[string]bool
 	notes   []string
@@ -88,6 +90,9 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 		plant.units = slices.DeleteFunc(plant.units, func(unit physical.Unit) bool { return unit.Name != c.unit })
 		if len(plant.units) == 0 {
 			return nil, terminal.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
+		}
+		if len(plant.units) == 1 {
+			plant.texts = units.ReadTexts(ctx, c.Target, &plant.units[0])
 		}
 	}
 	return plant, nil

@@ -157,7 +157,7 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 	}
 	if c.unit != "" && !c.noHeaders {
 		for i := range plant.units {
-			lines = append(lines, detailLines(units.Details(&plant.units[i], plant.now))...)
+			lines = append(lines, detailLines(units.Details(plant.texts.Label(&plant.units[i]), plant.now))...)
 		}
 	}
 	return lines

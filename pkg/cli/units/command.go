@@ -130,6 +130,8 @@ type unitCommand struct {
 	messages io.Writer
 	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence are added.
 	timeoutGiven bool
+	// texts is nil until they are read.
+	texts Texts
 	// printed is the last step that was printed.
 	printed v1alpha1.SequenceStatus
 	// holdValuesWritten is true when the Unit has confirmed them for this command.

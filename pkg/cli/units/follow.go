@@ -58,7 +58,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			}
 		}
 		if done {
-			c.printSteps(shown, unit)
+			c.printSteps(ctx, shown, unit)
 			arrived, err := c.arrived(ctx, shown, state, toward, unit)
 			if err != nil {
 				return err

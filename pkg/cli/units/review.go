@@ -50,7 +50,7 @@ func (c *unitCommand) show(ctx context.Context) error {
 			line("Was", terminal.Clean(string(status.Hold.PreviousState)))
 		}
 	}
-	for _, detail := range Details(unit, now) {
+	for _, detail := range Details(c.labeled(ctx, unit), now) {
 		line(detail.Name, detail.Text)
 	}
 	for _, check := range []struct{ name, kind string }{

@@ -1,6 +1,7 @@
 package units
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -81,8 +82,16 @@ func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
 	return limit
 }
 
+// labeled returns the Unit with the texts of its values. It reads them only once.
+func (c *unitCommand) labeled(ctx context.Context, unit *v1alpha1.Unit) *v1alpha1.Unit {
+	if c.texts == nil {
+		c.texts = ReadTexts(ctx, c.Target, unit)
+	}
+	return c.texts.Label(unit)
+}
+
 // printSteps prints each step of the command once, including steps that began and ended between two reads. The Unit may be nil.
-func (c *unitCommand) printSteps(shown *terminal.Progress, unit *v1alpha1.Unit) {
+func (c *unitCommand) printSteps(ctx context.Context, shown *terminal.Progress, unit *v1alpha1.Unit) {
 	if unit == nil {
 		return
 	}
@@ -99,7 +108,7 @@ func (c *unitCommand) printSteps(shown *terminal.Progress, unit *v1alpha1.Unit) 
 		c.printed = v1alpha1.SequenceStatus{Name: current.Name, Phase: v1alpha1.SequenceRunning}
 	}
 	c.printed.Steps = current.Steps
-	steps := StepsOf(unit, current)
+	steps := StepsOf(c.labeled(ctx, unit), current)
 	for i := int(c.printed.Step); i < min(int(current.Step), len(steps)); i++ {
 		c.printed.Step++
 		c.printed.Message = steps[i].Describe()

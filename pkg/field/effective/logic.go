@@ -164,6 +164,20 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 	return errs
 }
 
+// TextsOf returns the texts for numbers of the referenced tags that have any.
+func (c Config) TextsOf(references []Reference, specOf SpecLookup) map[runtimeapi.TagKey]map[string]string {
+	channelsOf := specOf.channels()
+	texts := map[runtimeapi.TagKey]map[string]string{}
+	for key, tag := range c.findTags(references, channelsOf) {
+		if len(tag.Texts) > 0 {
+			texts[key] = tag.Texts
+		} else if resolved, problem := channelsOf(tag.IOModule).Resolve(tag); problem == nil && len(resolved.Texts) > 0 {
+			texts[key] = resolved.Texts
+		}
+	}
+	return texts
+}
+
 func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels) *field.Error {
 	name := validation.Cut(r.Tag.Path())
 	notYet := func(format string, args ...any) *field.Error {

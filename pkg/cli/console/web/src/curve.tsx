@@ -59,14 +59,16 @@ function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
     const from = xOf(axis, piece.from)
     const to = xOf(axis, piece.to)
     const last = yOf(scale, piece.last)
+    const top = yOf(scale, piece.max)
+    const bottom = yOf(scale, piece.min)
     if (pieces[index - 1]?.to !== piece.from) {
       line += `M${from} ${last}`
-      band += `${back}M${from} ${yOf(scale, piece.max)}`
-      back = 'Z'
+      band += `${back}M${from} ${top}`
+      back = `L${from} ${bottom}Z`
     }
     line += steps ? `V${last}H${to}` : `L${to} ${last}`
-    band += `V${yOf(scale, piece.max)}H${to}`
-    back = `V${yOf(scale, piece.min)}H${from}${back}`
+    band += steps ? `V${top}H${to}` : `L${to} ${top}`
+    back = steps ? `V${bottom}H${from}${back}` : `L${to} ${bottom}${back}`
   })
   return { line, band: band + back }
 }

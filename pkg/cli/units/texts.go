@@ -1,0 +1,105 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// textsTimeout is short, because a command works without texts.
+const textsTimeout = 2 * time.Second
+
+// Texts has the texts for numbers of some tags.
+type Texts map[runtimeapi.TagKey]map[string]string
+
+// ReadTexts returns the texts of the tags that a Unit's conditions and steps use. It leaves out what it cannot read.
+func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Texts {
+	texts := Texts{}
+	references := NamedValues(unit)
+	if len(references) == 0 {
+		return texts
+	}
+	ctx, cancel := context.WithTimeout(ctx, textsTimeout)
+	defer cancel()
+	physical := t.Client.PhysicalV1alpha1()
+	list, err := physical.ControlModules(unit.Namespace).List(ctx, metav1.ListOptions{
+		FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit.Name,
+	})
+	if err != nil {
+		return texts
+	}
+	objects := effective.Objects{Unit: unit}
+	for i := range list.Items {
+		objects.ControlModules = append(objects.ControlModules, &list.Items[i])
+	}
+	return effective.Of(objects).TextsOf(references, func(name string) *v1alpha1.IOModuleSpec {
+		module, err := physical.IOModules(unit.Namespace).Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return nil
+		}
+		if module.Spec.ProfileRef == nil {
+			return &module.Spec
+		}
+		profile, err := physical.DeviceProfiles(unit.Namespace).Get(ctx, effective.ProfileName(&module.Spec), metav1.GetOptions{})
+		if err != nil {
+			return nil
+		}
+		return effective.SpecWithProfile(&module.Spec, &profile.Spec)
+	})
+}
+
+// NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
+func NamedValues(unit *v1alpha1.Unit) []effective.Reference {
+	return slices.DeleteFunc(effective.LogicOf(&unit.Spec).References(), func(r effective.Reference) bool {
+		return r.Write == nil && len(r.Condition.In) == 0
+	})
+}
+
+// Label returns a Unit whose conditions and steps have values such as "17 (Complete)". The result is only for display.
+func (t Texts) Label(unit *v1alpha1.Unit) *v1alpha1.Unit {
+	if len(t) == 0 {
+		return unit
+	}
+	labeled := unit.DeepCopy()
+	// The references share their values with the Unit.
+	for _, r := range NamedValues(labeled) {
+		if r.Write != nil {
+			r.Write.Value = t.label(r.Tag, r.Write.Value)
+			continue
+		}
+		for i, value := range r.Condition.In {
+			r.Condition.In[i] = t.label(r.Tag, value)
+		}
+	}
+	if status := labeled.Status.Sequence; status != nil {
+		if steps := StepsOf(unit, status); status.Step >= 1 && int(status.Step) <= len(steps) {
+			if rest, found := strings.CutPrefix(status.Message, steps[status.Step-1].Describe()); found {
+				status.Message = StepsOf(labeled, status)[status.Step-1].Describe() + rest
+			}
+		}
+	}
+	return labeled
+}
+
+func (t Texts) label(tag runtimeapi.TagKey, value string) string {
+	number := value
+	switch value {
+	case "false":
+		number = "0"
+	case "true":
+		number = "1"
+	}
+	if text := t[tag][number]; text != "" {
+		return fmt.Sprintf("%s (%s)", value, text)
+	}
+	return value
+}

@@ -74,7 +74,11 @@ await run(async page => {
   await page.getByLabel('1 min', { exact: true }).check()
   await chart.getByText('Last 1 min').waitFor()
   await page.waitForFunction(() => document.querySelectorAll('.plot')[1].querySelector('.last').getAttribute('d').split('L').length > 14)
-  assert.doesNotMatch(await chart.locator('.plot').nth(1).locator('.band').getAttribute('d'), /[HV]/, 'the band of a measurement has no steps')
+  assert.doesNotMatch(
+    await chart.locator('.plot').nth(1).locator('.band').getAttribute('d'),
+    /[HV]/,
+    'the band of a measurement has no steps',
+  )
   await picture(page, 'trends-minute')
 
   // A tag without a history has an axis of seconds.

@@ -74,10 +74,23 @@ const before = (pieces: Piece[], time: number) =>
 const after = (pieces: Piece[], time: number) =>
   pieces.filter(piece => piece.to > time).map(piece => ({ ...piece, from: Math.max(piece.from, time) }))
 
+// join continues coarse pieces with fine ones. The piece that they cut loses their values, or a rising curve would seem to fall there.
+function join(coarse: Piece[], fine: Piece[]) {
+  const { from, last } = fine[0]
+  const earlier = coarse.map(piece => {
+    if (piece.from >= from || piece.to <= from) return piece
+    const later = before(fine, piece.to)
+    const min = later.some(one => one.min <= piece.min) ? last : Math.min(piece.min, last)
+    const max = later.some(one => one.max >= piece.max) ? last : Math.max(piece.max, last)
+    return { ...piece, min, max, last }
+  })
+  return [...before(earlier, from), ...fine]
+}
+
 // piecesOf returns the values on an axis. A short axis has each second since the page shows the tag.
 export function piecesOf({ coarse, fine }: Trend, axis: Axis) {
   const detailed = fine.length > 0 && resolutionOf(axis) === second
-  return after(detailed ? [...before(coarse, fine[0].from), ...fine] : coarse, axis.start)
+  return after(detailed ? join(coarse, fine) : coarse, axis.start)
 }
 
 // read asks for the trends that are missing.

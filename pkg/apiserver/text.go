@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -77,7 +78,7 @@ func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
 	return nil
 }
 
-// unquoted returns an error message for the first number or boolean in a text field, or the first text in place of an object.
+// unquoted returns an error message for the first number or boolean in a text field, or the first text in a field of another type.
 // It returns "" if there is none.
 func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 	for objectType.Kind() == reflect.Pointer {
@@ -85,6 +86,11 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 	}
 	if number, ok := value.(json.Number); ok && objectType == reflect.TypeFor[metav1.Duration]() {
 		return fmt.Sprintf("%s: must be a duration with a unit, such as 5s, not %s", path, number)
+	}
+	if text, ok := value.(string); ok && objectType == reflect.TypeFor[metav1.Duration]() {
+		if _, err := time.ParseDuration(text); err != nil {
+			return fmt.Sprintf("%s: must be a duration with a unit, such as 500ms, 5s or 2h, not %.64q", path, text)
+		}
 	}
 	if reflect.PointerTo(objectType).Implements(reflect.TypeFor[json.Unmarshaler]()) {
 		return "" // The type decodes itself.
@@ -97,6 +103,12 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 			return fmt.Sprintf("%s: must be text, not %v: put quotes around the value in your manifest", path, value)
 		}
 	case string:
+		if zero := reflect.Zero(objectType); zero.CanInt() || zero.CanUint() || zero.CanFloat() {
+			return fmt.Sprintf("%s: must be a number without quotes and unit, not %.64q", path, value)
+		}
+		if objectType.Kind() == reflect.Bool {
+			return fmt.Sprintf("%s: must be true or false without quotes, not %.64q", path, value)
+		}
 		if objectType.Kind() == reflect.Struct && path != nil {
 			return fmt.Sprintf("%s: must be an object, not text. Its fields are %s", path, strings.Join(fieldNames(objectType), ", "))
 		}

@@ -154,7 +154,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	require.True(t, apierrors.IsConflict(err), "START: %v", err)
 	assert.ErrorContains(t, err, "START is refused", "START")
 	assert.ErrorContains(t, err, "tank", "START")
-	assert.ErrorContains(t, err, "allowed in state Idle: START", "START")
+	assert.ErrorContains(t, err, "allowed in state Idle: STOP, ABORT", "START")
 	// Repeating a refused command returns the same error without executing it.
 	_, again := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
 	assert.True(t, apierrors.IsConflict(again), "START again: %v", again)

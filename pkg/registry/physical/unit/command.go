@@ -218,8 +218,11 @@ func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec phys
 		if reason == "" {
 			reason = "no reason was recorded"
 		}
-		return nil, refuse(unit,
-			"%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, advice(unit, spec.Command))
+		next := allowedCommands(unit)
+		if record.Outcome == physical.CommandRefused {
+			next = advice(unit, spec.Command)
+		}
+		return nil, refuse(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, next)
 	}
 	return &physical.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name},
@@ -335,7 +338,7 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
 		return "send STOP to write the hold values; " + allowedCommands(unit)
 	}
-	return allowedCommands(unit)
+	return allowedCommands(unit, refused)
 }
 
 // heldInReset reports whether the Unit was held during its reset sequence. It then has no run to restart.
@@ -343,12 +346,15 @@ func heldInReset(unit *physical.Unit) bool {
 	return unit.Status.Hold != nil && unit.Status.Hold.PreviousState == physical.UnitResetting
 }
 
-// allowedCommands lists the commands that the Unit's state allows, and explains the state.
-func allowedCommands(unit *physical.Unit) string {
+// allowedCommands lists the commands that the Unit's state allows, except the refused ones, and explains the state.
+func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
+	if heldInReset(unit) {
+		refused = append(refused, physical.CommandRestart)
+	}
 	state := unit.Status.State
 	var commands []string
 	for _, command := range validation.UnitCommands() {
-		if allows(state, command) && (command != physical.CommandRestart || !heldInReset(unit)) {
+		if allows(state, command) && !slices.Contains(refused, command) {
 			commands = append(commands, string(command))
 		}
 	}

@@ -417,7 +417,7 @@ func TestRequestWaitsForOutcomeOfCommand(t *testing.T) {
 		{
 			name:    "refused",
 			onRead:  becomes(physical.CommandRefused, "press is Fault", physical.UnitIdle),
-			refused: []string{"START is refused: press is Fault", "allowed in state Idle: START", `"mixer"`},
+			refused: []string{"START is refused: press is Fault", "allowed in state Idle: STOP, ABORT", `"mixer"`},
 		},
 		{
 			name:    "expired",

@@ -191,8 +191,8 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
-	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
-	// ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
+	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write
+	// or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
 	// +optional
 	// +k8s:optional
 	Parameter bool `json:"parameter,omitempty" protobuf:"varint,20,opt,name=parameter"`

@@ -61,8 +61,8 @@ type TagApplyConfiguration struct {
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
 	// Report or Accept. The runtime never writes a user's value again.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
-	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or
-	// ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
+	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write
+	// or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
 	Parameter *bool `json:"parameter,omitempty"`
 }
 

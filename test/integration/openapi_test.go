@@ -142,9 +142,16 @@ func TestOwnTypesFollowAPIRules(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	lines := 0
+	var ours []string
 	for scanner := bufio.NewScanner(file); scanner.Scan(); lines++ {
-		assert.NotContains(t, scanner.Text(), "fieldplane")
+		if strings.Contains(scanner.Text(), "fieldplane") {
+			ours = append(ours, scanner.Text())
+		}
 	}
+	// The field reset cannot have the Go name Reset, which is a method of each protobuf message.
+	assert.Equal(t, []string{
+		"API rule violation: names_match,github.com/fieldplane/fieldplane/apis/physical/v1alpha1,Sequences,ResetSteps",
+	}, ours)
 	// Kubernetes' own types have some violations, so an empty list means that the check did not run.
 	assert.NotZero(t, lines, "the list is empty")
 }

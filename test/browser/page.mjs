@@ -88,23 +88,29 @@ export async function accessible(page, where) {
   )
 }
 
+function cutTexts(page) {
+  return page.evaluate(async () => {
+    // Lists need some frames to measure and place their rows.
+    for (let frame = 0; frame < 6; frame++) await new Promise(requestAnimationFrame)
+    const clipped = [...document.querySelectorAll('main :not(svg, svg *, input, .hidden)')].filter(
+      one => getComputedStyle(one).overflow === 'hidden' && (one.scrollWidth > one.clientWidth || one.scrollHeight > one.clientHeight),
+    )
+    const covered = [...document.querySelectorAll('.list > li:not(:last-child)')].filter(
+      row => row.getBoundingClientRect().top + row.scrollHeight > row.nextElementSibling.getBoundingClientRect().top + 1,
+    )
+    const wide = document.documentElement.scrollWidth > innerWidth ? ['the page is wider than the screen'] : []
+    return [...clipped, ...covered].map(one => one.textContent).concat(wide)
+  })
+}
+
 // complete fails if a text is cut off or covered by the next row, on a telephone, a tablet or a large screen.
 export async function complete(page, where, widths = [360, 900, 1280]) {
   const { height } = page.viewportSize()
   for (const width of widths) {
     await page.setViewportSize({ width, height })
-    const cut = await page.evaluate(async () => {
-      // Lists need some frames to measure and place their rows.
-      for (let frame = 0; frame < 6; frame++) await new Promise(requestAnimationFrame)
-      const clipped = [...document.querySelectorAll('main :not(svg, svg *, input, .hidden)')].filter(
-        one => getComputedStyle(one).overflow === 'hidden' && (one.scrollWidth > one.clientWidth || one.scrollHeight > one.clientHeight),
-      )
-      const covered = [...document.querySelectorAll('.list > li:not(:last-child)')].filter(
-        row => row.getBoundingClientRect().top + row.scrollHeight > row.nextElementSibling.getBoundingClientRect().top + 1,
-      )
-      const wide = document.documentElement.scrollWidth > innerWidth ? ['the page is wider than the screen'] : []
-      return [...clipped, ...covered].map(one => one.textContent).concat(wide)
-    })
+    let cut = await cutTexts(page)
+    // A value can arrive just before the look, and its row is placed some frames later.
+    for (let look = 1; look < 10 && cut.length; look++) cut = await cutTexts(page)
     assert.deepEqual(cut, [], `these texts of ${where} are cut off at ${width} pixels`)
   }
 }

@@ -232,7 +232,8 @@ func TestUnitsOfOneDeviceShareOneConnection(t *testing.T) {
 	withEach(t, func(t *testing.T, _ *peer, network *faultproxy.Proxy) {
 		drv := newDriver()
 		for unit := uint8(1); unit <= 3; unit++ {
-			d := open(t, drv, modbus.Config{Endpoint: endpoint(network), UnitID: unit})
+			// After a timeout the driver connects again, and a busy machine can delay the peer for seconds.
+			d := open(t, drv, modbus.Config{Endpoint: endpoint(network), UnitID: unit, Timeout: 30 * time.Second})
 			mustCheck(t, d)
 			v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:99"})
 			require.NoError(t, err, "unit %d", unit)

@@ -39,6 +39,8 @@ export function List({ keys, size, sight, label, children }: Props) {
   input.value = { keys, size }
   // grown has the heights of the rows that need more than their size.
   const grown = useMemo(() => signal(new Map<string, number>()), [])
+  // placed has the rows that were measured at the present width.
+  const placed = useRef({ width: 0, keys: new Set<string>() })
   const locate = () => {
     if (box.current) offset.value = box.current.getBoundingClientRect().top + scrollY
   }
@@ -46,12 +48,15 @@ export function List({ keys, size, sight, label, children }: Props) {
     // Another width can move the whole list.
     locate()
     const items = [...(box.current?.children ?? [])] as HTMLElement[]
-    // A button must not move away under the pointer, so the rows above it wait.
+    // A button must not move away under the pointer, so the rows above it wait. New rows and a new width cannot wait.
     const pointed = items.findIndex(item => item.querySelector(':is(button, .button):hover'))
     const heights = new Map(grown.value)
     let changed = false
-    for (const item of items.slice(Math.max(0, pointed))) {
+    const known = placed.current.width === innerWidth ? placed.current.keys : new Set<string>()
+    placed.current = { width: innerWidth, keys: new Set(items.map(item => item.dataset.key!)) }
+    for (const [index, item] of items.entries()) {
       const key = item.dataset.key!
+      if (index < pointed && known.has(key)) continue
       if (item.offsetHeight > input.value.size(key)) heights.set(key, item.offsetHeight)
       else heights.delete(key)
       changed ||= heights.get(key) !== grown.value.get(key)

@@ -41,20 +41,24 @@ func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Te
 	for i := range list.Items {
 		objects.ControlModules = append(objects.ControlModules, &list.Items[i])
 	}
-	return effective.Of(objects).TextsOf(references, func(name string) *v1alpha1.IOModuleSpec {
-		module, err := physical.IOModules(unit.Namespace).Get(ctx, name, metav1.GetOptions{})
-		if err != nil {
+	moduleOf := func(name string) *v1alpha1.IOModule {
+		return ifRead(physical.IOModules(unit.Namespace).Get(ctx, name, metav1.GetOptions{}))
+	}
+	profileOf := func(namespace, name string) *v1alpha1.DeviceProfile {
+		if name == "" {
 			return nil
 		}
-		if module.Spec.ProfileRef == nil {
-			return &module.Spec
-		}
-		profile, err := physical.DeviceProfiles(unit.Namespace).Get(ctx, effective.ProfileName(&module.Spec), metav1.GetOptions{})
-		if err != nil {
-			return nil
-		}
-		return effective.SpecWithProfile(&module.Spec, &profile.Spec)
-	})
+		return ifRead(physical.DeviceProfiles(namespace).Get(ctx, name, metav1.GetOptions{}))
+	}
+	return effective.Of(objects).TextsOf(references, effective.NewSpecLookup(moduleOf, profileOf))
+}
+
+// ifRead returns nil after an error. The client returns an empty object then.
+func ifRead[T any](object *T, err error) *T {
+	if err != nil {
+		return nil
+	}
+	return object
 }
 
 // NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.

@@ -6,7 +6,7 @@ import (
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// TagListOptions are the query parameters of GET units/tags.
+// TagListOptions are the query parameters of GET units/tags. The watch path also accepts the parameter tags.
 type TagListOptions struct {
 	metav1.TypeMeta
 
@@ -17,6 +17,10 @@ type TagListOptions struct {
 	Tags []string
 	// Not supported: use the watch path of the resource.
 	Watch bool
+	// Maximum number of tags in the response, at most 30000. Without it, the response has all tags, or the request fails.
+	Limit int64
+	// The field continue of the previous response.
+	Continue string
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -37,6 +41,13 @@ type UnitTags struct {
 	Removed []TagReference
 	// Why you write the values, at most 1024 characters. It is recorded with each write.
 	Reason string
+	// Set if the parameter limit has left out tags. Pass it as the parameter continue to get the next ones.
+	Continue string
+	// Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow at once.
+	RemainingItemCount int64
+	// Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again,
+	// so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.
+	ObservedAt *metav1.MicroTime
 }
 
 // TagQuality shows whether a value can be trusted. It is the severity of the OPC UA status.
@@ -76,6 +87,7 @@ type TagValue struct {
 	// Engineering unit.
 	Unit string
 	// Time of the value: the device's own timestamp if it has one, else the time of the read.
+	// A watch does not report later reads with the same result.
 	SourceTime *metav1.MicroTime
 	// IOModule that has the tag's channel.
 	IOModule string

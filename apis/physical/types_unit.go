@@ -58,6 +58,8 @@ type UnitSpec struct {
 	CompleteWhen *TagCondition
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *Sequences
+	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
+	Publish *UnitPublish
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.

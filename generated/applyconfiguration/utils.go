@@ -34,6 +34,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ControlModuleSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ControlModuleStatus"):
 		return &physicalv1alpha1.ControlModuleStatusApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("Deadband"):
+		return &physicalv1alpha1.DeadbandApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceBaseline"):
 		return &physicalv1alpha1.DeviceBaselineApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceIdentity"):
@@ -126,6 +128,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitHoldCauseApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitMetrics"):
 		return &physicalv1alpha1.UnitMetricsApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitPublish"):
+		return &physicalv1alpha1.UnitPublishApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitReference"):
 		return &physicalv1alpha1.UnitReferenceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitSpec"):

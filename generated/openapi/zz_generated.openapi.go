@@ -30,6 +30,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ControllerReference{}.OpenAPIModelName():         schema_fieldplane_apis_physical_v1alpha1_ControllerReference(ref),
 		v1alpha1.ControllerSpec{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ControllerSpec(ref),
 		v1alpha1.ControllerStatus{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref),
+		v1alpha1.Deadband{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_Deadband(ref),
 		v1alpha1.DeviceBaseline{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref),
 		v1alpha1.DeviceIdentity{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceIdentity(ref),
 		v1alpha1.DeviceProfile{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref),
@@ -90,6 +91,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitHoldCause{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref),
 		v1alpha1.UnitList{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitList(ref),
 		v1alpha1.UnitMetrics{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref),
+		v1alpha1.UnitPublish{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref),
 		v1alpha1.UnitReference{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitReference(ref),
 		v1alpha1.UnitSpec{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref),
 		v1alpha1.UnitStatus{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref),
@@ -821,6 +823,36 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref common.Refere
 		},
 		Dependencies: []string{
 			v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_Deadband(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Deadband suppresses small changes of numbers. A change of the quality is always published.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tags": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tags as CONTROLMODULE/TAG, where * matches any text.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"absolute": {
+						SchemaProps: spec.SchemaProps{
+							Description: "A value is published if it differs by more than this from the last published one, in engineering units.",
+							Default:     0,
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+				},
+				Required: []string{"tags", "absolute"},
+			},
+		},
 	}
 }
 
@@ -3536,7 +3568,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagListOptions are the query parameters of GET units/tags.",
+				Description: "TagListOptions are the query parameters of GET units/tags. The watch path also accepts the parameter tags.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -3583,6 +3615,20 @@ func schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref common.Referenc
 						SchemaProps: spec.SchemaProps{
 							Description: "Not supported: use the watch path of the resource.",
 							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"limit": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Maximum number of tags in the response, at most 30000. Without it, the response has all tags, or the request fails.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"continue": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The field continue of the previous response.",
+							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
@@ -3740,7 +3786,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"sourceTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time of the value: the device's own timestamp if it has one, else the time of the read.",
+							Description: "Time of the value: the device's own timestamp if it has one, else the time of the read. A watch does not report later reads with the same result.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -4511,6 +4557,95 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref common.ReferenceCa
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"broker": {
+						SchemaProps: spec.SchemaProps{
+							Description: "URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"format": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Format of topics and messages: SparkplugB (default) or JSON.\n\nPossible enum values:\n - `\"JSON\"` : plain JSON with QoS 1.\n - `\"SparkplugB\"` : Eclipse Sparkplug 3.0. The group is the namespace, the edge node the Unit, and the device the ControlModule.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"JSON", "SparkplugB"},
+						},
+					},
+					"tags": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "set",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Tags as CONTROLMODULE/TAG, where * matches any text: \"pump/speed\", \"pump/*\", or \"*\" for all. At most 64. Without tags, the runtime publishes only the state of the Unit.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"deadbands": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Small changes that are not published, at most 64. The first entry that matches a tag applies.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Deadband{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"credentialsKey": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Key in the Secret fieldplane-device-credentials of this namespace. Its value has the user and password or a client certificate, the CA of the broker, and the brokers for which it may be used.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"primaryHost": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ID of the primary host application, only for SparkplugB. The runtime queues values while that application is offline.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"queueSize": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Memory for values that wait for the broker, 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
+							Ref:         ref(resource.Quantity{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"broker"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.Deadband{}.OpenAPIModelName(), resource.Quantity{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_UnitReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4655,11 +4790,17 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							Ref:         ref(v1alpha1.Sequences{}.OpenAPIModelName()),
 						},
 					},
+					"publish": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.",
+							Ref:         ref(v1alpha1.UnitPublish{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1alpha1.UnitPublish{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4953,11 +5094,31 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 							Format:      "",
 						},
 					},
+					"continue": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Set if the parameter limit has left out tags. Pass it as the parameter continue to get the next ones.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"remainingItemCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow at once.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"observedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again, so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagReference{}.OpenAPIModelName(), v1alpha1.TagValue{}.OpenAPIModelName(), v1alpha1.TagWrite{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.TagReference{}.OpenAPIModelName(), v1alpha1.TagValue{}.OpenAPIModelName(), v1alpha1.TagWrite{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 

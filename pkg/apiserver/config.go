@@ -33,6 +33,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/configuration"
@@ -134,6 +135,7 @@ func New(settings Settings) (*Server, error) {
 
 	config.AddReadyzChecks(healthz.NamedCheck("installation", func(*http.Request) error { return settings.Installation.Problem() }))
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
+		handler = unitregistry.WithTagPatterns(handler)
 		handler = limitLargeBodies(explainUnquoted(handler, scheme, codecs, chain.MaxRequestBodyBytes), codecs, chain.MaxRequestBodyBytes)
 		return genericapiserver.DefaultBuildHandlerChain(settings.Installation.guard(handler, codecs), chain)
 	}

@@ -3,6 +3,7 @@ package v1alpha1
 import (
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
@@ -27,6 +28,16 @@ func SetDefaults_ProbeSettings(probe *ProbeSettings) {
 	}
 	if probe.SuccessThreshold == nil {
 		probe.SuccessThreshold = ptr.To[int32](2)
+	}
+}
+
+// SetDefaults_UnitPublish chooses Sparkplug B and a queue of 32 MiB.
+func SetDefaults_UnitPublish(publish *UnitPublish) {
+	if publish.Format == "" {
+		publish.Format = PublishSparkplugB
+	}
+	if publish.QueueSize == nil {
+		publish.QueueSize = resource.NewQuantity(32<<20, resource.BinarySI)
 	}
 }
 

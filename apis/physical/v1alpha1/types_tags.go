@@ -7,7 +7,7 @@ import (
 // +k8s:conversion-gen:explicit-from=net/url.Values
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// TagListOptions are the query parameters of GET units/tags.
+// TagListOptions are the query parameters of GET units/tags. The watch path also accepts the parameter tags.
 type TagListOptions struct {
 	metav1.TypeMeta `json:",inline"`
 
@@ -25,6 +25,14 @@ type TagListOptions struct {
 	// +optional
 	// +k8s:optional
 	Watch bool `json:"watch,omitempty" protobuf:"varint,3,opt,name=watch"`
+	// Maximum number of tags in the response, at most 30000. Without it, the response has all tags, or the request fails.
+	// +optional
+	// +k8s:optional
+	Limit int64 `json:"limit,omitempty" protobuf:"varint,4,opt,name=limit"`
+	// The field continue of the previous response.
+	// +optional
+	// +k8s:optional
+	Continue string `json:"continue,omitempty" protobuf:"bytes,5,opt,name=continue"`
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -58,6 +66,19 @@ type UnitTags struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,5,opt,name=reason"`
+	// Set if the parameter limit has left out tags. Pass it as the parameter continue to get the next ones.
+	// +optional
+	// +k8s:optional
+	Continue string `json:"continue,omitempty" protobuf:"bytes,6,opt,name=continue"`
+	// Number of tags that the watch has not sent yet. An event has at most 1000 tags; the others follow at once.
+	// +optional
+	// +k8s:optional
+	RemainingItemCount int64 `json:"remainingItemCount,omitempty" protobuf:"varint,7,opt,name=remainingItemCount"`
+	// Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again,
+	// so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.
+	// +optional
+	// +k8s:optional
+	ObservedAt *metav1.MicroTime `json:"observedAt,omitempty" protobuf:"bytes,8,opt,name=observedAt"`
 }
 
 // TagQuality shows whether a value can be trusted. It is the severity of the OPC UA status.
@@ -106,6 +127,7 @@ type TagValue struct {
 	// +k8s:optional
 	Unit string `json:"unit,omitempty" protobuf:"bytes,7,opt,name=unit"`
 	// Time of the value: the device's own timestamp if it has one, else the time of the read.
+	// A watch does not report later reads with the same result.
 	// +optional
 	// +k8s:optional
 	SourceTime *metav1.MicroTime `json:"sourceTime,omitempty" protobuf:"bytes,8,opt,name=sourceTime"`

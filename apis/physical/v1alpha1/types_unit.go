@@ -96,6 +96,10 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	Sequences *Sequences `json:"sequences,omitempty" protobuf:"bytes,10,opt,name=sequences"`
+	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
+	// +optional
+	// +k8s:optional
+	Publish *UnitPublish `json:"publish,omitempty" protobuf:"bytes,11,opt,name=publish"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.

@@ -99,6 +99,9 @@ func SetObjectDefaults_Unit(in *Unit) {
 		a := &in.Spec.Interlocks[i]
 		SetDefaults_Interlock(a)
 	}
+	if in.Spec.Publish != nil {
+		SetDefaults_UnitPublish(in.Spec.Publish)
+	}
 }
 
 func SetObjectDefaults_UnitList(in *UnitList) {

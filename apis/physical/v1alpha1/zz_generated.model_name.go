@@ -61,6 +61,11 @@ func (in ControllerStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Deadband) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Deadband"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in DeviceBaseline) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline"
 }
@@ -358,6 +363,11 @@ func (in UnitList) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitMetrics) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitMetrics"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitPublish) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

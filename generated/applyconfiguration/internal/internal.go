@@ -194,6 +194,17 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: phase
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Deadband
+  map:
+    fields:
+    - name: absolute
+      type:
+        scalar: numeric
+      default: 0
+    - name: tags
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline
   map:
     fields:
@@ -1230,6 +1241,37 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: associative
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish
+  map:
+    fields:
+    - name: broker
+      type:
+        scalar: string
+      default: ""
+    - name: credentialsKey
+      type:
+        scalar: string
+    - name: deadbands
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Deadband
+          elementRelationship: atomic
+    - name: format
+      type:
+        scalar: string
+    - name: primaryHost
+      type:
+        scalar: string
+    - name: queueSize
+      type:
+        namedType: io.k8s.apimachinery.pkg.api.resource.Quantity
+    - name: tags
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: associative
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitReference
   map:
     fields:
@@ -1277,6 +1319,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: onRuntimeLost
       type:
         scalar: string
+    - name: publish
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish
     - name: sequences
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences
@@ -2110,6 +2155,8 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: seenAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: io.k8s.apimachinery.pkg.api.resource.Quantity
+  scalar: untyped
 - name: io.k8s.apimachinery.pkg.apis.meta.v1.Condition
   map:
     fields:

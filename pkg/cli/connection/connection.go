@@ -113,8 +113,8 @@ func Open(flags *Flags, errOut io.Writer) (Target, error) {
 		ServerNamespace:   newServerNamespaceReader(client.Discovery().RESTClient()),
 		ReadConfiguration: newConfigurationReader(client.TalosV1alpha1().RESTClient()),
 		ReadChannels:      newChannelsReader(client.PhysicalV1alpha1().RESTClient()),
-		WatchTags: func(ctx context.Context, namespace, unit string) (watch.Interface, error) {
-			return client.PhysicalV1alpha1().Units(namespace).WatchTags(ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true})
+		WatchTags: func(ctx context.Context, namespace, unit string, patterns ...string) (watch.Interface, error) {
+			return client.PhysicalV1alpha1().Units(namespace).WatchTags(ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true}, patterns...)
 		},
 		Live:      live,
 		Namespace: namespace,

@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// TagsWatcher opens the stream of a Unit's tags.
-type TagsWatcher func(ctx context.Context, namespace, unit string) (watch.Interface, error)
+// TagsWatcher opens the stream of the tags of a Unit that a pattern matches, or of all without patterns.
+type TagsWatcher func(ctx context.Context, namespace, unit string, patterns ...string) (watch.Interface, error)
 
 // ConfigurationReader reads talosmachines/config. It is text, so the generated client cannot read it.
 type ConfigurationReader func(ctx context.Context, namespace, machine string, diff bool) ([]byte, error)

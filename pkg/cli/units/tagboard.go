@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -21,6 +22,8 @@ type tagBoard struct {
 	known bool
 	// lastEventAt is the time of the last event. lostAt is the time when the stream was lost or first requested.
 	lastEventAt, lostAt time.Time
+	// observedAt is the last time at which the runtime confirmed all values, or nil.
+	observedAt *metav1.MicroTime
 	// streamErr is the error that ended the stream.
 	streamErr error
 	// changes counts events and lost connections.
@@ -43,6 +46,7 @@ func (b *tagBoard) put(
 	after := now.Sub(b.lostAt)
 	b.live = true
 	b.lastEventAt = now
+	b.observedAt = cmp.Or(tags.ObservedAt, b.observedAt)
 	b.streamErr = nil
 	b.changes++
 	b.previousValues = map[v1alpha1.TagReference]v1alpha1.TagValue{}
@@ -127,11 +131,14 @@ func compareTags(x, y v1alpha1.TagReference) int {
 	return cmp.Or(cmp.Compare(x.ControlModule, y.ControlModule), cmp.Compare(x.Name, y.Name))
 }
 
-// values returns the values of tags.
+// values returns the values of tags. A steady Good value gets the time at which the runtime last confirmed it.
 func (b *tagBoard) values(keys []v1alpha1.TagReference) []v1alpha1.TagValue {
 	values := make([]v1alpha1.TagValue, len(keys))
 	for i, key := range keys {
 		values[i] = b.tags[key]
+		if tag := &values[i]; tag.Quality == v1alpha1.QualityGood && tag.SourceTime.Before(b.observedAt) {
+			tag.SourceTime = b.observedAt
+		}
 	}
 	return values
 }

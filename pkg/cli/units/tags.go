@@ -47,6 +47,9 @@ const tagsExample = `  # Show all values
   # Print only the names
   kubectl fieldplane tags mixing -o name`
 
+// tagsInPage is the number of tags that one request reads.
+const tagsInPage = 5000
+
 // tagsCommand is one run of tags.
 type tagsCommand struct {
 	connection.Environment
@@ -161,7 +164,7 @@ func (c *tagsCommand) shows(controlModule, tag string) bool {
 
 // show shows the values once.
 func (c *tagsCommand) show(ctx context.Context) error {
-	tags, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).ListTags(ctx, c.unit, c.options())
+	tags, err := c.list(ctx)
 	if err != nil {
 		return c.explain(err)
 	}
@@ -195,7 +198,26 @@ func (c *tagsCommand) show(ctx context.Context) error {
 	return missing
 }
 
-// options selects the tags on the server, so that a part of a very large Unit can be read.
+// list reads the selected tags, page by page.
+func (c *tagsCommand) list(ctx context.Context) (*v1alpha1.UnitTags, error) {
+	options := c.options()
+	options.Limit = tagsInPage
+	var items []v1alpha1.TagValue
+	for {
+		page, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).ListTags(ctx, c.unit, options)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, page.Items...)
+		if page.Continue == "" {
+			page.Items = items
+			return page, nil
+		}
+		options.Continue = page.Continue
+	}
+}
+
+// options selects the tags on the server.
 func (c *tagsCommand) options() v1alpha1.TagListOptions {
 	var options v1alpha1.TagListOptions
 	if c.since > 0 {

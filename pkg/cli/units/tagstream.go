@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -15,7 +16,7 @@ import (
 )
 
 const (
-	// streamSilence is the longest time without an event. The server sends a bookmark after 5 s without a change.
+	// streamSilence is the longest time without an event. The server sends a bookmark after a second without a change.
 	streamSilence = 12 * time.Second
 	// streamQuiet is the time without an event after which values count as old.
 	streamQuiet = 7 * time.Second
@@ -97,6 +98,8 @@ type tagStream struct {
 	cancel  context.CancelFunc
 	stream  watch.Interface
 	events  <-chan watch.Event
+	// first has the first tags while more of them follow, or nil.
+	first *v1alpha1.UnitTags
 	// since is the time of the last progress.
 	since    time.Time
 	retryAt  time.Time
@@ -109,7 +112,7 @@ func (s *tagStream) open(ctx context.Context) {
 	s.opening = results
 	s.since = s.command.Clock.Now()
 	go func() {
-		stream, err := s.command.WatchTags(ctx, s.command.Namespace, s.command.unit)
+		stream, err := s.command.WatchTags(ctx, s.command.Namespace, s.command.unit, s.command.options().Tags...)
 		results <- openResult{stream, err}
 	}()
 }
@@ -141,12 +144,32 @@ func (s *tagStream) receive(event watch.Event, open bool) error {
 	default:
 		s.failures = 0
 		s.since = s.command.Clock.Now()
-		if after, reconnected := s.board.put(s.since, event.Type, tags, s.command.shows); reconnected {
-			s.view.found(s.board, after)
-		}
-		return s.view.changed(s.board, event.Type, tags)
+		return s.show(event.Type, tags)
 	}
 	return nil
+}
+
+// show puts an event on the board. It joins the events that have the first tags, so that Added has all of them.
+func (s *tagStream) show(event watch.EventType, tags *v1alpha1.UnitTags) error {
+	if first := s.first; first != nil {
+		for _, removed := range tags.Removed {
+			first.Items = slices.DeleteFunc(first.Items, func(tag v1alpha1.TagValue) bool {
+				return tag.ControlModule == removed.ControlModule && tag.Name == removed.Name
+			})
+		}
+		tags.Items = append(first.Items, tags.Items...)
+		tags.Removed = nil
+		event = watch.Added
+	}
+	s.first = nil
+	if event == watch.Added && tags.RemainingItemCount > 0 {
+		s.first = tags
+		return nil
+	}
+	if after, reconnected := s.board.put(s.since, event, tags, s.command.shows); reconnected {
+		s.view.found(s.board, after)
+	}
+	return s.view.changed(s.board, event, tags)
 }
 
 // checkTimes ends a silent connection, and opens the next one when it is due.
@@ -181,4 +204,5 @@ func (s *tagStream) close() {
 	s.opening = nil
 	s.stream = nil
 	s.events = nil
+	s.first = nil
 }

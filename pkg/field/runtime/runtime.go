@@ -31,7 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// watchPeriod is how often the runtime updates its alarms.
+// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
 const watchPeriod = 250 * time.Millisecond
 
 // Options are the dependencies of a Runtime.
@@ -102,6 +102,7 @@ func (r *Runtime) Run(ctx context.Context) {
 			r.Stop()
 		}
 		r.applyWaiting()
+		r.store.Sweep()
 		if r.alarms.Update(r.outputs.Alarms()) {
 			r.changes.Notify()
 		}

@@ -56,26 +56,34 @@ func Respond(w http.ResponseWriter, log logr.Logger, response any, refusal *Erro
 	}
 }
 
-// GetOrWatch responds with the result of get. With ?watch=true it calls watch, for at most MaxWatches clients, and counts them in watches.
+// GetOrWatch responds with the result of get. With ?watch=true it calls watch, like LimitWatches.
 func GetOrWatch(log logr.Logger, watches prometheus.Gauge, get func(*http.Request) (any, *Error), watch http.HandlerFunc) http.HandlerFunc {
-	slots := make(chan struct{}, MaxWatches)
+	watch = LimitWatches(log, watches, watch)
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Query().Get("watch") {
 		case "", "false", "0":
 			response, refusal := get(r)
 			Respond(w, log, response, refusal)
 		case "true", "1":
-			select {
-			case slots <- struct{}{}:
-				defer func() { <-slots }()
-				watches.Inc()
-				defer watches.Dec()
-				watch(w, r)
-			default:
-				Respond(w, log, nil, Busy("too many watches"))
-			}
+			watch(w, r)
 		default:
 			Respond(w, log, nil, Invalid("watch must be true or false"))
+		}
+	}
+}
+
+// LimitWatches calls watch for at most MaxWatches clients at a time, and counts them in watches.
+func LimitWatches(log logr.Logger, watches prometheus.Gauge, watch http.HandlerFunc) http.HandlerFunc {
+	slots := make(chan struct{}, MaxWatches)
+	return func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+			watches.Inc()
+			defer watches.Dec()
+			watch(w, r)
+		default:
+			Respond(w, log, nil, Busy("too many watches"))
 		}
 	}
 }

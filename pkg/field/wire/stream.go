@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -28,13 +27,18 @@ const (
 // Watch calls handle with every document of a stream: one line of JSON, of at most limit bytes. It returns a non-nil error when handle
 // fails, the stream ends, nothing comes for StaleAfter (*StaleError), or ctx ends.
 func Watch[T any](ctx context.Context, c Client, path string, limit int, handle func(T) error) error {
+	return Follow(ctx, c, Request{Path: path + "?watch=true", Limit: limit}, handle)
+}
+
+// Follow is Watch for any request whose response is a stream. It ignores Request.Timeout.
+func Follow[T any](ctx context.Context, c Client, r Request, handle func(T) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	body, err := c.send(ctx, http.MethodGet, path+"?watch=true", nil)
+	body, err := c.send(ctx, r.Method, r.Path, r.Body)
 	if err != nil {
 		return err
 	}
-	return receive(ctx, c, body, limit, handle)
+	return receive(ctx, c, body, r.Limit, handle)
 }
 
 // receive calls handle with every document of the body. It closes the body, and leaves no goroutine behind.

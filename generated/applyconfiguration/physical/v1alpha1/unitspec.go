@@ -36,6 +36,8 @@ type UnitSpecApplyConfiguration struct {
 	CompleteWhen *TagConditionApplyConfiguration `json:"completeWhen,omitempty"`
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *SequencesApplyConfiguration `json:"sequences,omitempty"`
+	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
+	Publish *UnitPublishApplyConfiguration `json:"publish,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -136,5 +138,13 @@ func (b *UnitSpecApplyConfiguration) WithCompleteWhen(value *TagConditionApplyCo
 // If called multiple times, the Sequences field is set to the value of the last call.
 func (b *UnitSpecApplyConfiguration) WithSequences(value *SequencesApplyConfiguration) *UnitSpecApplyConfiguration {
 	b.Sequences = value
+	return b
+}
+
+// WithPublish sets the Publish field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Publish field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithPublish(value *UnitPublishApplyConfiguration) *UnitSpecApplyConfiguration {
+	b.Publish = value
 	return b
 }

@@ -232,7 +232,7 @@ func (s *Session) connect(namespace string) connection.Target {
 			s.Requests = append(s.Requests, fmt.Sprintf("%s/%s %q", namespace, module, options.Continue))
 			return s.Channels(options)
 		},
-		WatchTags: func(ctx context.Context, namespace, unit string) (watch.Interface, error) {
+		WatchTags: func(ctx context.Context, namespace, unit string, _ ...string) (watch.Interface, error) {
 			s.Requests = append(s.Requests, namespace+"/"+unit)
 			if len(s.Streams) == 0 {
 				<-ctx.Done()

@@ -12,7 +12,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
 )
 
 // Config is one version of the config file. It does not change after Parse.
@@ -126,16 +125,14 @@ func selectTags(tags []*Tag, patterns []string) (selected []runtimeapi.TagKey, m
 	return selected, len(matching) - len(selected)
 }
 
-// Matching returns the tags that a pattern matches, or all without patterns.
+// Matching returns the tags that a pattern matches, or all without patterns. The tags must be sorted.
 func Matching(tags []*Tag, patterns []string) []*Tag {
 	if len(patterns) == 0 {
 		return tags
 	}
 	var matching []*Tag
-	for _, t := range tags {
-		if wildcard.Patterns(patterns).Match(t.Path()) {
-			matching = append(matching, t)
-		}
+	for _, i := range runtimeapi.Select(len(tags), func(i int) runtimeapi.TagKey { return tags[i].TagKey }, patterns) {
+		matching = append(matching, tags[i])
 	}
 	return matching
 }

@@ -70,17 +70,15 @@ func (c *Client) WriteTags(ctx context.Context, writes runtimeapi.WriteRequest) 
 
 // WatchReports calls handle with the current report and every later one. It ends like wire.Watch.
 func (c *Client) WatchReports(ctx context.Context, handle func(runtimeapi.Report)) error {
-	return watch(ctx, c, runtimeapi.UnitPath, maxReport, handle)
-}
-
-// WatchTags calls handle with every event, including heartbeats. The first one is a TagSnapshot. It ends like WatchReports.
-func (c *Client) WatchTags(ctx context.Context, handle func(runtimeapi.TagEvent)) error {
-	return watch(ctx, c, runtimeapi.TagsPath, maxTags, handle)
-}
-
-func watch[T any](ctx context.Context, c *Client, path string, limit int, handle func(T)) error {
-	return wire.Watch(ctx, c.requests, path, limit, func(document T) error {
-		handle(document)
+	return wire.Watch(ctx, c.requests, runtimeapi.UnitPath, maxReport, func(report runtimeapi.Report) error {
+		handle(report)
 		return nil
 	})
+}
+
+// WatchTags calls handle with every event of the tags that the patterns select, including heartbeats. It ends like wire.Watch.
+func (c *Client) WatchTags(ctx context.Context, patterns []string, handle func(runtimeapi.TagEvent) error) error {
+	selection := runtimeapi.TagSelection{Tags: patterns}
+	request := wire.Request{Method: http.MethodPost, Path: runtimeapi.TagWatchPath, Body: selection, Limit: maxReport}
+	return wire.Follow(ctx, c.requests, request, handle)
 }

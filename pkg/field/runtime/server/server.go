@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -26,10 +27,8 @@ const (
 	maxWriters = 16
 	// MaxWrites limits the writes in one request.
 	MaxWrites = 1024
-	// eventInterval is the minimum time between two events of a watch of tags.
+	// eventInterval is the minimum time between two passes through the tags of a watch.
 	eventInterval = 100 * time.Millisecond
-	// ageInterval is the maximum time until an event reports that a value has aged.
-	ageInterval = 250 * time.Millisecond
 	// reportInterval is the minimum time between two reports of a watch, because each confirmed hold value changes the report.
 	reportInterval = 20 * time.Millisecond
 )
@@ -71,7 +70,8 @@ func New(o Options) http.Handler {
 	registry.MustRegister(newTagMetrics(o.Unit, o.Store))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+runtimeapi.UnitPath, wire.GetOrWatch(o.Log, o.Watches, s.getReport, s.watchUnit))
-	mux.HandleFunc("GET "+runtimeapi.TagsPath, wire.GetOrWatch(o.Log, o.Watches, s.getTags, s.watchTags))
+	mux.HandleFunc("GET "+runtimeapi.TagsPath, s.serveTags)
+	mux.HandleFunc("POST "+runtimeapi.TagWatchPath, wire.LimitWatches(o.Log, o.Watches, s.watchTags))
 	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(s.putOrder))
 	mux.HandleFunc("PUT "+runtimeapi.TagsPath, s.servePut(s.putTags))
 	mux.Handle("GET "+pod.MetricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
@@ -80,38 +80,44 @@ func New(o Options) http.Handler {
 
 func (s *server) getReport(*http.Request) (any, *wire.Error) { return s.Unit.Report(), nil }
 
+func (s *server) serveTags(w http.ResponseWriter, req *http.Request) {
+	list, refusal := s.getTags(req)
+	wire.Respond(w, s.Log, list, refusal)
+}
+
 // getTags returns the tags that a query selects.
 func (s *server) getTags(req *http.Request) (any, *wire.Error) {
-	parameters := req.URL.Query()
-	query, err := runtimeapi.ParseTagQuery(parameters.Get("since"), parameters["tags"])
+	query, err := runtimeapi.ParseTagQuery(req.URL.Query())
 	if err != nil {
 		return nil, wire.Invalid(err.Error())
 	}
 	current := s.Unit.Config()
-	tags := config.Matching(current.Tags, query.Tags)
-	if refused := checkLength(len(tags)); refused != nil {
-		return nil, refused
+	tags, next := page(config.Matching(current.Tags, query.Tags), query)
+	if len(tags) > runtimeapi.MaxListed {
+		return nil, wire.Invalid(fmt.Sprintf(
+			"a response has at most %d tags, but this one would have %d; use the parameters tags or limit, or kubectl fieldplane tags",
+			runtimeapi.MaxListed, len(tags)))
 	}
 	if query.Since > 0 && len(tags) > runtimeapi.MaxPatterns {
 		return nil, wire.Invalid(fmt.Sprintf(
 			"since: a response has the trends of at most %d tags, but this one would have %d; select tags with the parameter tags",
 			runtimeapi.MaxPatterns, len(tags)))
 	}
-	list := runtimeapi.TagList{Runtime: s.Unit.Info(), Tags: s.Store.List(tags)}
+	list := runtimeapi.TagList{Runtime: s.Unit.Info(), Tags: s.Store.List(tags), Continue: next}
 	if query.Since > 0 {
 		for i, t := range list.Tags {
-			list.Tags[i].Trend = s.Trends.Trend(current.Tag(runtimeapi.TagKey{ControlModule: t.ControlModule, Name: t.Name}), query.Since)
+			list.Tags[i].Trend = s.Trends.Trend(current.Tag(t.Key()), query.Since)
 		}
 	}
 	return list, nil
 }
 
-// checkLength refuses to list more than runtimeapi.MaxListed tags.
-func checkLength(tags int) *wire.Error {
-	if tags <= runtimeapi.MaxListed {
-		return nil
+// page returns the tags within the limit of a query, and the path of the next one or "".
+func page(tags []*config.Tag, query runtimeapi.TagQuery) ([]*config.Tag, string) {
+	first, _ := slices.BinarySearchFunc(tags, runtimeapi.ParseTagKey(query.Continue), (*config.Tag).Compare)
+	tags = tags[first:]
+	if query.Limit == 0 || len(tags) <= query.Limit {
+		return tags, ""
 	}
-	return &wire.Error{Code: http.StatusRequestEntityTooLarge, Message: fmt.Sprintf(
-		"the Unit has %d tags, but only %d can be listed. Name the tags that you need, distribute its ControlModules over several Units, "+
-			"or publish values by spec.metrics", tags, runtimeapi.MaxListed)}
+	return tags[:query.Limit], tags[query.Limit].Path()
 }

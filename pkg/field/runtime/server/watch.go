@@ -1,10 +1,12 @@
 package server
 
 import (
+	"encoding/json"
 	"net/http"
+	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -22,40 +24,43 @@ func (s *server) watchUnit(w http.ResponseWriter, req *http.Request) {
 	})
 }
 
-// watchTags sends all tags, then changes, and a heartbeat when nothing changes.
+// watchTags sends the selected tags, then their changes, and a heartbeat when nothing changes. It begins again after each new config.
 func (s *server) watchTags(w http.ResponseWriter, req *http.Request) {
-	if refused := checkLength(len(s.Unit.Config().Tags)); refused != nil {
-		wire.Respond(w, s.Log, nil, refused)
+	var selection runtimeapi.TagSelection
+	body, refusal := wire.ReadRequest(w, req)
+	if refusal == nil && json.Unmarshal(body, &selection) != nil {
+		refusal = wire.Invalid(`the request must be JSON such as {"tags":["pump/*"]}`)
+	}
+	if refusal != nil {
+		wire.Respond(w, s.Log, nil, refusal)
 		return
 	}
 	send := wire.Sender(w)
-	changed, cancel := s.Store.Changes.Subscribe()
-	defer cancel()
-	sent := values.SentTags{}
-	snapshot, _ := s.Store.ChangesSince(sent)
-	if !send(runtimeapi.TagEvent{Type: runtimeapi.TagSnapshot, Runtime: s.Unit.Info(), Tags: snapshot}) {
-		return
+	for s.sendTags(req, selection, send) && notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
 	}
-	last := s.Clock.Now()
+}
+
+// sendTags sends the events for the current config. It returns true if there is a new config, and false if the client is gone.
+func (s *server) sendTags(req *http.Request, selection runtimeapi.TagSelection, send func(any) bool) bool {
+	current := s.Unit.Config()
+	watch := s.Store.Watch(config.Matching(current.Tags, selection.Tags))
+	defer watch.Cancel()
+	var sentAt time.Time
 	for {
-		if !notify.Wait(req.Context(), s.Clock, eventInterval, nil) ||
-			!notify.Wait(req.Context(), s.Clock, ageInterval-eventInterval, changed) {
-			return
+		event, ok := watch.Next()
+		// A watch without tags does not notice that its config was already old.
+		if !ok || s.Unit.Config() != current {
+			return true
 		}
-		event := runtimeapi.TagEvent{Type: runtimeapi.TagChange}
-		event.Tags, event.Removed = s.Store.ChangesSince(sent)
-		now := s.Clock.Now()
-		switch {
-		case len(event.Tags)+len(event.Removed) > 0:
-		case now.Sub(last) >= wire.Heartbeat:
-			event.Type = runtimeapi.TagHeartbeat
-		default:
-			continue
+		if now := s.Clock.Now(); event.Type != runtimeapi.TagHeartbeat || now.Sub(sentAt) >= wire.Heartbeat {
+			event.Runtime = s.Unit.Info()
+			sentAt = now
+			if wire.CertificateExpired(req, now) || !send(event) {
+				return false
+			}
 		}
-		event.Runtime = s.Unit.Info()
-		last = now
-		if wire.CertificateExpired(req, now) || !send(event) {
-			return
+		if !event.ObservedAt.IsZero() && !notify.Wait(req.Context(), s.Clock, eventInterval, nil) {
+			return false
 		}
 	}
 }

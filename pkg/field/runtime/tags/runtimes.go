@@ -25,7 +25,7 @@ import (
 // Client is a client of a runtime, such as *runtimeclient.Client.
 type Client interface {
 	Tags(ctx context.Context, query runtimeapi.TagQuery) (*runtimeapi.TagList, error)
-	WatchTags(ctx context.Context, handle func(runtimeapi.TagEvent)) error
+	WatchTags(ctx context.Context, patterns []string, handle func(runtimeapi.TagEvent) error) error
 	WriteTags(ctx context.Context, writes runtimeapi.WriteRequest) (*runtimeapi.WriteResponse, error)
 }
 
@@ -53,7 +53,7 @@ func NewRuntimes(pods corev1client.PodsGetter, dial Dial) *Runtimes {
 }
 
 // Tags returns the tags of a Unit that a query selects, with their values.
-func (r *Runtimes) Tags(ctx context.Context, unit *physical.Unit, query runtimeapi.TagQuery) ([]runtimeapi.TagValue, error) {
+func (r *Runtimes) Tags(ctx context.Context, unit *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
 	client, err := r.client(ctx, unit)
 	if err != nil {
 		return nil, err
@@ -65,31 +65,24 @@ func (r *Runtimes) Tags(ctx context.Context, unit *physical.Unit, query runtimea
 	if err := checkUnit(unit, list.Runtime); err != nil {
 		return nil, err
 	}
-	return list.Tags, nil
+	return list, nil
 }
 
-// FollowTags calls handle with all tags, then with changes and heartbeats. It returns a non-nil error when the runtime sends nothing any
-// longer, has another Unit, or ctx ends.
-func (r *Runtimes) FollowTags(ctx context.Context, unit *physical.Unit, handle func(runtimeapi.TagEvent)) error {
+// FollowTags calls handle with the tags that the patterns select, then with changes and heartbeats. It returns a non-nil error when handle
+// fails, the runtime no longer sends or has another Unit, or ctx ends.
+func (r *Runtimes) FollowTags(ctx context.Context, unit *physical.Unit, patterns []string, handle func(runtimeapi.TagEvent) error) error {
 	client, err := r.client(ctx, unit)
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	err = client.WatchTags(ctx, func(event runtimeapi.TagEvent) {
-		if ctx.Err() != nil {
-			return
-		}
+	err = client.WatchTags(ctx, patterns, func(event runtimeapi.TagEvent) error {
 		if err := checkUnit(unit, event.Runtime); err != nil {
-			stop(err)
-			return
+			return err
 		}
-		handle(event)
+		return handle(event)
 	})
-	var other apierrors.APIStatus
-	if cause := context.Cause(ctx); errors.As(cause, &other) {
-		return cause
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
+		return status
 	}
 	return apiError(ctx, unit, err)
 }

@@ -22,20 +22,23 @@ func (s *Store) RememberBeforeHold() {
 	for _, c := range s.cells {
 		if last := c.last(); c.tag.HoldValue != nil && last != nil && !c.atHoldValue() {
 			s.valuesBeforeHold[c.tag.TagKey] = c.tag.Display(last)
-			s.changed(c)
+			s.announce(c, s.clock.Now(), detailsChanged)
 		}
 	}
-	s.Changes.Notify()
+	s.deliver()
 }
 
 // RecordWritten records a raw value that a device has confirmed.
 func (s *Store) RecordWritten(key runtimeapi.TagKey, raw any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.byKey[key]; c != nil {
+	if c := s.find(key); c != nil {
+		held := s.beforeHold(c) != nil
 		c.written = &write{raw, s.clock.Now()}
-		s.changed(c)
-		s.Changes.Notify()
+		if held != (s.beforeHold(c) != nil) {
+			s.announce(c, c.written.at, detailsChanged)
+			s.deliver()
+		}
 	}
 }
 
@@ -45,9 +48,9 @@ func (s *Store) ForgetBeforeHold(key runtimeapi.TagKey) {
 	defer s.mu.Unlock()
 	_, remembered := s.valuesBeforeHold[key]
 	delete(s.valuesBeforeHold, key)
-	if c := s.byKey[key]; c != nil && remembered {
-		s.changed(c)
-		s.Changes.Notify()
+	if c := s.find(key); c != nil && remembered {
+		s.announce(c, s.clock.Now(), detailsChanged)
+		s.deliver()
 	}
 }
 

@@ -16,18 +16,17 @@ func (s *Store) List(tags []*config.Tag) []runtimeapi.TagValue {
 	out := make([]runtimeapi.TagValue, 0, len(tags))
 	for _, t := range tags {
 		if c := s.cellOf(t); c != nil {
-			status, message := c.quality(now)
-			out = append(out, s.tagValue(c, status, message))
+			out = append(out, s.tagValue(c, c.quality(now)))
 		}
 	}
 	return out
 }
 
-func (s *Store) tagValue(c *cell, status driver.StatusCode, message string) runtimeapi.TagValue {
+func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 	t := runtimeapi.TagValue{
 		ControlModule: c.tag.ControlModule, Name: c.tag.Name, IOModule: c.tag.IOModule, Address: c.tag.Address,
-		Access: string(c.tag.Access), Unit: cmp.Or(c.tag.Unit, c.unit), Status: status, SourceTime: c.sourceTime, Message: message,
-		BeforeHold: s.beforeHold(c),
+		Access: string(c.tag.Access), Unit: cmp.Or(c.tag.Unit, c.unit), Status: q.status, SourceTime: c.sourceTime,
+		Message: q.message(c.tag.Period), BeforeHold: s.beforeHold(c),
 	}
 	if c.value.Exists() {
 		text := c.value.Text()
@@ -46,7 +45,7 @@ func (s *Store) Count() (good, uncertain, bad int) {
 		if c.tag.Access == driver.AccessWrite {
 			continue
 		}
-		switch status, _ := c.quality(now); {
+		switch status := c.quality(now).status; {
 		case status.Good():
 			good++
 		case status.Uncertain():
@@ -56,37 +55,4 @@ func (s *Store) Count() (good, uncertain, bad int) {
 		}
 	}
 	return good, uncertain, bad
-}
-
-// SentTags has what a client already knows about each tag.
-type SentTags map[runtimeapi.TagKey]struct {
-	version uint64
-	status  driver.StatusCode
-}
-
-// ChangesSince returns the tags that differ from what the client knows, and the removed ones. It updates t.
-func (s *Store) ChangesSince(t SentTags) (changed []runtimeapi.TagValue, removed []runtimeapi.TagKey) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := s.clock.Now()
-	for _, c := range s.cells {
-		status, message := c.quality(now)
-		last, known := t[c.tag.TagKey]
-		if known && last.version == c.version && last.status == status {
-			continue
-		}
-		last.version = c.version
-		last.status = status
-		t[c.tag.TagKey] = last
-		changed = append(changed, s.tagValue(c, status, message))
-	}
-	if len(t) > len(s.cells) {
-		for key := range t {
-			if s.byKey[key] == nil {
-				removed = append(removed, key)
-				delete(t, key)
-			}
-		}
-	}
-	return changed, removed
 }

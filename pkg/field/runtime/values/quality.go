@@ -33,29 +33,66 @@ type qualityInput struct {
 	period              time.Duration
 }
 
-// qualityOf returns the quality of a tag and a message if it is not Good. It is computed again for each client, so that an old value always
-// has the right quality, even if the reader hangs.
-func qualityOf(s qualityInput) (driver.StatusCode, string) {
+// quality is the status of a tag, and the reason if it is not Good.
+type quality struct {
+	status driver.StatusCode
+	reason string
+	// periods is the age that the reason ends with, or 0.
+	periods int
+}
+
+// message returns the reason for a tag with a period.
+func (q quality) message(period time.Duration) string {
+	if q.periods == 0 {
+		return q.reason
+	}
+	return fmt.Sprintf("%s %d periods of %s", q.reason, q.periods, period)
+}
+
+// qualityOf returns the quality of a tag. It is computed again for each client, so that an old value always has the right quality, even if
+// the reader hangs.
+func qualityOf(s *qualityInput) quality {
 	switch {
 	case s.problem != "":
-		return driver.StatusBadConfigurationError, s.problem
+		return quality{status: driver.StatusBadConfigurationError, reason: s.problem}
 	case s.writeOnly:
-		return driver.StatusBadNotReadable, "the tag is write-only"
+		return quality{status: driver.StatusBadNotReadable, reason: "the tag is write-only"}
 	case s.down:
-		return driver.StatusBadNoCommunication, s.cause
+		return quality{status: driver.StatusBadNoCommunication, reason: s.cause}
 	case !s.sampled:
-		return driver.StatusBadWaitingForInitialData, "not read yet"
+		return quality{status: driver.StatusBadWaitingForInitialData, reason: "not read yet"}
 	case s.answerAge > badAfter*s.period:
-		return driver.StatusBadNoCommunication, fmt.Sprintf("not read for more than %d periods of %s", badAfter, s.period)
+		return quality{driver.StatusBadNoCommunication, "not read for more than", badAfter}
 	case s.status.Bad():
-		return s.status, s.message
+		return quality{status: s.status, reason: s.message}
 	case !s.hasValue:
-		return driver.StatusBadWaitingForInitialData, s.message
+		return quality{status: driver.StatusBadWaitingForInitialData, reason: s.message}
 	case s.valueAge > badAfter*s.period:
-		return driver.StatusBadNoCommunication, fmt.Sprintf("the value is older than %d periods of %s", badAfter, s.period)
+		return quality{driver.StatusBadNoCommunication, "the value is older than", badAfter}
 	case s.valueAge > uncertainAfter*s.period:
-		return driver.StatusUncertainLastUsableValue, fmt.Sprintf("the value is older than %d periods of %s", uncertainAfter, s.period)
+		return quality{driver.StatusUncertainLastUsableValue, "the value is older than", uncertainAfter}
 	default:
-		return s.status, s.message
+		return quality{status: s.status, reason: s.message}
 	}
+}
+
+// agesAt returns the next time at which age may change the quality of a cell, or else limit.
+func (c *cell) agesAt(now, limit time.Time) time.Time {
+	period := c.tag.Period
+	if first := c.valueAt.Add(uncertainAfter * period); !first.Before(now) {
+		return earlier(first, limit)
+	}
+	for _, at := range []time.Time{c.valueAt.Add(badAfter * period), c.answeredAt.Add(badAfter * period)} {
+		if !at.Before(now) {
+			return earlier(at, limit)
+		}
+	}
+	return limit
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
 }

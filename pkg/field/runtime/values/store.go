@@ -5,6 +5,7 @@ package values
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,26 +14,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
 type Store struct {
-	// Changes notifies of changes of any tag.
-	Changes notify.Broadcaster
-
 	clock     clock.PassiveClock
 	observers []func([]Reading)
 
 	mu sync.Mutex
 	// cells are in the order of the config's tags.
 	cells []*cell
-	byKey map[runtimeapi.TagKey]*cell
 	// valuesBeforeHold has the values of tags before the last hold.
 	valuesBeforeHold map[runtimeapi.TagKey]string
-	// version increases with every change.
-	version uint64
+	subscriptions    []*Subscription
+	// sweepAt is the first time at which age may change the quality of a subscribed tag.
+	sweepAt time.Time
 }
 
 // cell is a tag and its last value.
@@ -46,17 +43,17 @@ type cell struct {
 	// unit is the one that the device reports.
 	unit       string
 	sourceTime time.Time
-	sampled    bool
+	status     driver.StatusCode
+	// announced is the quality that the subscribers know.
+	announced driver.StatusCode
+	sampled   bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
-	status   driver.StatusCode
 	message  string
 	// answeredAt is when the last response was requested, and valueAt when the value was requested.
 	answeredAt, valueAt time.Time
 	// written is the last write, or nil.
 	written *write
-
-	version uint64
 }
 
 // source is the state that all tags of a device share. A module gets a new one when it names another device. Store.mu guards it.
@@ -106,7 +103,7 @@ func (s *Store) AddObserver(observer func([]Reading)) { s.observers = append(s.o
 func (s *Store) Observe(key runtimeapi.TagKey, on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.byKey[key]; c != nil {
+	if c := s.find(key); c != nil {
 		c.observed = on
 	}
 }
@@ -115,7 +112,7 @@ func (s *Store) Observe(key runtimeapi.TagKey, on bool) {
 func (s *Store) Observed(key runtimeapi.TagKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.byKey[key]
+	c := s.find(key)
 	return c != nil && c.observed
 }
 
@@ -123,11 +120,11 @@ func (s *Store) Observed(key runtimeapi.TagKey) bool {
 func (s *Store) Current(key runtimeapi.TagKey) Current {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.byKey[key]
+	c := s.find(key)
 	if c == nil {
 		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
 	}
-	status, _ := c.quality(s.clock.Now())
+	status := c.quality(s.clock.Now()).status
 	number, isNumber := c.value.Number()
 	return Current{
 		Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData,
@@ -140,9 +137,8 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cells := make([]*cell, len(tags))
-	byKey := make(map[runtimeapi.TagKey]*cell, len(tags))
 	for i, t := range tags {
-		c := s.byKey[t.TagKey]
+		c := s.find(t.TagKey)
 		if c != nil && !c.tag.SameValue(t) {
 			delete(s.valuesBeforeHold, t.TagKey)
 			c = nil
@@ -150,17 +146,12 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 		if c == nil || c.source != sources[t.IOModule] {
 			c = &cell{source: sources[t.IOModule]}
 		}
-		if !config.SameTag(c.tag, t) {
-			s.changed(c)
-		}
 		c.tag = t
 		cells[i] = c
-		byKey[t.TagKey] = c
 	}
-	maps.DeleteFunc(s.valuesBeforeHold, func(key runtimeapi.TagKey, _ string) bool { return byKey[key] == nil })
 	s.cells = cells
-	s.byKey = byKey
-	s.Changes.Notify()
+	maps.DeleteFunc(s.valuesBeforeHold, func(key runtimeapi.TagKey, _ string) bool { return s.find(key) == nil })
+	s.endSubscriptions()
 }
 
 // setDown records why a device delivers no values, or "".
@@ -171,12 +162,13 @@ func (s *Store) setDown(from *source, cause string) {
 		return
 	}
 	from.down = cause
+	now := s.clock.Now()
 	for _, c := range s.cells {
 		if c.source == from {
-			s.changed(c)
+			s.announce(c, now, detailsChanged)
 		}
 	}
-	s.Changes.Notify()
+	s.deliver()
 }
 
 // record stores the samples of tags that were requested at a time, and calls the observers.
@@ -193,13 +185,14 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var readings []Reading
-	version := s.version
+	now := s.clock.Now()
 	for i, t := range tags {
 		c := s.cellOf(t)
 		if c == nil || c.source != from || c.tag != t && !c.tag.SameValue(t) || at.Before(c.answeredAt) {
 			continue
 		}
-		value := s.setSample(c, &samples[i], at)
+		value, change := c.setSample(&samples[i], at)
+		s.announce(c, now, change)
 		if c.observed || c.tag.Alarm != nil || c.tag.Writable() || c.tag.InCondition {
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good()}
 			if succeeded(samples[i]) {
@@ -208,43 +201,61 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			readings = append(readings, r)
 		}
 	}
-	if s.version != version {
-		s.Changes.Notify()
-	}
+	s.deliver()
 	return readings
 }
 
-// setSample stores the result of one read and returns its value. The caller holds the lock.
-func (s *Store) setSample(c *cell, sample *driver.Sample, at time.Time) reading.Value {
+// setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
+func (c *cell) setSample(sample *driver.Sample, at time.Time) (reading.Value, changeKind) {
 	value, status, message := c.tag.Convert(*sample)
-	changed := !c.sampled || status != c.status || message != c.message
+	change := unchanged
+	if !c.sampled || status != c.status || message != c.message {
+		change = detailsChanged
+	}
 	c.sampled = true
 	c.answeredAt = at
 	c.status = status
 	c.message = message
-	if value.Exists() {
-		sourceTime := sample.SourceTime
-		if sourceTime.IsZero() {
-			sourceTime = at
-		}
-		changed = changed || value != c.value || !sourceTime.Equal(c.sourceTime)
-		c.value = value
-		c.raw = sample.Value
-		c.valueAt = at
-		c.sourceTime = sourceTime
+	if !value.Exists() {
+		return value, change
 	}
-	if changed {
-		s.changed(c)
+	if value != c.value {
+		change = max(change, valueChanged)
 	}
-	return value
+	if c.written != nil && !c.valueAt.After(c.written.at) && !config.SameRaw(c.written.raw, sample.Value) {
+		// The device has not kept a write. That can change whether the tag has its hold value.
+		change = detailsChanged
+	}
+	c.value = value
+	c.raw = sample.Value
+	c.valueAt = at
+	c.sourceTime = sample.SourceTime
+	if c.sourceTime.IsZero() {
+		c.sourceTime = at
+	}
+	return value, change
 }
 
-// cellOf returns the cell of a tag, or nil. It is faster than byKey for a tag of the current config. The caller holds the lock.
+// find returns the cell with a key, or nil. The caller holds the lock.
+func (s *Store) find(key runtimeapi.TagKey) *cell {
+	i, exists := slices.BinarySearchFunc(s.cells, key, func(c *cell, key runtimeapi.TagKey) int { return c.tag.Compare(key) })
+	if !exists {
+		return nil
+	}
+	return s.cells[i]
+}
+
+// cellOf returns the cell of a tag, or nil. It is faster than find for a tag of the current config. The caller holds the lock.
 func (s *Store) cellOf(t *config.Tag) *cell {
-	if t.Index < len(s.cells) && s.cells[t.Index].tag == t {
+	if s.isCurrent(t) {
 		return s.cells[t.Index]
 	}
-	return s.byKey[t.TagKey]
+	return s.find(t.TagKey)
+}
+
+// isCurrent reports whether a tag is from the current config. The caller holds the lock.
+func (s *Store) isCurrent(t *config.Tag) bool {
+	return t.Index < len(s.cells) && s.cells[t.Index].tag == t
 }
 
 // setUnits stores the units that a device reports for tags without one.
@@ -252,21 +263,16 @@ func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, t := range tags {
-		if c := s.byKey[t.TagKey]; c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.unit != samples[i].Unit {
+		if c := s.find(t.TagKey); c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.unit != samples[i].Unit {
 			c.unit = samples[i].Unit
-			s.changed(c)
+			s.announce(c, s.clock.Now(), detailsChanged)
 		}
 	}
-	s.Changes.Notify()
-}
-
-func (s *Store) changed(c *cell) {
-	s.version++
-	c.version = s.version
+	s.deliver()
 }
 
 // quality returns the current quality.
-func (c *cell) quality(now time.Time) (driver.StatusCode, string) {
+func (c *cell) quality(now time.Time) quality {
 	s := qualityInput{
 		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != "", cause: c.source.down,
 		sampled: c.sampled, status: c.status, message: c.message, hasValue: c.value.Exists(), period: c.tag.Period,
@@ -280,5 +286,5 @@ func (c *cell) quality(now time.Time) (driver.StatusCode, string) {
 	if s.hasValue {
 		s.valueAge = now.Sub(c.valueAt)
 	}
-	return qualityOf(s)
+	return qualityOf(&s)
 }

@@ -3,6 +3,7 @@ package runtimeapi
 import (
 	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -24,11 +25,24 @@ type TagQuery struct {
 	Since time.Duration
 	// Tags has patterns for CONTROLMODULE/TAG, in which * matches any text. Without patterns, the response has all tags.
 	Tags []string
+	// Limit is the maximum number of tags in the response, or 0 for all. Continue is the TagList.Continue of the previous response.
+	Limit    int
+	Continue string
 }
 
-// ParseTagQuery checks the parameters since and tags. The error names the parameter and the rule.
-func ParseTagQuery(since string, tags []string) (TagQuery, error) {
-	query := TagQuery{Tags: tags}
+// ParseTagQuery checks the parameters of a URL. The error names the parameter and the rule.
+func ParseTagQuery(parameters url.Values) (TagQuery, error) {
+	query := TagQuery{Tags: parameters["tags"], Continue: parameters.Get("continue")}
+	if limit := parameters.Get("limit"); limit != "" {
+		var err error
+		if query.Limit, err = strconv.Atoi(limit); err != nil || query.Limit < 0 || query.Limit > MaxListed {
+			return query, fmt.Errorf("limit=%.20s: must be a number from 0 to %d", limit, MaxListed)
+		}
+	}
+	if len(query.Continue) > maxPattern {
+		return query, fmt.Errorf("continue=%.20s…: must be the field continue of the previous response", query.Continue)
+	}
+	since := parameters.Get("since")
 	if since != "" {
 		var err error
 		if query.Since, err = time.ParseDuration(since); err != nil || query.Since <= 0 {
@@ -38,19 +52,24 @@ func ParseTagQuery(since string, tags []string) (TagQuery, error) {
 	if query.Since > MaxSince {
 		return query, fmt.Errorf("since=%.20s: must be at most 1h; older values belong to a historian", since)
 	}
+	return query, CheckPatterns(query.Tags)
+}
+
+// CheckPatterns checks the parameter tags of a user. The error names the parameter and the rule.
+func CheckPatterns(tags []string) error {
 	if len(tags) > MaxPatterns {
-		return query, fmt.Errorf("tags: has %d patterns, but the maximum is %d; use * to match several tags", len(tags), MaxPatterns)
+		return fmt.Errorf("tags: has %d patterns, but the maximum is %d; use * to match several tags", len(tags), MaxPatterns)
 	}
 	for _, pattern := range tags {
 		if len(pattern) > maxPattern {
-			return query, fmt.Errorf("tags=%.20s…: must have at most %d characters", pattern, maxPattern)
+			return fmt.Errorf("tags=%.20s…: must have at most %d characters", pattern, maxPattern)
 		}
 		// The runtime would look for hundreds of empty texts in the names of all its tags, for seconds.
 		if strings.Contains(pattern, "**") {
-			return query, fmt.Errorf("tags=%.20s: must not have two * in a row; one * matches any text", pattern)
+			return fmt.Errorf("tags=%.20s: must not have two * in a row; one * matches any text", pattern)
 		}
 	}
-	return query, nil
+	return nil
 }
 
 // Encode returns the parameters for a URL, with a leading "?" unless there are none.
@@ -58,6 +77,12 @@ func (q TagQuery) Encode() string {
 	values := url.Values{"tags": q.Tags}
 	if q.Since > 0 {
 		values.Set("since", q.Since.String())
+	}
+	if q.Limit > 0 {
+		values.Set("limit", strconv.Itoa(q.Limit))
+	}
+	if q.Continue != "" {
+		values.Set("continue", q.Continue)
 	}
 	if encoded := values.Encode(); encoded != "" {
 		return "?" + encoded

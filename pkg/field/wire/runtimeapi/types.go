@@ -21,9 +21,11 @@ const (
 	// UnitPath returns a Report. With ?watch=true it returns a stream of Reports, one JSON document per line: the first at once, then one
 	// after every change and every wire.Heartbeat. The controllers PUT an Order and get a Report.
 	UnitPath = "/v1/unit"
-	// TagsPath returns a TagList; a TagQuery selects tags and adds trends. With ?watch=true it returns a stream of TagEvents.
+	// TagsPath returns a TagList; a TagQuery selects tags and adds trends.
 	// The controllers PUT a WriteRequest and get a WriteResponse.
 	TagsPath = "/v1/tags"
+	// TagWatchPath accepts a POST of a TagSelection, and returns a stream of TagEvents.
+	TagWatchPath = "/v1/tags/watch"
 )
 
 const (
@@ -223,7 +225,7 @@ func (r Report) CanReplace(other Report) bool {
 	return !slices.ContainsFunc(other.Modules, func(m ModuleConnection) bool { return m.Connected && !connected[m.UID] })
 }
 
-// MaxListed is the maximum number of tags of a Unit whose values are listed and watched. The server limits the size of a response.
+// MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
 const MaxListed = 30_000
 
 // MaxAlarms is the maximum number of alarms in a Report and in the status of a Unit.
@@ -329,6 +331,8 @@ func (p DeviceProblem) Holds() bool { return p != "" && p != DeviceWithoutValues
 type TagList struct {
 	Runtime RuntimeInfo `json:"runtime"`
 	Tags    []TagValue  `json:"tags"`
+	// Continue is the TagQuery.Continue for the tags that the limit has left out, or empty.
+	Continue string `json:"continue,omitempty"`
 }
 
 // TagValue is the value of a tag (P-15).
@@ -355,6 +359,9 @@ type TagValue struct {
 	Trend []TagInterval `json:"trend,omitempty"`
 }
 
+// Key returns the key of the tag.
+func (v *TagValue) Key() TagKey { return TagKey{ControlModule: v.ControlModule, Name: v.Name} }
+
 // TagInterval summarizes the values of a tag in a TrendInterval, in engineering units. True is 1.
 type TagInterval struct {
 	// Time is the begin of the interval by the runtime's clock.
@@ -364,15 +371,21 @@ type TagInterval struct {
 	Last float64   `json:"last"`
 }
 
+// TagSelection selects the tags of a watch.
+type TagSelection struct {
+	// Tags has patterns for CONTROLMODULE/TAG, in which * matches any text. Without patterns, the watch has all tags.
+	Tags []string `json:"tags,omitempty"`
+}
+
 // TagEventType is the kind of a TagEvent.
 type TagEventType string
 
 // Event types of a watch of tags.
 const (
-	// TagSnapshot is the first event. It has all tags.
+	// TagSnapshot begins the list of all selected tags, in the order of their keys. It comes first, and again after each new config.
 	TagSnapshot TagEventType = "Snapshot"
-	// TagChange has tags with a new value, quality or source time, and the names of removed tags. Slow clients get fewer events with the
-	// newest values.
+	// TagChange continues the list until an event has ObservedAt. After that it has the tags that changed. A read with the same result
+	// is no change. Slow clients get only the newest values.
 	TagChange TagEventType = "Change"
 	// TagHeartbeat has no tags.
 	TagHeartbeat TagEventType = "Heartbeat"
@@ -383,7 +396,18 @@ type TagEvent struct {
 	Type    TagEventType `json:"type"`
 	Runtime RuntimeInfo  `json:"runtime"`
 	Tags    []TagValue   `json:"tags,omitempty"`
-	Removed []TagKey     `json:"removed,omitempty"`
+	// Numbers has the tags of which only the value and the source time changed.
+	Numbers []TagNumbers `json:"numbers,omitempty"`
+	// ObservedAt is a time up to which the stream has now reported all changes. It is zero if more events follow at once.
+	ObservedAt time.Time `json:"observedAt,omitzero"`
+}
+
+// TagNumbers are new values with the same source time. They take a twentieth of the space of a TagValue.
+type TagNumbers struct {
+	SourceTime time.Time `json:"sourceTime"`
+	// Places has the place of each tag in the last snapshot, from 0. Values has its TagValue.Value.
+	Places []int    `json:"places"`
+	Values []string `json:"values"`
 }
 
 // TagKey identifies a tag of the Unit.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit/tagwatch"
 )
 
 // Plant reads the objects that define a Unit's tags.
@@ -38,6 +39,7 @@ func Install(group object.Group, plant Plant, runtimes Runtimes) error {
 	units := group.Served["units"].(rest.Getter)
 	status := group.Served["units/status"].(*object.Subresource)
 	group.Served["units/command"] = &Command{units: units, status: status, runtimes: runtimes, clock: group.Clock}
-	group.Served["units/tags"] = &Tags{units: units, plant: plant, status: status, runtimes: runtimes, clock: group.Clock}
+	watches := tagwatch.NewHub(runtimes, tagwatch.DefaultLimits(), group.Clock)
+	group.Served["units/tags"] = &Tags{units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, clock: group.Clock}
 	return nil
 }

@@ -1,31 +1,31 @@
 package unit
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit/tagwatch"
 )
 
 // Runtimes connects to the runtimes of Units. It returns API errors without secrets.
 type Runtimes interface {
 	// Tags returns the tags of a Unit that a query selects, with their values.
-	Tags(ctx context.Context, unit *physical.Unit, query runtimeapi.TagQuery) ([]runtimeapi.TagValue, error)
-	// FollowTags calls handle first with all tags, then with changes and heartbeats, until ctx ends or the runtime stops
-	// responding. It always returns an error. handle must not block.
-	FollowTags(ctx context.Context, unit *physical.Unit, handle func(runtimeapi.TagEvent)) error
+	Tags(ctx context.Context, unit *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error)
+	tagwatch.Runtimes
 	// Reach checks whether the runtime can receive a write now.
 	Reach(ctx context.Context, unit *physical.Unit) error
 	// WriteTags sends values and returns the result of each, in the same order.
@@ -42,6 +42,7 @@ type Tags struct {
 	plant    Plant
 	status   statusChanger
 	runtimes Runtimes
+	watches  *tagwatch.Hub
 	clock    clock.WithTicker
 }
 
@@ -74,7 +75,9 @@ func (t *Tags) Get(ctx context.Context, name string, options runtime.Object) (ru
 		return nil, apierrors.NewBadRequest("watch is not supported on this path: " +
 			"use /apis/GROUP/VERSION/watch/namespaces/NAMESPACE/units/NAME/tags or kubectl fieldplane tags -w")
 	}
-	query, err := runtimeapi.ParseTagQuery(parameters.Since, parameters.Tags)
+	query, err := runtimeapi.ParseTagQuery(url.Values{
+		"since": {parameters.Since}, "tags": parameters.Tags, "limit": {fmt.Sprint(parameters.Limit)}, "continue": {parameters.Continue},
+	})
 	if err != nil {
 		return nil, apierrors.NewBadRequest(err.Error())
 	}
@@ -82,11 +85,16 @@ func (t *Tags) Get(ctx context.Context, name string, options runtime.Object) (ru
 	if err != nil {
 		return nil, err
 	}
-	values, err := t.runtimes.Tags(ctx, unit, query)
+	list, err := t.runtimes.Tags(ctx, unit, query)
 	if err != nil {
 		return nil, err
 	}
-	return tagsOf(unit, values, nil), nil
+	tags := &physical.UnitTags{ObjectMeta: metaOf(unit), Items: make([]physical.TagValue, len(list.Tags)), Continue: list.Continue}
+	for i := range list.Tags {
+		tags.Items[i] = tagwatch.TagOf(&list.Tags[i])
+	}
+	slices.SortFunc(tags.Items, func(a, b physical.TagValue) int { return tagwatch.KeyOf(&a).Compare(tagwatch.KeyOf(&b)) })
+	return tags, nil
 }
 
 func (t *Tags) unit(ctx context.Context, name string) (*physical.Unit, error) {
@@ -114,73 +122,33 @@ func (t *Tags) Watch(ctx context.Context, options *internalversion.ListOptions) 
 	if !ok || name == "" {
 		return nil, apierrors.NewBadRequest("name the Unit whose tags you want to watch")
 	}
+	patterns, _ := ctx.Value(patternsKey{}).([]string)
+	if err := runtimeapi.CheckPatterns(patterns); err != nil {
+		return nil, apierrors.NewBadRequest(err.Error())
+	}
 	unit, err := t.unit(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	return follow(ctx, t.runtimes, unit, bookmarks, t.clock)
+	return t.watches.Watch(ctx, unit, patterns, bookmarks)
 }
 
-// tagsOf converts the tags of a runtime. It limits their texts, because users who can edit the namespace control the pod.
-func tagsOf(unit *physical.Unit, values []runtimeapi.TagValue, removed []runtimeapi.TagKey) *physical.UnitTags {
-	tags := &physical.UnitTags{ObjectMeta: metaOf(unit), Items: make([]physical.TagValue, 0, len(values))}
-	for i := range values {
-		tags.Items = append(tags.Items, tagOf(&values[i]))
-	}
-	slices.SortFunc(tags.Items, func(a, b physical.TagValue) int {
-		return cmp.Or(strings.Compare(a.ControlModule, b.ControlModule), strings.Compare(a.Name, b.Name))
+// patternsKey is the key of the parameter tags in the context of a request.
+type patternsKey struct{}
+
+// WithTagPatterns passes the parameter tags to Tags.Watch. The API server itself passes only the options of lists to a watch.
+func WithTagPatterns(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if info, ok := request.RequestInfoFrom(req.Context()); ok && info.Subresource == "tags" {
+			req = req.WithContext(context.WithValue(req.Context(), patternsKey{}, req.URL.Query()["tags"]))
+		}
+		handler.ServeHTTP(w, req)
 	})
-	for _, key := range removed {
-		tags.Removed = append(tags.Removed, physical.TagReference{ControlModule: key.ControlModule, Name: key.Name})
-	}
-	slices.SortFunc(tags.Removed, func(a, b physical.TagReference) int {
-		return cmp.Or(strings.Compare(a.ControlModule, b.ControlModule), strings.Compare(a.Name, b.Name))
-	})
-	return tags
 }
 
 // metaOf returns metadata that identify the Unit. They have no resourceVersion, because values have no versions.
 func metaOf(unit *physical.Unit) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name, UID: unit.UID}
-}
-
-func tagOf(value *runtimeapi.TagValue) physical.TagValue {
-	const maxMessage = 1024
-	tag := physical.TagValue{
-		ControlModule: value.ControlModule,
-		Name:          value.Name,
-		Value:         value.Value,
-		Quality:       qualityOf(value),
-		Status:        value.Status.String(),
-		StatusCode:    int64(value.Status),
-		Unit:          value.Unit,
-		IOModule:      value.IOModule,
-		Address:       value.Address,
-		Access:        physical.Access(value.Access),
-		Message:       strings.ToValidUTF8(value.Message[:min(len(value.Message), maxMessage)], ""),
-		BeforeHold:    value.BeforeHold,
-		Text:          value.Text,
-	}
-	if !value.SourceTime.IsZero() {
-		tag.SourceTime = &metav1.MicroTime{Time: value.SourceTime}
-	}
-	for _, interval := range value.Trend {
-		tag.Trend = append(tag.Trend, physical.TagInterval{
-			Time: metav1.NewTime(interval.Time), Min: interval.Min, Max: interval.Max, Last: interval.Last,
-		})
-	}
-	return tag
-}
-
-func qualityOf(value *runtimeapi.TagValue) physical.TagQuality {
-	switch {
-	case value.Status.Good():
-		return physical.QualityGood
-	case value.Status.Uncertain():
-		return physical.QualityUncertain
-	default:
-		return physical.QualityBad
-	}
 }
 
 // ConvertToTable converts tags for kubectl get.

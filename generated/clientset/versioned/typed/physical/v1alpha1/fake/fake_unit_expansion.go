@@ -12,7 +12,7 @@ import (
 )
 
 // WatchTags calls the watch reactor of "units/tags", which a test must add. The action selects the Unit by metadata.name.
-func (c *fakeUnits) WatchTags(_ context.Context, unitName string, opts metav1.ListOptions) (watch.Interface, error) {
+func (c *fakeUnits) WatchTags(_ context.Context, unitName string, opts metav1.ListOptions, _ ...string) (watch.Interface, error) {
 	opts.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, unitName).String()
 	action := testing.NewWatchActionWithOptions(c.Resource(), c.Namespace(), opts)
 	action.Subresource = "tags"

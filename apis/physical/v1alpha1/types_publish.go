@@ -1,0 +1,67 @@
+package v1alpha1
+
+import (
+	"k8s.io/apimachinery/pkg/api/resource"
+)
+
+// UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.
+type UnitPublish struct {
+	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
+	// +k8s:required
+	// +k8s:maxLength=300
+	Broker string `json:"broker" protobuf:"bytes,1,opt,name=broker"`
+	// Format of topics and messages: SparkplugB (default) or JSON.
+	// +optional
+	// +k8s:optional
+	Format PublishFormat `json:"format,omitempty" protobuf:"bytes,2,opt,name=format,casttype=PublishFormat"`
+	// Tags as CONTROLMODULE/TAG, where * matches any text: "pump/speed", "pump/*", or "*" for all. At most 64.
+	// Without tags, the runtime publishes only the state of the Unit.
+	// +optional
+	// +listType=set
+	// +k8s:optional
+	// +k8s:listType=set
+	// +k8s:maxItems=64
+	Tags []string `json:"tags,omitempty" protobuf:"bytes,3,rep,name=tags"`
+	// Small changes that are not published, at most 64. The first entry that matches a tag applies.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=64
+	Deadbands []Deadband `json:"deadbands,omitempty" protobuf:"bytes,4,rep,name=deadbands"`
+	// Key in the Secret fieldplane-device-credentials of this namespace. Its value has the user and password or a client
+	// certificate, the CA of the broker, and the brokers for which it may be used.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=253
+	CredentialsKey string `json:"credentialsKey,omitempty" protobuf:"bytes,5,opt,name=credentialsKey"`
+	// ID of the primary host application, only for SparkplugB. The runtime queues values while that application is offline.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=128
+	PrimaryHost string `json:"primaryHost,omitempty" protobuf:"bytes,6,opt,name=primaryHost"`
+	// Memory for values that wait for the broker, 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.
+	// +optional
+	// +k8s:optional
+	QueueSize *resource.Quantity `json:"queueSize,omitempty" protobuf:"bytes,7,opt,name=queueSize"`
+}
+
+// PublishFormat is the format of MQTT topics and messages.
+// +enum
+// +k8s:enum
+type PublishFormat string
+
+const (
+	// PublishSparkplugB: Eclipse Sparkplug 3.0. The group is the namespace, the edge node the Unit, and the device the ControlModule.
+	PublishSparkplugB PublishFormat = "SparkplugB"
+	// PublishJSON: plain JSON with QoS 1.
+	PublishJSON PublishFormat = "JSON"
+)
+
+// Deadband suppresses small changes of numbers. A change of the quality is always published.
+type Deadband struct {
+	// Tags as CONTROLMODULE/TAG, where * matches any text.
+	// +k8s:required
+	Tags string `json:"tags" protobuf:"bytes,1,opt,name=tags"`
+	// A value is published if it differs by more than this from the last published one, in engineering units.
+	Absolute float64 `json:"absolute" protobuf:"fixed64,2,opt,name=absolute"`
+}

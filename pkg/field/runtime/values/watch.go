@@ -1,0 +1,103 @@
+package values
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// An event of a watch has at most this number of whole tags, and of numbers.
+const (
+	tagsInEvent    = 250
+	numbersInEvent = 2000
+)
+
+// Watch remembers which tags have changed since a client got them. It needs the same memory however slow the client is.
+type Watch struct {
+	*Subscription
+	// The store's lock guards the other fields. unsent has the change of each tag that the client does not know.
+	unsent []changeKind
+	// A pass goes through all tags. next is the place at which it continues, and passBegan the time of its first event.
+	next      int
+	passBegan time.Time
+	// begun is true after the first event.
+	begun bool
+}
+
+// Watch begins a watch of tags. It ends like a Subscription.
+func (s *Store) Watch(tags []*config.Tag) *Watch {
+	w := &Watch{unsent: make([]changeKind, len(tags))}
+	w.Subscription = s.Subscribe(tags, w.note)
+	return w
+}
+
+func (w *Watch) note(changes []Change) {
+	for i := range changes {
+		c := &changes[i]
+		kind := detailsChanged
+		if _, isNumber := c.Value.Number(); isNumber && c.OnlyValue && valueStandsAlone(w.tags[c.Index]) {
+			kind = valueChanged
+		}
+		w.unsent[c.Index] = max(w.unsent[c.Index], kind)
+	}
+}
+
+// valueStandsAlone reports whether no other field of a TagValue depends on the value.
+func valueStandsAlone(t *config.Tag) bool { return len(t.Texts) == 0 && t.HoldValue == nil }
+
+// Next returns the next event, without its Runtime. It returns false if the watch has ended.
+func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
+	s := w.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-w.ended:
+		return runtimeapi.TagEvent{}, false
+	default:
+	}
+	now := s.clock.Now()
+	if w.next == 0 {
+		w.passBegan = now
+	}
+	event := runtimeapi.TagEvent{Type: runtimeapi.TagChange}
+	if !w.begun {
+		event.Type = runtimeapi.TagSnapshot
+		w.begun = true
+	}
+	for numbers := 0; w.next < len(w.unsent); w.next++ {
+		kind := w.unsent[w.next]
+		if kind == unchanged {
+			continue
+		}
+		if len(event.Tags) == tagsInEvent || numbers == numbersInEvent {
+			return event, true
+		}
+		c := s.cells[w.tags[w.next].Index]
+		if kind == valueChanged {
+			addNumber(&event, w.next, c)
+			numbers++
+		} else {
+			// The client must get the announced quality. Otherwise it would miss the change back.
+			s.announce(c, now, unchanged)
+			s.deliver()
+			event.Tags = append(event.Tags, s.tagValue(c, c.quality(now)))
+		}
+		w.unsent[w.next] = unchanged
+	}
+	if event.Type == runtimeapi.TagChange && len(event.Tags)+len(event.Numbers) == 0 {
+		event.Type = runtimeapi.TagHeartbeat
+	}
+	event.ObservedAt = w.passBegan
+	w.next = 0
+	return event, true
+}
+
+func addNumber(event *runtimeapi.TagEvent, place int, c *cell) {
+	if n := len(event.Numbers); n == 0 || !event.Numbers[n-1].SourceTime.Equal(c.sourceTime) {
+		event.Numbers = append(event.Numbers, runtimeapi.TagNumbers{SourceTime: c.sourceTime})
+	}
+	last := &event.Numbers[len(event.Numbers)-1]
+	last.Places = append(last.Places, place)
+	last.Values = append(last.Values, c.value.Text())
+}

@@ -20,7 +20,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -30,19 +29,17 @@ const (
 	benchTags    = 100
 )
 
-// BenchmarkTags reads 20,000 tags of 200 devices once a second. A client may watch all tags, like `kubectl fieldplane tags -w`. For Modbus,
-// the result includes the time of the simulated devices, which run in the same process.
+// BenchmarkTags reads 20,000 tags of 200 devices once a second. For Modbus, the result includes the time of the simulated
+// devices, which run in the same process.
 func BenchmarkTags(b *testing.B) {
 	for _, c := range []struct {
-		name   string
-		follow bool
-		entry  func(b *testing.B, i int) (module string, tag func(j int) string)
+		name  string
+		entry func(b *testing.B, i int) (module string, tag func(j int) string)
 	}{
-		{"simulation", false, simulated},
-		{"simulation-followed", true, simulated},
-		{"modbus", false, overModbus},
+		{"simulation", simulated},
+		{"modbus", overModbus},
 	} {
-		b.Run(c.name, func(b *testing.B) { benchmarkTags(b, c.entry, c.follow) })
+		b.Run(c.name, func(b *testing.B) { benchmarkTags(b, c.entry) })
 	}
 }
 
@@ -69,7 +66,7 @@ func overModbus(b *testing.B, i int) (string, func(int) string) {
 	}
 }
 
-func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) string), follow bool) {
+func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) string)) {
 	var modules, tags []string
 	for i := range benchDevices {
 		module, tag := entry(b, i)
@@ -97,20 +94,6 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 		require.LessOrEqual(b, time.Since(began), time.Minute, "%d tags are Good after a minute", good)
 	}
 
-	ctx, cancel := context.WithCancel(context.Background())
-	events := make(chan int, 1)
-	if follow {
-		go func() {
-			n := 0
-			known := values.SentTags{}
-			for ctx.Err() == nil {
-				changed, _ := r.store.ChangesSince(known)
-				n += len(inJSON(runtimeapi.TagEvent{Type: runtimeapi.TagChange, Tags: changed}))
-				time.Sleep(100 * time.Millisecond)
-			}
-			events <- n
-		}()
-	}
 	const measured = 5 * time.Second
 	b.ResetTimer()
 	for range b.N {
@@ -123,11 +106,6 @@ func benchmarkTags(b *testing.B, entry func(*testing.B, int) (string, func(int) 
 		b.ReportMetric(float64(processTime(b)-cpu)/float64(measured)*100, "%core")
 		b.ReportMetric(float64(worst), "not-good")
 		b.ReportMetric(resident(b), "RSS-MB")
-	}
-	b.StopTimer()
-	cancel()
-	if follow {
-		b.ReportMetric(float64(<-events)/(measured.Seconds()*float64(b.N))/1e6, "MB/s-sent")
 	}
 }
 

@@ -189,7 +189,7 @@ func (c fastClock) Now() time.Time {
 func (c fastClock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
 // watchTags sends all tags of a Unit, and then each second those that change.
-func (s *site) watchTags(ctx context.Context, _, unit string) (watch.Interface, error) {
+func (s *site) watchTags(ctx context.Context, _, unit string, _ ...string) (watch.Interface, error) {
 	events := make(chan watch.Event)
 	stream := watch.NewProxyWatcher(events)
 	tags := s.tags[unit]

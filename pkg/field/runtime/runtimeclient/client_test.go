@@ -200,12 +200,17 @@ func TestWatchFailsAfterThreeMissedHeartbeats(t *testing.T) {
 // Req: P-15
 func TestWatchTagsReturnsAllEvents(t *testing.T) {
 	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
-		assert.Equal(t, "/v1/tags?watch=true", r.URL.String())
+		assert.Equal(t, "POST /v1/tags/watch", r.Method+" "+r.URL.String())
+		body, _ := io.ReadAll(r.Body)
+		assert.JSONEq(t, `{"tags":["pump/*"]}`, string(body))
 		send(t, w, runtimeapi.TagEvent{Type: runtimeapi.TagSnapshot}, runtimeapi.TagEvent{Type: runtimeapi.TagHeartbeat},
 			runtimeapi.TagEvent{Type: runtimeapi.TagChange})
 	})
 	var got []runtimeapi.TagEventType
-	err := c.WatchTags(t.Context(), func(e runtimeapi.TagEvent) { got = append(got, e.Type) })
+	err := c.WatchTags(t.Context(), []string{"pump/*"}, func(e runtimeapi.TagEvent) error {
+		got = append(got, e.Type)
+		return nil
+	})
 	assert.ErrorIs(t, err, io.EOF)
 	assert.Equal(t, []runtimeapi.TagEventType{runtimeapi.TagSnapshot, runtimeapi.TagHeartbeat, runtimeapi.TagChange}, got)
 }

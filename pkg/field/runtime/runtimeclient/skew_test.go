@@ -26,7 +26,10 @@ func TestUnknownFieldsInResponsesAreIgnored(t *testing.T) {
 		return last, nil
 	})
 	checkVariants(t, func(c *Client) (last *runtimeapi.TagEvent, _ error) {
-		_ = c.WatchTags(ctx, func(e runtimeapi.TagEvent) { last = &e })
+		_ = c.WatchTags(ctx, nil, func(e runtimeapi.TagEvent) error {
+			last = &e
+			return nil
+		})
 		return last, nil
 	})
 }

@@ -38,12 +38,16 @@ func (s *fakeClient) Tags(context.Context, runtimeapi.TagQuery) (*runtimeapi.Tag
 	return &runtimeapi.TagList{Runtime: runtimeapi.RuntimeInfo{UID: s.uid}, Tags: []runtimeapi.TagValue{{Name: "speed"}}}, s.err
 }
 
-func (s *fakeClient) WatchTags(_ context.Context, handle func(runtimeapi.TagEvent)) error {
+func (s *fakeClient) WatchTags(_ context.Context, _ []string, handle func(runtimeapi.TagEvent) error) error {
 	for _, event := range s.events {
-		handle(event)
+		if err := handle(event); err != nil {
+			return err
+		}
 	}
 	return s.err
 }
+
+func ignore(runtimeapi.TagEvent) error { return nil }
 
 func (s *fakeClient) WriteTags(_ context.Context, request runtimeapi.WriteRequest) (*runtimeapi.WriteResponse, error) {
 	s.request = request
@@ -136,7 +140,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 				assert.True(t, results[0].Done)
 				return
 			}
-			for _, err := range []error{err, reach, runtimes.FollowTags(t.Context(), unit(test.podName), func(runtimeapi.TagEvent) {})} {
+			for _, err := range []error{err, reach, runtimes.FollowTags(t.Context(), unit(test.podName), nil, ignore)} {
 				require.True(t, apierrors.IsServiceUnavailable(err), err)
 				assert.ErrorContains(t, err, test.text)
 				assert.ErrorContains(t, err, "mixer")
@@ -165,7 +169,10 @@ func TestTagsOfAnotherUnitAreRejected(t *testing.T) {
 			}
 		})
 		handled := 0
-		err := runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), func(runtimeapi.TagEvent) { handled++ })
+		err := runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, func(runtimeapi.TagEvent) error {
+			handled++
+			return nil
+		})
 		require.True(t, apierrors.IsServiceUnavailable(err), "followed: %v", err)
 		assert.ErrorContains(t, err, text, "followed")
 		assert.LessOrEqual(t, handled, 0, "followed")
@@ -207,7 +214,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		assert.Len(t, client.request.Writes, 2, name)
 		_, err := runtimes.Tags(t.Context(), unit("unit-runtime-mixer"), runtimeapi.TagQuery{})
 		assert.True(t, test.matches(err), "%s: %v", name, err)
-		err = runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), func(runtimeapi.TagEvent) {})
+		err = runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore)
 		assert.True(t, test.matches(err), "%s: %v", name, err)
 	}
 	gone := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client { return &fakeClient{err: context.Canceled} })

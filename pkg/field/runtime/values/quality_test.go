@@ -79,7 +79,9 @@ func TestQualityOf(t *testing.T) {
 			driver.StatusBadWaitingForInitialData},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			status, message := qualityOf(c.input)
+			q := qualityOf(&c.input)
+			status := q.status
+			message := q.message(c.input.period)
 			assert.Equal(t, c.want, status)
 			if !status.Good() && message == "" && c.input.status == 0 && !c.input.down {
 				t.Error("have no message, want one")

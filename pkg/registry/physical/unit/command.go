@@ -136,12 +136,11 @@ func startsWithoutSteps(unit *physical.Unit, command physical.UnitCommandName) b
 func (c *Command) atHoldValues(ctx context.Context, unit *physical.Unit) []physical.TagValue {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	values, err := c.runtimes.Tags(ctx, unit, runtimeapi.TagQuery{})
+	list, err := c.runtimes.Tags(ctx, unit, runtimeapi.TagQuery{Outputs: true})
 	if err != nil {
 		return nil
 	}
-	values = slices.DeleteFunc(values, func(v runtimeapi.TagValue) bool { return v.BeforeHold == nil })
-	return tagsOf(unit, values, nil).Items
+	return tagsOf(slices.DeleteFunc(list.Tags, func(v runtimeapi.TagValue) bool { return v.BeforeHold == nil }))
 }
 
 // actorOf returns the authenticated user for the status. It replaces the end of a very long name by a hash, because records of

@@ -89,12 +89,17 @@ func (t *Tags) Get(ctx context.Context, name string, options runtime.Object) (ru
 	if err != nil {
 		return nil, err
 	}
-	tags := &physical.UnitTags{ObjectMeta: metaOf(unit), Items: make([]physical.TagValue, len(list.Tags)), Continue: list.Continue}
-	for i := range list.Tags {
-		tags.Items[i] = tagwatch.TagOf(&list.Tags[i])
+	return &physical.UnitTags{ObjectMeta: metaOf(unit), Items: tagsOf(list.Tags), Continue: list.Continue}, nil
+}
+
+// tagsOf converts and sorts the tags of a runtime.
+func tagsOf(values []runtimeapi.TagValue) []physical.TagValue {
+	slices.SortFunc(values, func(a, b runtimeapi.TagValue) int { return a.Key().Compare(b.Key()) })
+	tags := make([]physical.TagValue, len(values))
+	for i := range values {
+		tags[i] = tagwatch.TagOf(&values[i])
 	}
-	slices.SortFunc(tags.Items, func(a, b physical.TagValue) int { return tagwatch.KeyOf(&a).Compare(tagwatch.KeyOf(&b)) })
-	return tags, nil
+	return tags
 }
 
 func (t *Tags) unit(ctx context.Context, name string) (*physical.Unit, error) {

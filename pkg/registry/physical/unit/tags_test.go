@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -27,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit/tagwatch"
 )
 
 // runtimes is one fake runtime without a network. pkg/field/runtime/tags tests real ones.
@@ -43,12 +45,13 @@ type runtimes struct {
 	sent   [][]runtimeapi.TagWrite
 }
 
-func (r *runtimes) Tags(_ context.Context, _ *physical.Unit, query runtimeapi.TagQuery) ([]runtimeapi.TagValue, error) {
+func (r *runtimes) Tags(_ context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
 	r.query = query
-	return r.tags, r.err
+	return &runtimeapi.TagList{Tags: slices.Clone(r.tags)}, r.err
 }
 
-func (r *runtimes) FollowTags(ctx context.Context, _ *physical.Unit, handle func(runtimeapi.TagEvent)) error {
+func (r *runtimes) FollowTags(ctx context.Context, _ *physical.Unit, patterns []string, handle func(runtimeapi.TagEvent) error) error {
+	r.query.Tags = patterns
 	if r.err != nil {
 		return r.err
 	}
@@ -58,7 +61,9 @@ func (r *runtimes) FollowTags(ctx context.Context, _ *physical.Unit, handle func
 			if !open {
 				return r.end
 			}
-			handle(event)
+			if err := handle(event); err != nil {
+				return err
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -148,6 +153,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		plant:    Plant{ControlModules: modules, IOModules: getter{"press": press}},
 		status:   store,
 		runtimes: r,
+		watches:  tagwatch.NewHub(r, tagwatch.DefaultLimits(), clock.RealClock{}),
 		clock:    clock.RealClock{},
 	}, store
 }
@@ -232,6 +238,7 @@ func TestGetRefusesUnsupportedParameters(t *testing.T) {
 		"?watch=1":                {options: &physical.TagListOptions{Watch: true}, fits: apierrors.IsBadRequest},
 		"more than an hour":       {options: &physical.TagListOptions{Since: "2h"}, fits: apierrors.IsBadRequest},
 		"too many patterns":       {options: &physical.TagListOptions{Tags: make([]string, 65)}, fits: apierrors.IsBadRequest},
+		"negative limit":          {options: &physical.TagListOptions{Limit: -1}, fits: apierrors.IsBadRequest},
 		"options of another type": {options: &physical.Unit{}, fits: apierrors.IsBadRequest},
 		"unknown Unit":            {unit: "-", options: &physical.TagListOptions{}, fits: apierrors.IsNotFound},
 		"runtime not available":   {options: &physical.TagListOptions{}, err: away, fits: apierrors.IsServiceUnavailable},
@@ -287,29 +294,26 @@ func next(watcher watch.Interface) string {
 	}
 }
 
-func change(removed []string, pairs ...string) runtimeapi.TagEvent {
-	event := runtimeapi.TagEvent{Type: runtimeapi.TagChange}
+func change(pairs ...string) runtimeapi.TagEvent {
+	event := runtimeapi.TagEvent{Type: runtimeapi.TagChange, ObservedAt: time.Now()}
 	for i := 0; i < len(pairs); i += 2 {
 		event.Tags = append(event.Tags, value("drive", pairs[i], pairs[i+1], driver.StatusGood))
-	}
-	for _, name := range removed {
-		event.Removed = append(event.Removed, runtimeapi.TagKey{ControlModule: "drive", Name: name})
 	}
 	return event
 }
 
 func snapshot(pairs ...string) runtimeapi.TagEvent {
-	event := change(nil, pairs...)
+	event := change(pairs...)
 	event.Type = runtimeapi.TagSnapshot
 	return event
 }
 
-// Req: P-15, A-05
+// Req: P-15, A-05, R-01
 func TestWatchSendsSnapshotThenChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &runtimes{events: make(chan runtimeapi.TagEvent), end: apierrors.NewServiceUnavailable("the runtime fell silent")}
 		tags, _ := serve(in(physical.UnitRunning), r)
-		go func() { r.events <- snapshot("speed", "1", "level", "2") }()
+		go func() { r.events <- snapshot("level", "2", "speed", "1") }()
 		watcher, err := tags.Watch(t.Context(), named("mixer"))
 		require.NoError(t, err)
 		expect := func(want string) {
@@ -317,31 +321,29 @@ func TestWatchSendsSnapshotThenChanges(t *testing.T) {
 			assert.Equal(t, want, next(watcher))
 		}
 		expect("ADDED level=2 speed=1")
-		r.events <- change(nil, "speed", "3")
+		r.events <- change("speed", "3")
 		expect("MODIFIED speed=3")
-		r.events <- change([]string{"level"}, "speed", "4")
-		expect("MODIFIED speed=4 -level")
+		r.events <- snapshot("speed", "4")
+		expect("MODIFIED -level")
+		expect("MODIFIED speed=4")
 
-		// Heartbeats are not sent. Without changes, the watch sends bookmarks.
-		quiet := time.Now()
-		r.events <- runtimeapi.TagEvent{Type: runtimeapi.TagHeartbeat}
+		// Only news of the runtime cause a bookmark.
+		expect("nothing")
+		r.events <- change()
 		expect("BOOKMARK")
-		expect("BOOKMARK")
-		assert.Equal(t, 2*bookmarkAfter, time.Since(quiet))
 
-		// A slow client receives only the latest value. A tag that was removed and added again exists.
-		r.events <- change(nil, "speed", "5")
+		// A slow client receives only the latest value. A tag that it has never received is not removed.
+		r.events <- change("speed", "5")
 		synctest.Wait()
-		r.events <- change(nil, "speed", "6", "level", "7")
-		r.events <- change([]string{"level", "speed"})
-		r.events <- change(nil, "level", "8")
-		r.events <- change([]string{"never"})
+		r.events <- snapshot("flow", "6", "level", "7", "speed", "6")
+		r.events <- snapshot("level", "7")
+		r.events <- change("level", "8")
+		synctest.Wait()
 		expect("MODIFIED speed=5")
-		expect("MODIFIED level=8 -never -speed")
+		expect("MODIFIED -speed")
+		expect("MODIFIED level=8")
 
-		r.events <- change(nil, "speed", "9")
 		close(r.events)
-		expect("MODIFIED speed=9")
 		expect("ERROR 503 the runtime fell silent")
 		expect("closed")
 	})
@@ -411,7 +413,7 @@ func TestWatchFailsWithoutFirstValues(t *testing.T) {
 		"labels":                   {options: labelled, fits: apierrors.IsBadRequest},
 		"unknown Unit":             {options: named("mixer"), gone: true, fits: apierrors.IsNotFound},
 		"runtime not available":    {options: named("mixer"), err: away, fits: apierrors.IsServiceUnavailable},
-		"runtime does not respond": {options: named("mixer"), fits: apierrors.IsTimeout, took: snapshotTimeout},
+		"runtime does not respond": {options: named("mixer"), fits: apierrors.IsTimeout, took: 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -31,7 +31,7 @@ type table struct {
 	size int
 }
 
-func (t *table) key(place int) runtimeapi.TagKey { return KeyOf(&t.tags[place]) }
+func (t *table) key(place int) runtimeapi.TagKey { return keyOf(&t.tags[place]) }
 
 func (t *table) find(key runtimeapi.TagKey) (place int, exists bool) {
 	place = sort.Search(len(t.tags), func(i int) bool { return t.key(i).Compare(key) >= 0 })
@@ -43,7 +43,7 @@ func (t *table) extend(values []runtimeapi.TagValue) error {
 	for i := range values {
 		values[i].Trend = nil
 		tag := TagOf(&values[i])
-		if n := len(t.tags); n > 0 && t.key(n-1).Compare(KeyOf(&tag)) >= 0 {
+		if n := len(t.tags); n > 0 && t.key(n-1).Compare(keyOf(&tag)) >= 0 {
 			return errors.New("the tags of its snapshot are not sorted")
 		}
 		t.tags = append(t.tags, tag)
@@ -70,7 +70,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 	for i := range event.Tags {
 		event.Tags[i].Trend = nil
 		tag := TagOf(&event.Tags[i])
-		place, exists := t.find(KeyOf(&tag))
+		place, exists := t.find(keyOf(&tag))
 		if !exists {
 			return errUnknownTag
 		}
@@ -108,8 +108,7 @@ func sizeOf(tag *physical.TagValue) int {
 		len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
 }
 
-// KeyOf returns the key of a tag.
-func KeyOf(tag *physical.TagValue) runtimeapi.TagKey {
+func keyOf(tag *physical.TagValue) runtimeapi.TagKey {
 	return runtimeapi.TagKey{ControlModule: tag.ControlModule, Name: tag.Name}
 }
 

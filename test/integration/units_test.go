@@ -395,7 +395,7 @@ func TestWritesToUnitKeepItsStatus(t *testing.T) {
 	}
 }
 
-// Req, P-15, P-16b
+// Req, P-15, P-16b, R-01
 func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, true)
@@ -419,6 +419,22 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	require.Equal(t, "speed", tags.Items[1].Name)
 	require.NotNil(t, tags.Items[1].SourceTime)
 	require.Equal(t, "tank", tags.Items[1].IOModule)
+
+	page, err := units.ListTags(t.Context(), "mixer", v1alpha1.TagListOptions{Limit: 1})
+	require.NoError(t, err)
+	page, err = units.ListTags(t.Context(), "mixer", v1alpha1.TagListOptions{Limit: 1, Continue: page.Continue})
+	require.NoError(t, err)
+	require.Len(t, page.Items, 1)
+	assert.Equal(t, "speed", page.Items[0].Name)
+	assert.Empty(t, page.Continue)
+
+	selected, err := units.WatchTags(t.Context(), "mixer", metav1.ListOptions{}, "*/speed")
+	require.NoError(t, err)
+	defer selected.Stop()
+	first := nextEvent(t, selected).Object.(*v1alpha1.UnitTags)
+	require.Len(t, first.Items, 1)
+	assert.Equal(t, "speed", first.Items[0].Name)
+	assert.NotNil(t, first.ObservedAt)
 
 	write := func(value, reason string) error {
 		_, err := units.WriteTags(t.Context(), "mixer", &v1alpha1.UnitTags{
@@ -611,6 +627,8 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 			http.MethodGet, strings.Replace(strings.Replace(path, "/mixer/tags", "", 1), "v1alpha1/", "v1alpha1/watch/", 1) + "/tags",
 			"timeoutSeconds=1", "", http.StatusOK, "",
 		},
+		"a pattern that cannot be followed": {http.MethodGet, strings.Replace(path, "v1alpha1/", "v1alpha1/watch/", 1), "tags=a**",
+			"", http.StatusBadRequest, "must not have two * in a row"},
 		"a label to follow": {http.MethodGet, strings.Replace(path, "v1alpha1/", "v1alpha1/watch/", 1), "labelSelector=a%3Db",
 			"", http.StatusBadRequest, "do not support label selectors"},
 		"more than is remembered": {http.MethodPut, path, "", toJSON(fields{

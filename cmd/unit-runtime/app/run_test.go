@@ -270,7 +270,7 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, "GET", "https://"+p.address+runtimeapi.TagsPath+"?watch=true", nil)
+	request, err := http.NewRequestWithContext(ctx, "POST", "https://"+p.address+runtimeapi.TagWatchPath, strings.NewReader("{}"))
 	require.NoError(t, err)
 	response, err := p.sameNamespace.Do(request)
 	require.NoError(t, err)
@@ -287,7 +287,6 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 		}
 		t.Fatalf("the stream ended: %v", lines.Err())
 	}
-	next(func(e runtimeapi.TagEvent) bool { return e.Type == runtimeapi.TagSnapshot })
 	next(func(e runtimeapi.TagEvent) bool {
 		return len(e.Tags) == 1 && text(e.Tags[0]) == "0" && e.Tags[0].Status.Good()
 	})
@@ -299,7 +298,7 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 	next(func(e runtimeapi.TagEvent) bool { return len(e.Tags) == 1 && e.Tags[0].Status.Good() })
 	p.configure(t, configFile(plc.Endpoint(), temperature))
 	next(func(e runtimeapi.TagEvent) bool {
-		return len(e.Removed) == 1 && len(e.Tags) == 1 && e.Tags[0].Name == "temperature"
+		return e.Type == runtimeapi.TagSnapshot && len(e.Tags) == 1 && e.Tags[0].Name == "temperature"
 	})
 
 	p.stop(t)

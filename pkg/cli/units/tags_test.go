@@ -14,9 +14,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
+	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
@@ -368,6 +370,55 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 2026-11-29T12:00:02.500Z Connected again after 1s.
 `)
 	})
+}
+
+// Req: R-01
+func TestSteadyValueDoesNotLookOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		s.UseTerminal(90, 24)
+		stream := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Until("Connecting.")
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		w.Tick(6 * time.Second)
+		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{ObservedAt: ptr.To(metav1.NewMicroTime(s.Clock.Now()))})
+		picture := w.Tick(0).Picture()
+		assert.Regexp(t, `pump-3/speed .* Good +0s`, picture)
+		assert.Regexp(t, `pump-3/temp .* Uncertain_LastUsableValue +13s`, picture)
+		w.End(terminal.ExitDone)
+	})
+}
+
+// Req: R-01
+func TestFirstTagsInSeveralEventsRemoveNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		stream := s.Streaming()
+		second := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		stream.Stop()
+		w.Until("Connection lost").Tick(time.Second)
+		before := w.Out.String()
+		w.Send(second, watch.Added, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[:1], RemainingItemCount: 3})
+		w.Send(second, watch.Modified, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[1:]})
+		w.Until("Connected again").End(terminal.ExitDone)
+		assert.Equal(t, before, w.Out.String())
+	})
+}
+
+// Req: R-01
+func TestTagsAreReadPageByPage(t *testing.T) {
+	s := newSession(plugintest.Mixer())
+	s.Client.PrependReactor("get", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		list, ok := action.(fake.ListTagsAction)
+		if list.Options.Continue == "" {
+			return ok, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[:1], Continue: "pump-3/temp"}, nil
+		}
+		return ok, &v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[1:]}, nil
+	})
+	result := s.Run(t, "tags", "mixer", "-o", "name").WantOK(t)
+	assert.Equal(t, "pump-3/speed\npump-3/temp\nvalve-1/batch\nvalve-1/open\n", result.Out)
 }
 
 func TestTagsArePrintedAsObjects(t *testing.T) {

@@ -135,7 +135,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 			if test.text == "" {
 				require.NoError(t, err)
 				require.NoError(t, reach)
-				assert.Len(t, values, 1)
+				assert.Len(t, values.Tags, 1)
 				assert.Equal(t, "site-a 192.0.2.9:9443", dialled)
 				assert.True(t, results[0].Done)
 				return

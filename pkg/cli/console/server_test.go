@@ -39,7 +39,10 @@ func startServer(t *testing.T, objects ...runtime.Object) (*server, *fake.Client
 	client := fake.NewSimpleClientset(objects...)
 	c := newClusters(t.Context(), connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, connection.Target{
 		Client: client, Namespace: "site-a",
-		WatchTags: func(ctx context.Context, _, _ string) (watch.Interface, error) { <-ctx.Done(); return nil, ctx.Err() },
+		WatchTags: func(ctx context.Context, _, _ string, _ ...string) (watch.Interface, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		},
 		Live: connection.Live{
 			Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 				return authorizationv1.SubjectRulesReviewStatus{}, nil

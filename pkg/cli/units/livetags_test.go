@@ -22,7 +22,7 @@ import (
 func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		streams := make(chan *watch.FakeWatcher, 2)
-		target := connection.Target{WatchTags: func(context.Context, string, string) (watch.Interface, error) {
+		target := connection.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			select {
 			case stream := <-streams:
 				return stream, nil

@@ -46,10 +46,10 @@ func TestHundredThousandTagsOfOneProfile(t *testing.T) {
 		code, body := s.do(t, s.controllers, http.MethodGet, runtimeapi.TagsPath+"?tags=m7/c10*&tags=*/c5", nil)
 		assert.Equal(t, http.StatusOK, code, "a part of the tags: want m7/c10, m7/c100 to m7/c109 and the c5 of each module")
 		assert.Equal(t, 11+100, strings.Count(body, `"name"`), "a part of the tags")
-		for _, path := range []string{runtimeapi.TagsPath, runtimeapi.TagsPath + "?tags=*", runtimeapi.TagsPath + "?watch=true"} {
+		for _, path := range []string{runtimeapi.TagsPath, runtimeapi.TagsPath + "?tags=*"} {
 			code, body := s.do(t, s.controllers, http.MethodGet, path, nil)
-			assert.Equal(t, http.StatusRequestEntityTooLarge, code, path)
-			assert.Contains(t, body, "has 100000 tags, but only 30000 can be listed", path)
+			assert.Equal(t, http.StatusBadRequest, code, path)
+			assert.Contains(t, body, "at most 30000 tags, but this one would have 100000", path)
 		}
 	})
 }

@@ -84,6 +84,9 @@ func (r *Runtimes) FollowTags(ctx context.Context, unit *physical.Unit, patterns
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		return status
 	}
+	if response, ok := errors.AsType[*wire.StatusError](err); ok && response.Code == http.StatusNotFound {
+		return unreachable(unit, "it is too old for watches of tags; get the tags without a watch until the runtime is replaced")
+	}
 	return apiError(ctx, unit, err)
 }
 

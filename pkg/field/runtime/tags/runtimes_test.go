@@ -248,3 +248,11 @@ func TestReadResponseAccepts20000LostTags(t *testing.T) {
 	require.NoError(t, err, "%d of %d tags in %d bytes", len(read.Tags), len(list.Tags), len(encoded))
 	assert.Len(t, read.Tags, len(list.Tags))
 }
+
+// Req: R-01
+func TestWatchOfOlderRuntimeIsExplained(t *testing.T) {
+	runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) Client {
+		return &fakeClient{err: &wire.StatusError{Code: 404}}
+	})
+	assert.ErrorContains(t, runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore), "too old for watches")
+}

@@ -54,6 +54,7 @@ type Hub struct {
 	clock    clock.Clock
 	memory   *budget
 	pace     *rate.Limiter
+	quota    snapshotQuota
 
 	mu      sync.Mutex
 	streams map[streamKey]*stream
@@ -72,6 +73,7 @@ func NewHub(runtimes Runtimes, limits Limits, c clock.Clock) *Hub {
 		clock:    c,
 		memory:   &budget{limit: limits.Memory, byNamespace: map[string]int{}},
 		pace:     rate.NewLimiter(rate.Limit(limits.ValuesPerSecond), max(limits.ValuesPerSecond/4, tagsInEvent+eventCost)),
+		quota:    snapshotQuota{usedUntil: map[string]time.Time{}},
 		streams:  map[streamKey]*stream{},
 	}
 }
@@ -79,6 +81,9 @@ func NewHub(runtimes Runtimes, limits Limits, c clock.Clock) *Hub {
 // Watch follows the tags of a Unit that the patterns select, or all without patterns. It waits for the first values, so that the request
 // itself fails if they do not arrive.
 func (h *Hub) Watch(ctx context.Context, unit *physical.Unit, patterns []string, bookmarks bool) (watch.Interface, error) {
+	if err := h.quota.check(unit.Namespace, h.clock.Now()); err != nil {
+		return nil, err
+	}
 	ctx, stop := context.WithCancel(ctx)
 	w := &watcher{patterns: patterns, bookmarks: bookmarks, stop: stop, events: make(chan watch.Event), wake: make(chan struct{}, 1)}
 	w.memory = account{budget: h.memory, namespace: unit.Namespace}

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -359,4 +361,58 @@ func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Req
+func TestSnapshotsOfNamespaceAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub := NewHub(large(100_000), DefaultLimits(), clock.RealClock{})
+		reopen := func(namespace string) error {
+			c, err := open(t, hub, namespace)
+			if err == nil {
+				c.Stop()
+				synctest.Wait()
+			}
+			return err
+		}
+		for range 6 {
+			require.NoError(t, reopen("site-a"))
+		}
+		err := reopen("site-a")
+		require.True(t, apierrors.IsTooManyRequests(err), err)
+		assert.NoError(t, reopen("site-b"))
+		time.Sleep(retryAfterSeconds * time.Second)
+		assert.NoError(t, reopen("site-a"))
+	})
+}
+
+// large is a runtime that sends a snapshot with this number of tags at once.
+type large int
+
+func (l large) FollowTags(ctx context.Context, _ *physical.Unit, _ []string, handle func(runtimeapi.TagEvent) error) error {
+	tags := make([]runtimeapi.TagValue, l)
+	for i := range tags {
+		tags[i].Name = strconv.Itoa(1_000_000 + i)
+	}
+	if err := handle(runtimeapi.TagEvent{Type: runtimeapi.TagSnapshot, Tags: tags, ObservedAt: time.Now()}); err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// Req
+func TestFloodOfPassesIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var passes atomic.Int32
+		flood := hostile(func(int) runtimeapi.TagEvent {
+			passes.Add(1)
+			return runtimeapi.TagEvent{Type: runtimeapi.TagHeartbeat, ObservedAt: time.Now()}
+		})
+		c := mustOpen(t, NewHub(flood, DefaultLimits(), clock.RealClock{}))
+		time.Sleep(10 * time.Second)
+		assert.InDelta(t, passesAtOnce+10*passesPerSecond, passes.Load(), 5)
+		c.Stop()
+		time.Sleep(time.Second)
+	})
 }

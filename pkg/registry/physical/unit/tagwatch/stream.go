@@ -6,9 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/panics"
 )
@@ -16,12 +18,20 @@ import (
 // narrowAfter is how long a stream keeps tags that no watcher needs. A client that connects again then causes no new snapshot.
 const narrowAfter = 5 * time.Second
 
+// Each pass of a runtime makes all watchers go through their tags. A genuine runtime makes ten passes a second.
+const (
+	passesPerSecond = 20
+	passesAtOnce    = 100
+)
+
 // stream follows the tags of one runtime for its watchers. It connects again when they need other tags. It ends with its last watcher, or
 // when it loses the runtime.
 type stream struct {
 	hub  *Hub
 	key  streamKey
 	unit *physical.Unit
+	// passes limits the events with ObservedAt.
+	passes *rate.Limiter
 
 	// mu also guards the watchers' fields.
 	mu       sync.Mutex
@@ -46,7 +56,7 @@ func newStream(hub *Hub, key streamKey, unit *physical.Unit) *stream {
 	identity.Status.RuntimePodName = unit.Status.RuntimePodName
 	return &stream{
 		hub: hub, key: key, unit: identity, watchers: map[*watcher]bool{}, table: &table{},
-		memory: account{budget: hub.memory, namespace: unit.Namespace},
+		memory: account{budget: hub.memory, namespace: unit.Namespace}, passes: rate.NewLimiter(passesPerSecond, passesAtOnce),
 	}
 }
 
@@ -141,6 +151,9 @@ func (s *stream) run(ctx context.Context, patterns selection) {
 
 // handle applies an event of the connection with the context ctx.
 func (s *stream) handle(ctx context.Context, event *runtimeapi.TagEvent) error {
+	if now := s.hub.clock.Now(); !event.ObservedAt.IsZero() {
+		wire.Sleep(ctx, s.hub.clock, s.passes.ReserveN(now, 1).DelayFrom(now))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ctx.Err() != nil {
@@ -182,6 +195,7 @@ func (s *stream) store(event *runtimeapi.TagEvent) error {
 	case s.snapshot == nil:
 		return errors.New("it did not begin with a snapshot")
 	}
+	s.hub.quota.use(s.unit.Namespace, len(event.Tags), s.hub.clock.Now())
 	if err := s.snapshot.extend(event.Tags); err != nil {
 		return err
 	}

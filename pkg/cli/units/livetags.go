@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/clock"
 
@@ -21,22 +22,42 @@ type LiveTags struct {
 	mu      sync.Mutex
 	tags    map[v1alpha1.TagReference]v1alpha1.TagValue
 	current bool
+	// busy is the 429 with which the server has last refused the stream, or nil.
+	busy error
 }
 
-// Follow keeps the values up to date until the context ends or the server refuses the stream.
-func (l *LiveTags) Follow(ctx context.Context, env connection.Environment, t connection.Target, unit string) error {
+// Follow keeps the values up to date until the context ends or the server refuses the stream. Without only, it follows all tags.
+func (l *LiveTags) Follow(
+	ctx context.Context, env connection.Environment, t connection.Target, unit string, only ...v1alpha1.TagReference,
+) error {
 	env.Terminal = env.Silent()
-	c := &tagsCommand{Environment: env, Target: t, unit: unit}
+	c := &tagsCommand{Environment: env, Target: t, unit: unit, only: only}
 	err := c.follow(ctx, newTagBoard(env.Clock.Now()), liveView{l, env.Clock})
 	l.set(false)
 	return err
 }
 
-// Tags returns the last known values, and whether they are current.
-func (l *LiveTags) Tags() (map[v1alpha1.TagReference]v1alpha1.TagValue, bool) {
+// Tags returns the last known values, and whether they are current. Without only, it returns all tags.
+func (l *LiveTags) Tags(only ...v1alpha1.TagReference) (map[v1alpha1.TagReference]v1alpha1.TagValue, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.tags), l.current
+	if len(only) == 0 {
+		return maps.Clone(l.tags), l.current
+	}
+	tags := make(map[v1alpha1.TagReference]v1alpha1.TagValue, len(only))
+	for _, key := range only {
+		if tag, known := l.tags[key]; known {
+			tags[key] = tag
+		}
+	}
+	return tags, l.current
+}
+
+// Busy returns the server's error while it has no room for the stream, and otherwise nil.
+func (l *LiveTags) Busy() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.busy
 }
 
 func (l *LiveTags) set(current bool) {
@@ -66,7 +87,7 @@ func (v liveView) changed(board *tagBoard, _ watch.EventType, tags *v1alpha1.Uni
 	for _, key := range board.removedTags {
 		delete(v.tags, key)
 	}
-	v.current = true
+	v.current = board.current(v.clock.Now())
 	v.mu.Unlock()
 	v.Changed()
 	return nil
@@ -77,6 +98,12 @@ func (v liveView) lost(*tagBoard) { v.set(false) }
 func (v liveView) found(*tagBoard, time.Duration) {}
 
 func (v liveView) frame(board *tagBoard) error {
+	v.mu.Lock()
+	v.busy = nil
+	if apierrors.IsTooManyRequests(board.streamErr) {
+		v.busy = board.streamErr
+	}
+	v.mu.Unlock()
 	v.set(board.known && board.current(v.clock.Now()))
 	return nil
 }

@@ -3,12 +3,15 @@ package units
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -56,6 +59,15 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		first.Action(watch.Bookmark, &v1alpha1.UnitTags{})
 		time.Sleep(time.Second)
 		look("after a bookmark", 3, true)
+		complete := &v1alpha1.UnitTags{ObservedAt: new(metav1.NowMicro())}
+		first.Modify(complete)
+		for range streamQuiet/time.Second + 1 {
+			time.Sleep(time.Second)
+			first.Modify(&v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[:1]})
+		}
+		look("while the server is slow to send all changes", 3, false)
+		first.Modify(complete)
+		look("after it has sent all changes", 3, true)
 		first.Stop()
 		look("without a stream", 3, false)
 		streams <- second
@@ -66,5 +78,24 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		err := <-ended
 		require.NoError(t, err)
 		assert.NotZero(t, changes)
+	})
+}
+
+// Req: R-01
+func TestLiveTagsWaitForBusyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int32
+		target := connection.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+			requests.Add(1)
+			return nil, apierrors.NewTooManyRequests("no room", 5)
+		}}
+		live := &LiveTags{Changed: func() {}}
+		go func() {
+			env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
+			assert.NoError(t, live.Follow(t.Context(), env, target, "mixer"))
+		}()
+		time.Sleep(8 * time.Second)
+		assert.EqualValues(t, 2, requests.Load())
+		assert.EqualError(t, live.Busy(), "no room")
 	})
 }

@@ -20,8 +20,8 @@ type tagBoard struct {
 	live bool
 	// known is true after the first values.
 	known bool
-	// lastEventAt is the time of the last event. lostAt is the time when the stream was lost or first requested.
-	lastEventAt, lostAt time.Time
+	// confirmedAt is when all values were last up to date. lostAt is the time when the stream was lost or first requested.
+	confirmedAt, lostAt time.Time
 	// observedAt is the last time at which the runtime confirmed all values, or nil.
 	observedAt *metav1.MicroTime
 	// streamErr is the error that ended the stream.
@@ -45,7 +45,10 @@ func (b *tagBoard) put(
 	reconnected := !b.live && b.streamErr != nil
 	after := now.Sub(b.lostAt)
 	b.live = true
-	b.lastEventAt = now
+	// An overloaded server can take long to go through all tags. Events without ObservedAt do not confirm the other tags.
+	if tags.ObservedAt != nil || b.observedAt == nil || event == watch.Added {
+		b.confirmedAt = now
+	}
 	b.observedAt = cmp.Or(tags.ObservedAt, b.observedAt)
 	b.streamErr = nil
 	b.changes++
@@ -81,7 +84,7 @@ func (b *tagBoard) put(
 
 // current reports whether the values are up to date.
 func (b *tagBoard) current(now time.Time) bool {
-	return b.live && now.Sub(b.lastEventAt) <= streamQuiet
+	return b.live && now.Sub(b.confirmedAt) <= streamQuiet
 }
 
 // removed returns the tags that an event removes.

@@ -189,7 +189,8 @@ func (s *tagStream) checkTimes(ctx context.Context) {
 func (s *tagStream) fail(err error) {
 	s.close()
 	now := s.command.Clock.Now()
-	s.retryAt = now.Add(retryDelay(s.failures))
+	seconds, _ := apierrors.SuggestsClientDelay(err)
+	s.retryAt = now.Add(max(retryDelay(s.failures), time.Duration(seconds)*time.Second))
 	s.failures++
 	if s.board.lose(now, err) {
 		s.view.lost(s.board)

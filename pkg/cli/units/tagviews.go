@@ -222,12 +222,12 @@ func (v *tagScreen) stream(board *tagBoard, now time.Time) terminal.Line {
 	switch {
 	case board.live && !board.current(now):
 		return terminal.Line{{
-			Text: fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(board.lastEventAt))),
+			Text: fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(board.confirmedAt))),
 			Tone: terminal.Warning,
 		}}
 	case board.live:
 		return terminal.Line{{
-			Text: fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(board.lastEventAt))),
+			Text: fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(board.confirmedAt))),
 			Tone: terminal.Good,
 		}}
 	case board.streamErr == nil:

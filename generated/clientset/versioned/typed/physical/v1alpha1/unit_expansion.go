@@ -20,6 +20,7 @@ type UnitExpansion interface {
 	//   - Bookmark has no tags. With opts.AllowWatchBookmarks it comes about every second while no value changes.
 	//
 	// The watch ends when the runtime of the Unit stops or no longer answers. Treat all values as unknown then, and watch again.
+	// If the server has no room for the watch, the error is a 429. Try again after apierrors.SuggestsClientDelay.
 	// The caller needs the verb watch on units/tags.
 	WatchTags(ctx context.Context, unitName string, opts metav1.ListOptions, patterns ...string) (watch.Interface, error)
 	// ListTags returns some tags of a Unit, with their values of the last hour if opts.Since is set. GetTags returns all tags. The caller
@@ -51,5 +52,6 @@ func (c *units) WatchTags(ctx context.Context, unitName string, opts metav1.List
 		SubResource("tags").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		VersionedParams(&v1alpha1.TagListOptions{Tags: patterns}, scheme.ParameterCodec).
+		MaxRetries(0). // the client would hide a 429 for almost a minute
 		Watch(ctx)
 }

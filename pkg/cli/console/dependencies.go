@@ -23,6 +23,8 @@ type dependencies struct {
 
 	mu   sync.Mutex
 	tags map[string]map[physical.TagReference]declaration
+	// excerpts has the result of excerptOf for each Unit in tags.
+	excerpts map[string][]physical.TagReference
 }
 
 // declaration is what the page needs to know of a tag besides its value.
@@ -45,6 +47,7 @@ func newDependencies(
 	d := &dependencies{
 		needs: map[string][]string{}, neededBy: map[string][]string{}, parts: map[string][]*physical.ControlModule{},
 		specs: map[string]*physical.IOModuleSpec{}, tags: map[string]map[physical.TagReference]declaration{},
+		excerpts: map[string][]physical.TagReference{},
 	}
 	for _, name := range slices.Sorted(maps.Keys(controlModules)) {
 		unit := controlModules[name].Spec.UnitRef.Name
@@ -100,7 +103,26 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		declared[physical.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = one
 	}
 	d.tags[unit] = declared
+	d.excerpts[unit] = excerptOf(declared)
 	return declared
+}
+
+// excerpt returns the tags that a page shows of a large Unit: its key values and count other tags. It is nil for other Units.
+func (d *dependencies) excerpt(unit *physical.Unit, count int) []physical.TagReference {
+	d.declarations(unit.Name)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.excerpts[unit.Name] == nil {
+		return nil
+	}
+	keys := slices.Clone(d.excerpts[unit.Name][:count])
+	for _, name := range unit.Spec.KeyValues {
+		keys = append(keys, tagReference(name))
+	}
+	if awaited := awaitedTag(unit); awaited != "" {
+		keys = append(keys, tagReference(awaited))
+	}
+	return keys
 }
 
 // rangeOf returns the values that are in all declared ranges of a tag, in the units of the tag.

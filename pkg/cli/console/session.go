@@ -9,6 +9,7 @@ import (
 	"github.com/gorilla/websocket"
 	"k8s.io/utils/ptr"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
@@ -71,6 +72,8 @@ type session struct {
 // stream follows the tags of a Unit.
 type stream struct {
 	units.LiveTags
+	// only has the tags that the stream follows, or nil for all.
+	only []physical.TagReference
 	stop context.CancelFunc
 	// refusals has the reason if the server refused the stream.
 	refusals chan string
@@ -204,7 +207,7 @@ func (s *session) show(at Place) error {
 // update sends what changed, and returns a channel that is closed at the next change of an object.
 func (s *session) update() (<-chan struct{}, error) {
 	current, changed := s.feed.snapshot()
-	s.followTags()
+	s.followTags(current)
 	now := s.Clock.Now()
 	a := alarmsOf(current, now)
 	begins := s.sent.rows == nil
@@ -229,8 +232,8 @@ func (s *session) send(message any) error {
 	return s.page.WriteJSON(message)
 }
 
-// followTags starts and stops streams, so that there is one for each visible Unit.
-func (s *session) followTags() {
+// followTags starts and stops streams, so that there is one for each visible Unit. The plant follows only the key values of large Units.
+func (s *session) followTags(current *snapshot) {
 	wanted := s.visibleUnits[:min(len(s.visibleUnits), maxStreams)]
 	if s.place.View == PageUnit {
 		wanted = []string{s.place.Item}
@@ -243,9 +246,17 @@ func (s *session) followTags() {
 		}
 	}
 	for _, unit := range wanted {
-		if s.streams[key(unit)] == nil {
-			s.streams[key(unit)] = s.startStream(unit)
+		var only []physical.TagReference
+		if found := current.units[unit]; found != nil && s.place.View != PageUnit {
+			only = current.excerpt(found, keyValues)
 		}
+		if running := s.streams[key(unit)]; running != nil {
+			if slices.Equal(running.only, only) {
+				continue
+			}
+			running.stop()
+		}
+		s.streams[key(unit)] = s.startStream(unit, only)
 	}
 }
 
@@ -256,9 +267,9 @@ func (s *session) stopStreams() {
 	clear(s.streams)
 }
 
-func (s *session) startStream(unit string) *stream {
+func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
-	one := &stream{stop: cancel, refusals: make(chan string, 1)}
+	one := &stream{only: only, stop: cancel, refusals: make(chan string, 1)}
 	wake := func() {
 		select {
 		case s.wake <- struct{}{}:
@@ -269,7 +280,7 @@ func (s *session) startStream(unit string) *stream {
 	target := s.Target
 	target.Namespace = s.place.Site
 	go func() {
-		if err := one.Follow(ctx, s.Environment, target, unit); err != nil {
+		if err := one.Follow(ctx, s.Environment, target, unit, only...); err != nil {
 			one.refusals <- explain(err)
 			wake()
 		}
@@ -282,6 +293,9 @@ func (s *stream) problem() string {
 	select {
 	case s.reason = <-s.refusals:
 	default:
+	}
+	if busy := s.Busy(); busy != nil && s.reason == "" {
+		return sentence(busy.Error())
 	}
 	return s.reason
 }

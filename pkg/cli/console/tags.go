@@ -11,8 +11,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
-// keyValues is the number of values that the plant shows of a Unit.
-const keyValues = 4
+const (
+	// keyValues is the number of values that the plant shows of a Unit.
+	keyValues = 4
+	// maxTagRows is the number of tags that the page of a Unit shows. A Unit with more tags is large.
+	maxTagRows = 5000
+)
 
 // TagValue is a value for the page.
 type TagValue struct {
@@ -151,6 +155,29 @@ func keyRank(tag physical.TagValue, declared declaration) int {
 	default:
 		return 4
 	}
+}
+
+// excerptOf returns maxTagRows tags of a large Unit, or nil. The default key values come first. Then come the tags with a hold value,
+// because the page restores their values after a hold.
+func excerptOf(declared map[physical.TagReference]declaration) []physical.TagReference {
+	if len(declared) <= maxTagRows {
+		return nil
+	}
+	var byRank [5][]physical.TagReference
+	for _, key := range slices.SortedFunc(maps.Keys(declared), compareTags) {
+		rank := keyRank(physical.TagValue{}, declared[key])
+		byRank[rank] = append(byRank[rank], key)
+	}
+	ranked := slices.Concat(byRank[:]...)
+	var outputs, others []physical.TagReference
+	for _, key := range ranked[keyValues:] {
+		if declared[key].HoldValue != nil {
+			outputs = append(outputs, key)
+		} else {
+			others = append(others, key)
+		}
+	}
+	return slices.Concat(ranked[:keyValues], outputs, others)[:maxTagRows]
 }
 
 // tagRows returns the tags of a Unit, sorted by name. It leaves out tags that the runtime has not reported yet.

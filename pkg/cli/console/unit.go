@@ -37,7 +37,7 @@ type UnitHead struct {
 	History []HistoryEntry `json:"history,omitempty"`
 	// KeyValues are the tags that the chart shows at first.
 	KeyValues []string `json:"keyValues,omitempty"`
-	// TagsCurrent is false while the values may be old. TagsProblem is the reason if there are none.
+	// TagsCurrent is false while the values may be old. TagsProblem is the reason if tags are missing.
 	TagsCurrent bool   `json:"tagsCurrent"`
 	TagsProblem string `json:"tagsProblem,omitempty"`
 }

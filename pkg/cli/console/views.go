@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,11 +27,16 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageUnit:
 		head := unitHeadOf(current, a, s.place.Item, now)
 		stream := s.streams[s.place.Site+"/"+s.place.Item]
-		tags, live := stream.Tags()
-		head.TagsCurrent = live
-		head.TagsProblem = stream.problem()
 		unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
 		declared := current.declarations(s.place.Item)
+		excerpt := current.excerpt(unit, maxTagRows)
+		tags, live := stream.Tags(excerpt...)
+		head.TagsCurrent = live
+		head.TagsProblem = stream.problem()
+		if excerpt != nil && head.TagsProblem == "" {
+			head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
+				len(tags), len(declared), s.place.Site, unit.Name)
+		}
 		for _, tag := range keyValuesOf(unit, tags, declared, "") {
 			head.KeyValues = append(head.KeyValues, tag.Name)
 		}

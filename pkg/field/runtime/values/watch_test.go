@@ -24,7 +24,7 @@ func (slowClock) Now() time.Time {
 
 // Req: R-01, R-03
 func TestValuesCanChangeWhileWatchBegins(t *testing.T) {
-	c, err := config.Parse([]byte(`{"unit":{"name":"mixer","uid":"1"},
+	c, err := config.Parse([]byte(`{"unit":{"name":"mixer","uid":"1"},"modules":[],
 		"tags":[{"controlModule":"m","name":"a","ioModule":"io","address":"a"}]}`))
 	require.NoError(t, err)
 	from := &source{}

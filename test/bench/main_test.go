@@ -1,7 +1,7 @@
-// Package bench measures the figures that have a budget, each together with its reference in the same run.
+// Package bench measures the figures that have a goal, each together with its peer in the same run.
 //
-// Each benchmark is one experiment: run it with -benchtime=1x. The unit of a figure contains its budget, as in
-// "≥0.95". A missed budget does not fail the run, because the figures also depend on the machine.
+// Each benchmark is one experiment: run it with -benchtime=1x. rows_test.go has the functions that add a row to the table of
+// make bench. A missed goal does not fail the run, because the figures also depend on the machine.
 package bench
 
 import (
@@ -28,18 +28,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(harness.Run(m, harness.Options{ServerArgs: []string{"--profiling"}}, func(started *harness.Env) { env = started }))
 }
-
-// report adds a figure to the result of a benchmark. budget is optional, as in "≥0.95".
-func report(b *testing.B, value float64, unit, budget string) {
-	if budget != "" {
-		unit += "(" + budget + ")"
-	}
-	b.ReportMetric(value, unit)
-}
-
-// hideTotalTime removes the total time from the result of a benchmark. It has no meaning for a benchmark that
-// measures several things.
-func hideTotalTime(b *testing.B) { b.ReportMetric(0, "ns/op") }
 
 // namespace creates a namespace. At the end of the benchmark, it waits until the namespace is deleted, so that the
 // deletion does not disturb the next benchmark.

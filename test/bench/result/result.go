@@ -1,0 +1,60 @@
+// Package result holds the results of benchmarks, and shows them as a table and as plots.
+package result
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+)
+
+// marker precedes each result in the output of go test.
+const marker = "result: "
+
+// Row is one line of the table.
+type Row struct {
+	What string
+	Ours float64
+	Unit string
+	// Peer names what Ours is compared with in the same run. Without a peer, the goal is a limit for Ours.
+	Peer   string
+	Theirs float64
+	Goal   Goal
+	// Problem says why there is no figure.
+	Problem string
+}
+
+// Goal is a limit for a figure, or for its ratio to the figure of a peer.
+type Goal struct {
+	Limit   float64
+	AtLeast bool
+}
+
+// Point is one point of a plot. Points with the same Plot and Line are connected.
+type Point struct {
+	Plot Plot
+	Line string
+	X, Y float64
+}
+
+// Plot names a plot and its axes.
+type Plot struct {
+	// File is the name of the picture, without a suffix.
+	File string
+	X, Y string
+}
+
+// Results are rows and points in the order of their measurement.
+type Results struct {
+	Rows   []Row   `json:",omitempty"`
+	Points []Point `json:",omitempty"`
+}
+
+// Print writes results as one line.
+func (r Results) Print(out io.Writer) error {
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(out, "%s%s\n", marker, text)
+	return err
+}

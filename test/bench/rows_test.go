@@ -1,0 +1,60 @@
+package bench
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/test/bench/result"
+)
+
+func atMost(limit float64) result.Goal  { return result.Goal{Limit: limit} }
+func atLeast(limit float64) result.Goal { return result.Goal{Limit: limit, AtLeast: true} }
+
+// limitRow adds a row to the table whose goal is a limit for our figure. what has at most 60 characters.
+//
+//	limitRow(b, "one fault until 1,000 Units are Holding", 430, "ms", atMost(500))
+func limitRow(b *testing.B, what string, ours float64, unit string, goal result.Goal) {
+	b.Helper()
+	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Goal: goal})
+}
+
+// peerRow adds a row whose goal is a limit for ours / theirs. Both figures come from the same run. peer has at most 12 characters.
+//
+//	peerRow(b, "create with a controller's status", 410, "/s", "CRD", 320, atLeast(1.2))
+func peerRow(b *testing.B, what string, ours float64, unit, peer string, theirs float64, goal result.Goal) {
+	b.Helper()
+	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Peer: peer, Theirs: theirs, Goal: goal})
+}
+
+// impossibleRow adds a row that the measured programs cannot do, because they are of a former version.
+func impossibleRow(b *testing.B, what string) {
+	b.Helper()
+	addRow(b, result.Row{What: what, Problem: "not possible"})
+}
+
+func addRow(b *testing.B, row result.Row) {
+	b.Helper()
+	hideTotalTime(b)
+	require.NoError(b, result.Results{Rows: []result.Row{row}}.Print(os.Stdout), "%+v", row)
+}
+
+// addPoint adds a point to a line of a plot in docs/reference/performance.md. A line has three sizes.
+//
+//	addPoint(b, result.Plot{File: "server-memory", X: "IOModules", Y: "MiB"}, "server", 10_000, 310)
+func addPoint(b *testing.B, plot result.Plot, line string, x, y float64) {
+	b.Helper()
+	require.NoError(b, result.Results{Points: []result.Point{{Plot: plot, Line: line, X: x, Y: y}}}.Print(os.Stdout))
+}
+
+// report adds a detail to the log. It is not in the table.
+func report(b *testing.B, value float64, unit, budget string) {
+	if budget != "" {
+		unit += "(" + budget + ")"
+	}
+	b.ReportMetric(value, unit)
+}
+
+// hideTotalTime removes the total time from the log. It has no meaning for a benchmark that measures several things.
+func hideTotalTime(b *testing.B) { b.ReportMetric(0, "ns/op") }

@@ -57,6 +57,7 @@ const (
 const (
 	ReasonProbeNameTaken               = "ProbeNameTaken"
 	ReasonTooLargeForProbe             = "TooLargeForProbe"
+	ReasonProbeTooSmall                = "ProbeTooSmall"
 	ReasonProbeImageNotPulled          = "ProbeImageNotPulled"
 	ReasonClientCertificateUnavailable = "ClientCertificateUnavailable"
 )
@@ -106,6 +107,9 @@ const (
 	ReasonOutputsLeaving       = "OutputsLeaving"
 	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
+
+// ReasonRuntimeTooSmall is the reason of an Event: the pod of a runtime requests less than its Unit needs.
+const ReasonRuntimeTooSmall = "RuntimeTooSmall"
 
 // Reasons of RuntimeReady and RuntimeDevicesConnected of a Unit.
 const (

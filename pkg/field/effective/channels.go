@@ -22,17 +22,24 @@ type Channels struct {
 
 // ChannelsOf returns the channels of a module. If two have the same address, the first one is used.
 func ChannelsOf(module *v1alpha1.IOModuleSpec) Channels {
-	c := Channels{
-		module:     module,
-		byLocation: make(map[string]*v1alpha1.Channel, len(module.Channels)),
-		byName:     make(map[string]*v1alpha1.Channel, len(module.Channels)),
-	}
+	c := unindexedChannels(module)
+	c.byLocation = make(map[string]*v1alpha1.Channel, len(module.Channels))
+	c.byName = make(map[string]*v1alpha1.Channel, len(module.Channels))
 	for i := range module.Channels {
 		channel := &module.Channels[i]
 		if location := locationOf(channel.Address, module); c.byLocation[location] == nil {
 			c.byLocation[location] = channel
 		}
 		c.byName[channel.Name] = channel
+	}
+	return c
+}
+
+// unindexedChannels returns channels that can be listed, but not looked up. module may be nil.
+func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
+	c := Channels{module: module}
+	if module == nil {
+		return c
 	}
 	if row := protocol.Of(module); row.Registers != nil {
 		c.registers = row.Registers(module)

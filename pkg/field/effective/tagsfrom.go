@@ -138,6 +138,21 @@ func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module
 	}
 }
 
+// AllTags returns the explicit tags, and then those of the sources. specs has the existing modules by name, with their profiles.
+func (c Config) AllTags(specs map[string]*v1alpha1.IOModuleSpec) iter.Seq[Tag] {
+	return func(yield func(Tag) bool) {
+		explicit := make([]runtimeapi.TagKey, len(c.Tags))
+		for i, tag := range c.Tags {
+			explicit[i] = tag.TagKey
+			if !yield(tag) {
+				return
+			}
+		}
+		// Sources need no index of the channels.
+		TagsOf(c.Sources, explicit, func(module string) Channels { return unindexedChannels(specs[module]) })(yield)
+	}
+}
+
 // sourcedTags returns the tags that tagsFrom adds to a ControlModule.
 func sourcedTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) iter.Seq[Tag] {
 	explicit := make([]runtimeapi.TagKey, len(controlModule.Spec.Tags))

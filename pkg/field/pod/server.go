@@ -27,7 +27,7 @@ const (
 	BodyTimeout = 5 * time.Second
 	// shutdownTimeout is how long current requests may take when the program ends.
 	shutdownTimeout = 5 * time.Second
-	// memoryLimit is 64 MiB below the memory limit of the pods.
+	// memoryLimit is the default of GOMEMLIMIT. Pods set the variable from their memory limit.
 	memoryLimit = 448 << 20
 	// gcPercent is the default of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of
 	// 100.

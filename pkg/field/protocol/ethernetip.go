@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -32,6 +33,7 @@ var ethernetipRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   true,
 	ReportsProperties: false,
+	ValueTime:         8 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {
 			return Settings{Endpoint: spec.Ethernetip.Endpoint, MaxConnections: spec.Ethernetip.MaxConnections}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -34,6 +35,7 @@ var opcuaRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   true,
 	ReportsProperties: true,
+	ValueTime:         6 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {
 			return Settings{Endpoint: spec.OPCUA.Endpoint, MaxConnections: spec.OPCUA.MaxConnections}

@@ -42,6 +42,8 @@ type Protocol struct {
 	ReportsChannels bool
 	// ReportsProperties is true if devices report the ranges and units of their channels.
 	ReportsProperties bool
+	// ValueTime is the measured CPU time in which a runtime reads one of many values. It decides the requests of its pod.
+	ValueTime time.Duration
 }
 
 // Network has the columns of a protocol with real devices. Except for Configure, its functions need a spec for which HasSettings is true.

@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"time"
+
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -21,6 +23,7 @@ var simulationRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   false,
 	ReportsProperties: false,
+	ValueTime:         2 * time.Microsecond,
 	Network:           nil,
 }
 

@@ -15,6 +15,8 @@ import (
 	kubeinformers "k8s.io/client-go/informers"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 	// nodeGrace is the time after which Kubernetes notices a lost node.
 	nodeGrace = 40 * time.Second
 	nodeCount = 3
+	// resizeAge is the age at which a runtime begins to look too large.
+	resizeAge = 20 * time.Second
 )
 
 // kubelet is the scheduler and the kubelet of all nodes.
@@ -35,6 +39,8 @@ type kubelet struct {
 	nodes     []*node
 	sandboxes map[types.UID]*sandbox
 	scheduled int
+	// resizes makes runtimes look too large, so that the server replaces them whenever their Unit is at rest.
+	resizes bool
 }
 
 type node struct {
@@ -174,6 +180,19 @@ func (k *kubelet) syncPod(s *sandbox) {
 	}
 	s.program.mount(configMap)
 	k.reportStatus(s)
+	if k.resizes && fieldpod.IsOurs(s.pod, fieldpod.Unit) && time.Since(s.pod.CreationTimestamp.Time) > resizeAge {
+		k.enlarge(s.pod)
+	}
+}
+
+// enlarge has the effect of an edit that changes the size, without the cost of thousands of tags.
+func (k *kubelet) enlarge(pod *corev1.Pod) {
+	const large = fieldpod.Smallest + 3
+	if fieldpod.SizeOf(pod) != large {
+		pod = pod.DeepCopy()
+		fieldpod.SetSize(pod, corev1.PodTemplateSpec{}, large)
+		k.update(pod)
+	}
 }
 
 func (k *kubelet) reportStatus(s *sandbox) {

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -89,7 +90,7 @@ type program struct {
 	configDir string
 	// state is the name of the file that survives a restart of the container, if any.
 	state string
-	// memory is the limit.
+	// memory is the limit. It does not depend on the Size, because a config can grow while the pod keeps its size.
 	memory string
 	// grace is the termination grace period in seconds.
 	grace int64
@@ -116,6 +117,7 @@ type Pod struct {
 	Name, Config string
 	Kind         Kind
 	Image        string
+	Size         Size
 	// Template has the administrator's settings, from ParseTemplate.
 	Template corev1.PodTemplateSpec
 	// ConfigHash is the hash of the content of the ConfigMap.
@@ -164,9 +166,20 @@ func Build(p Pod) *corev1.Pod {
 		pod.OwnerReferences = []metav1.OwnerReference{*p.Owner}
 	}
 	apply(p.Template, pod)
+	limitHeap(&pod.Spec.Containers[0])
+	// The hash covers the administrator's requests, but not the size.
+	SetSize(pod, p.Template, Smallest)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, ConfigHashAnnotation, p.ConfigHash)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SpecHashAnnotation, specHash(pod.Spec))
+	SetSize(pod, p.Template, p.Size)
 	return pod
+}
+
+// limitHeap makes the garbage collector work harder before a container reaches its limit. An eighth is for everything outside Go's heap.
+func limitHeap(container *corev1.Container) {
+	if limit := container.Resources.Limits.Memory().Value(); limit > 0 {
+		container.Env = append(container.Env, corev1.EnvVar{Name: "GOMEMLIMIT", Value: strconv.FormatInt(limit/8*7, 10)})
+	}
 }
 
 func spec(p Pod) corev1.PodSpec {
@@ -232,10 +245,6 @@ func spec(p Pod) corev1.PodSpec {
 			},
 			// A CPU limit would delay checks. The delays would look like faults of the devices.
 			Resources: corev1.ResourceRequirements{
-				Requests: corev1.ResourceList{
-					corev1.ResourceCPU:    resource.MustParse("50m"),
-					corev1.ResourceMemory: resource.MustParse("64Mi"),
-				},
 				Limits: corev1.ResourceList{
 					corev1.ResourceMemory: resource.MustParse(runs.memory),
 				},

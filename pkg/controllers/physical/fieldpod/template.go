@@ -91,7 +91,7 @@ func setFields(object any) []string {
 	return paths
 }
 
-// apply adds the administrator's settings to a pod. The settings of the pod's Unit or modules take precedence.
+// apply adds the administrator's settings to a pod, except for the requests. The settings of the pod's Unit or modules take precedence.
 func apply(template corev1.PodTemplateSpec, pod *corev1.Pod) {
 	pod.Labels = merge(template.Labels, pod.Labels)
 	pod.Annotations = merge(template.Annotations, pod.Annotations)
@@ -106,7 +106,6 @@ func apply(template corev1.PodTemplateSpec, pod *corev1.Pod) {
 	}
 	for _, settings := range template.Spec.Containers {
 		if container := &pod.Spec.Containers[0]; container.Name == settings.Name {
-			container.Resources.Requests = merge(container.Resources.Requests, settings.Resources.Requests)
 			container.Resources.Limits = merge(container.Resources.Limits, settings.Resources.Limits)
 		}
 	}

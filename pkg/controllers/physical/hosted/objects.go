@@ -129,15 +129,34 @@ func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (foreign *core
 
 // PatchConfigHash makes the kubelet refresh the mounted ConfigMap at once.
 func (o Objects) PatchConfigHash(ctx context.Context, pod *corev1.Pod, configHash string) error {
+	return o.annotate(ctx, pod, fieldpod.ConfigHashAnnotation, configHash)
+}
+
+func (o Objects) annotate(ctx context.Context, pod *corev1.Pod, key, value string) error {
 	if _, err := o.Installation(ctx); err != nil {
 		return err
 	}
-	patch := fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, pod.UID, fieldpod.ConfigHashAnnotation, configHash)
+	patch := fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, pod.UID, key, value)
 	_, err := o.Host.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 	if err != nil {
 		return fmt.Errorf("patch pod %s/%s: %w", pod.Namespace, pod.Name, err)
 	}
 	return nil
+}
+
+// ResizePod gives a running pod the size of the wanted one, without a restart. Kubernetes before 1.33 returns NotFound.
+func (o Objects) ResizePod(ctx context.Context, pod, want *corev1.Pod) error {
+	if _, err := o.Installation(ctx); err != nil {
+		return err
+	}
+	container := want.Spec.Containers[0]
+	resize := fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"containers":[{"name":%q,"resources":{"requests":{"cpu":%q,"memory":%q}}}]}}`,
+		pod.UID, container.Name, container.Resources.Requests.Cpu(), container.Resources.Requests.Memory())
+	client := o.Host.CoreV1().Pods(pod.Namespace)
+	if _, err := client.Patch(ctx, pod.Name, types.StrategicMergePatchType, []byte(resize), metav1.PatchOptions{}, "resize"); err != nil {
+		return fmt.Errorf("resize pod %s/%s: %w", pod.Namespace, pod.Name, err)
+	}
+	return o.annotate(ctx, pod, fieldpod.SizeAnnotation, fieldpod.SizeOf(want).String())
 }
 
 // RetirePod deletes a pod that is no longer needed. If its node is lost, it does not wait for the kubelet.

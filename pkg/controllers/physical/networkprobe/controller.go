@@ -63,6 +63,7 @@ type Controller struct {
 	Options
 	events  *hosted.Events
 	objects hosted.Objects
+	room    *hosted.Room
 
 	sources []watch.Source
 	// queue has the names of namespaces.
@@ -77,6 +78,7 @@ func New(o Options) *Controller {
 		objects: hosted.Objects{Host: o.Host, Installation: o.Installation, Ours: fieldpod.IsProbe, Program: "probe"},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
+	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
 	c.sources = []watch.Source{
 		watch.OnChange(o.Modules, c.moduleChanged),
 		watch.OnChange(o.Pods, c.deployedChanged),

@@ -33,6 +33,7 @@ type shard struct {
 	name    string
 	modules []string
 	config  []byte
+	load    fieldpod.Load
 }
 
 // reconcile updates the probes of a namespace to match its modules.
@@ -154,6 +155,7 @@ func (c *Controller) plan(
 	for _, g := range groups(modules, controllers) {
 		entries := make(map[string][]byte, len(g.modules))
 		profileOf := map[string]string{}
+		specs := map[string]*v1alpha1.IOModuleSpec{}
 		items := make([]item, 0, len(g.modules))
 		for _, module := range g.modules {
 			encoded, err := encodeEntry(module)
@@ -172,6 +174,7 @@ func (c *Controller) plan(
 			}
 			entries[module.Name] = encoded
 			profileOf[module.Name] = i.profile
+			specs[module.Name] = &effective.WithProfile(module, c.Profiles.Get(module.Namespace, i.profile)).Spec
 			items = append(items, i)
 		}
 		byShard := map[int][]string{}
@@ -182,8 +185,10 @@ func (c *Controller) plan(
 		for _, n := range slices.Sorted(maps.Keys(byShard)) {
 			lines := make([][]byte, len(byShard[n]))
 			used := configfile.Profiles{}
+			probed := make([]*v1alpha1.IOModuleSpec, len(byShard[n]))
 			for i, name := range byShard[n] {
 				lines[i] = entries[name]
+				probed[i] = specs[name]
 				if profile := profileOf[name]; profiles[profile] != nil {
 					used[profile] = profiles[profile]
 				}
@@ -192,7 +197,8 @@ func (c *Controller) plan(
 			if err != nil {
 				return nil, err
 			}
-			shards = append(shards, shard{group: g, name: shardName(g.base, n), modules: byShard[n], config: config})
+			load := fieldpod.ProbeLoad(probed, len(config))
+			shards = append(shards, shard{group: g, name: shardName(g.base, n), modules: byShard[n], config: config, load: load})
 		}
 	}
 	return shards, nil
@@ -236,6 +242,7 @@ func (c *Controller) ensure(
 		Name:         s.name,
 		Kind:         s.kind(),
 		Image:        c.Image,
+		Size:         s.load.Size(),
 		Template:     c.Template,
 		ConfigHash:   configHash(s.config),
 		NodeSelector: s.selector,
@@ -286,7 +293,8 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	d := hosted.Decide(have, want, node, silent, c.Clock.Now())
 	switch d.Action {
 	case hosted.Create:
-		foreign, err := c.objects.CreatePod(ctx, want)
+		// If the pod is too small, resize reports that when it runs.
+		foreign, _, err := c.room.Create(ctx, work.Key(want), want, fieldpod.Smallest)
 		if foreign != nil {
 			problem = nameConflict("Pod", want.Name)
 			c.events.Warn(notice.Reference("v1", "Pod", foreign), v1alpha1.ReasonProbeNameTaken, problem)
@@ -318,8 +326,9 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	if hosted.Unschedulable(have) {
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
+		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, fieldpod.Smallest)
 	}
-	return "", d.After, nil
+	return "", d.After, c.resize(ctx, have, want, s.load)
 }
 
 func nameConflict(kind, name string) string {

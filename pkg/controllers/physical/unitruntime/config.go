@@ -39,6 +39,8 @@ type config struct {
 	// text is the uncompressed size.
 	text          int
 	modules, tags int
+	// content is what the file was made of.
+	content content
 	// problem is set if the file has the former tags and modules.
 	problem problem
 }
@@ -124,7 +126,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 		return config{}, fmt.Errorf("encode the configuration of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
 	file.WriteString("}\n")
-	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags)}
+	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags), content: from}
 	if len(result.file) > MaxConfigBytes {
 		result.file, err = pack(result.file)
 	}

@@ -68,6 +68,7 @@ type Options struct {
 type Controller struct {
 	Options
 	objects      hosted.Objects
+	room         *hosted.Room
 	events       *hosted.Events
 	certificates *certificates
 
@@ -93,6 +94,7 @@ func New(o Options) *Controller {
 		facts:        newFacts(),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
+	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
 	c.wake = c.enqueue
 	c.sources = []watch.Source{
 		watch.OnChange(o.Units, c.unitChanged),

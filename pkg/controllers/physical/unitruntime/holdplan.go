@@ -68,6 +68,13 @@ func untouched(configMap *corev1.ConfigMap) bool {
 }
 
 func (c content) holdPlan() effective.HoldPlan {
+	specs := c.specs()
+	planned := effective.Config{Tags: c.Tags, Sources: c.TagsFrom, Logic: c.Logic}
+	return planned.HoldPlan(func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
+}
+
+// specs returns the modules by name, with their profiles.
+func (c content) specs() map[string]*v1alpha1.IOModuleSpec {
 	profiles := map[string]*v1alpha1.DeviceProfileSpec{}
 	for name, encoded := range c.Profiles {
 		var profile v1alpha1.DeviceProfileSpec
@@ -79,6 +86,5 @@ func (c content) holdPlan() effective.HoldPlan {
 	for _, m := range c.Modules {
 		specs[m.Name] = effective.SpecWithProfile(m.Spec, profiles[effective.ProfileName(m.Spec)])
 	}
-	planned := effective.Config{Tags: c.Tags, Sources: c.TagsFrom, Logic: c.Logic}
-	return planned.HoldPlan(func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
+	return specs
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -29,6 +30,12 @@ type cluster struct {
 	startTime time.Duration
 	hangs     map[types.UID]bool
 	heard     map[types.UID]time.Time
+	// maxSize is the largest size for which the nodes have room, or nil.
+	maxSize *fieldpod.Size
+	// handsOver lets a successor take over from a writer that answers.
+	handsOver bool
+	// sent has all Events.
+	sent string
 }
 
 func newCluster(t *testing.T, state v1alpha1.UnitState, nodes ...string) *cluster {
@@ -65,17 +72,27 @@ func (c *cluster) schedule(pod *corev1.Pod) {
 		}
 		nodes = append(without(nodes, affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference), nodes...)
 	}
+	message := ""
+	if c.maxSize != nil && fieldpod.SizeOf(pod) > *c.maxSize {
+		nodes = nil
+		message = "0/1 nodes are available: 1 Insufficient cpu."
+	}
 	if len(nodes) > 0 {
 		pod.Spec.NodeName = nodes[0]
+		pod.Status.Conditions = nil
 		return
 	}
 	pod.Status.Conditions = []corev1.PodCondition{
-		{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable},
+		{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: message},
 	}
 }
 
 func (c *cluster) writerAnswers() bool {
 	return c.clock.Since(c.heard[c.unit.Status.RuntimePodUID]) <= quiet
+}
+
+func (c *cluster) writerCreated() time.Time {
+	return c.pod(c.unit.Status.RuntimePodName).CreationTimestamp.Time
 }
 
 func (c *cluster) run(duration time.Duration) {
@@ -89,7 +106,7 @@ func (c *cluster) run(duration time.Duration) {
 			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
 				pod.Status.Phase = corev1.PodRunning
 				c.heard[pod.UID] = c.clock.Now()
-				if !c.writerAnswers() {
+				if !c.writerAnswers() || c.handsOver && pod.CreationTimestamp.After(c.writerCreated()) {
 					c.unit = c.runs(c.unit, pod)
 				}
 			}
@@ -97,7 +114,7 @@ func (c *cluster) run(duration time.Duration) {
 		}
 		c.c.findOverdue(true)
 		c.settle("mixer")
-		c.events()
+		c.sent += c.events()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -111,6 +112,10 @@ func (w *world) happens() {
 			}
 		}
 		c := controlModule(w.any("c", 6), w.any("u", 5), modules...)
+		for i := range c.Spec.Tags {
+			// Short periods need a larger size.
+			c.Spec.Tags[i].Period.Duration = time.Second >> w.random.IntN(7)
+		}
 		stamp(c)
 		w.p.put(c)
 	case 5, 6, 7:
@@ -179,11 +184,26 @@ func (w *world) reconcile() {
 	for _, unit := range slices.Sorted(maps.Keys(w.woken)) {
 		before := len(w.p.writes)
 		delete(w.woken, unit)
-		if w.p.once(unit) != nil || len(w.p.writes) > before {
+		err := w.p.once(unit)
+		if err != nil || len(w.p.writes) > before {
 			// Each write causes an event.
 			w.woken[unit] = true
 		}
+		if err == nil && slices.Contains(w.p.writes[before:], "create pod "+fieldpod.RuntimeName(unit)) {
+			w.newPodHasItsSize(unit)
+		}
 	}
+}
+
+// newPodHasItsSize compares the size of a new pod with that of its config file.
+func (w *world) newPodHasItsSize(unit string) {
+	pod, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("pods"), ns, fieldpod.RuntimeName(unit))
+	require.NoError(w.p.t, err)
+	configMap, err := w.p.host.Tracker().Get(corev1.SchemeGroupVersion.WithResource("configmaps"), ns, fieldpod.RuntimeName(unit))
+	require.NoError(w.p.t, err)
+	file := contentIn(configMap.(*corev1.ConfigMap))
+	load := fieldpod.RuntimeLoad(effective.Config{Tags: file.Tags}, file.specs(), len(textIn(configMap.(*corev1.ConfigMap))))
+	assert.Equal(w.p.t, load.Size(), fieldpod.SizeOf(pod.(*corev1.Pod)), "Unit %s", unit)
 }
 
 func (w *world) settle() {

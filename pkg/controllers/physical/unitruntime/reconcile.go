@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -95,6 +96,17 @@ func (c *Controller) ensureRuntime(
 	if err != nil {
 		return 0, nil, err
 	}
+	load := loadOf(unit, config, configMap)
+	fieldpod.SetSize(want, c.Template, load.Size())
+	second := s.second
+	if s, err = c.planResize(ctx, unit, s, want, load); err != nil {
+		return 0, nil, err
+	}
+	if s.second != second {
+		if config, err = c.configOf(ctx, unit, configMap, s.second); err != nil {
+			return 0, nil, err
+		}
+	}
 	p := config.problem
 	if config.tooLarge() {
 		p = tooLarge(config, configMap != nil)
@@ -152,6 +164,9 @@ func (c *Controller) ensurePods(
 		want.Name = fieldpod.SuccessorName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
 	}
+	if s.resized != nil {
+		metav1.SetMetaDataAnnotation(&want.ObjectMeta, resizesAnnotation, string(s.resized.UID))
+	}
 	var errs []error
 	for _, pod := range pods {
 		if !s.keeps(pod) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
@@ -178,9 +193,14 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		if s.former != nil && !s.moves {
 			p = s.replaced()
 		}
-		foreign, err := c.objects.CreatePod(ctx, want)
-		if foreign != nil {
+		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s, want))
+		switch {
+		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
+		case apierrors.IsForbidden(err):
+			p = problem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
+		case smaller != "":
+			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
 		}
 		if err == nil && s.early {
 			c.quota.use(unit, c.Clock.Now())
@@ -198,7 +218,10 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
 		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
 	}
-	return d.After, p, nil
+	if hosted.LacksRoom(have) {
+		p.message = hosted.NoRoom(have)
+	}
+	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.fallbackSize(s, want))
 }
 
 func unitReference(unit *v1alpha1.Unit) *corev1.ObjectReference {

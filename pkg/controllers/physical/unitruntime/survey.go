@@ -37,6 +37,8 @@ type survey struct {
 	nodeLost bool
 	// moves is true if the former runtime answers. It runs until its successor takes over.
 	moves bool
+	// resized is the runtime that moves only because of its size, or nil.
+	resized *corev1.Pod
 	// early is true if a pod is replaced because it is overdue.
 	early bool
 	// slow is an overdue pod that is not the writer yet. It stays beside its own successor, and the first one that answers takes over.
@@ -96,6 +98,10 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		case move != "":
 			s.replace(pod, move)
 			s.moves = true
+		case isResized(pod, pods[i+1:]) && !overdue && !hasEnded(pod):
+			s.resize(pod)
+		case isResized(pod, pods[i+1:]):
+			s.replace(pod, fmt.Sprintf("pod %s does not answer", pod.Name))
 		case !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
 			// It may take api.EndLimit to end. Hold values do not wait for that.
 			s.replace(pod, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name))

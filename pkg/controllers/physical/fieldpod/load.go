@@ -1,0 +1,60 @@
+package fieldpod
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// RuntimeLoad returns the load of a Unit's runtime. specs has the existing modules by name, with their profiles.
+func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
+	load := Load{Devices: len(specs), ConfigBytes: configBytes}
+	if config.Unit != nil && config.Unit.Publish != nil && config.Unit.Publish.QueueSize != nil {
+		load.QueueBytes = config.Unit.Publish.QueueSize.Value()
+	}
+	type read struct {
+		module string
+		period time.Duration
+	}
+	seen := map[read]bool{}
+	for tag := range config.AllTags(specs) {
+		load.Tags++
+		spec := specs[tag.IOModule]
+		if spec == nil || tag.Access == v1alpha1.AccessWrite && !tag.Watchdog {
+			continue
+		}
+		period := periodOf(tag.Period)
+		load.ValueTime += protocol.Of(spec).ValueTime * time.Second / period
+		if r := (read{tag.IOModule, period}); !seen[r] {
+			seen[r] = true
+			load.ReadsPerSecond += 1 / period.Seconds()
+		}
+	}
+	return load
+}
+
+// ProbeLoad returns the load of a probe. specs are its modules, with their profiles.
+func ProbeLoad(specs []*v1alpha1.IOModuleSpec, configBytes int) Load {
+	load := Load{Devices: len(specs), ConfigBytes: configBytes}
+	for _, spec := range specs {
+		var period *metav1.Duration
+		if spec.Probe != nil {
+			period = spec.Probe.Period
+		}
+		load.ReadsPerSecond += 1 / periodOf(period).Seconds()
+		load.Channels += len(spec.Channels)
+	}
+	return load
+}
+
+// periodOf returns a period, or the default if it is missing or impossible.
+func periodOf(period *metav1.Duration) time.Duration {
+	if period == nil || period.Duration < time.Millisecond {
+		return effective.DefaultPeriod
+	}
+	return period.Duration
+}

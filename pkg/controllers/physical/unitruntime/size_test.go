@@ -1,0 +1,233 @@
+package unitruntime
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// handover is enough time for a successor to start and take over.
+const handover = 2 * time.Second
+
+func newSizedCluster(t *testing.T, state v1alpha1.UnitState) *cluster {
+	c := newCluster(t, state, "a")
+	c.handsOver = true
+	return c
+}
+
+func (c *cluster) edit(change func(*v1alpha1.Unit)) {
+	c.unit = next(c.unit, change)
+	c.put(c.unit)
+}
+
+// queue sets the queue for MQTT. Up to 20 MiB need size xs, 57 s, 93 m, 130 l, and more xl.
+func (c *cluster) queue(mib int64) {
+	c.edit(func(u *v1alpha1.Unit) {
+		u.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://192.0.2.9:1883", QueueSize: resource.NewQuantity(mib<<20, resource.BinarySI)}
+	})
+}
+
+func (c *cluster) become(state v1alpha1.UnitState) {
+	c.edit(func(u *v1alpha1.Unit) { u.Status.State = state })
+}
+
+func (c *cluster) writerSize() string {
+	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
+}
+
+// limitByQuota refuses pods that are larger than the smallest size.
+func (c *cluster) limitByQuota() {
+	c.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
+		refusal := apierrors.NewForbidden(corev1.Resource("pods"), pod.Name, errors.New("exceeded quota"))
+		return fieldpod.SizeOf(pod) > fieldpod.Smallest, nil, refusal
+	})
+}
+
+// Req: P-15
+func TestOnlyUnitsAtRestAreResized(t *testing.T) {
+	atRest := []isa88.State{isa88.Idle, isa88.Stopped, isa88.Aborted, isa88.Complete}
+	for _, state := range isa88.States() {
+		c := newSizedCluster(t, v1alpha1.UnitState(state))
+		first := c.unit.Status.RuntimePodUID
+		c.queue(100)
+		c.run(handover)
+		c.wantOneRuntime()
+		if !slices.Contains(atRest, state) {
+			assert.Equal(t, first, c.unit.Status.RuntimePodUID, state)
+			assert.Contains(t, c.sent, "RuntimeTooSmall The runtime has size xs. It gets size l (250m CPU, 256Mi memory) when", state)
+			c.become(v1alpha1.UnitStopped)
+			c.run(handover)
+		}
+		assert.Equal(t, "l", c.writerSize(), state)
+	}
+}
+
+func TestEditsAroundABoundaryResizeOnce(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	var sizes []string
+	for _, mib := range []int64{20, 21, 20, 21, 11, 21, 10, 20} {
+		c.queue(mib)
+		c.run(handover)
+		sizes = append(sizes, c.writerSize())
+	}
+	assert.Equal(t, []string{"xs", "s", "s", "s", "s", "s", "xs", "xs"}, sizes)
+}
+
+func TestStaleCacheDoesNotResizeRunningUnit(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	c.queue(100)
+	c.ours.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, next(c.unit, func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitRunning }), nil
+	})
+	c.run(handover)
+	c.wantOneRuntime()
+	assert.Equal(t, "xs", c.writerSize())
+}
+
+// Req: P-15, S-03
+func TestStartCancelsOnlySuccessorWithoutNode(t *testing.T) {
+	for want, beforeStart := range map[string]time.Duration{"xs": overdueCheck, "l": 2 * overdueCheck} {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.queue(100)
+		c.run(beforeStart)
+		require.Len(t, c.pods(), 2)
+		c.become(v1alpha1.UnitRunning)
+		c.settle("mixer")
+		c.run(handover)
+		c.wantOneRuntime()
+		assert.Equal(t, want, c.writerSize())
+	}
+}
+
+// Req: P-15, S-17
+func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
+	const noRoom = "No node has room for size l (250m CPU, 256Mi memory)"
+	t.Run("a resize waits", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.maxSize = new(fieldpod.Smallest)
+		c.queue(100)
+		c.run(handover)
+		assert.True(t, c.writerAnswers())
+		got, message := c.deployed("mixer")
+		assert.Equal(t, "False RuntimeUnschedulable", got)
+		assert.Contains(t, message, noRoom)
+		c.maxSize = nil
+		c.run(handover)
+		assert.Equal(t, "l", c.writerSize())
+	})
+	t.Run("a hold does not wait for a resize", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitStopped)
+		c.maxSize = new(fieldpod.Smallest)
+		c.queue(100)
+		c.run(handover)
+		c.hang()
+		c.run(quiet + handover)
+		assert.True(t, c.writerAnswers())
+		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
+	})
+	t.Run("a move keeps the former size", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.queue(32)
+		c.run(handover)
+		c.become(v1alpha1.UnitRunning)
+		c.maxSize = new(fieldpod.Smallest + 1)
+		c.queue(100)
+		c.c.Image = "unit-runtime:v2"
+		c.run(2 * handover)
+		c.wantOneRuntime()
+		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
+		assert.Equal(t, "s", c.writerSize())
+	})
+	t.Run("a quota refuses a resize", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.limitByQuota()
+		c.queue(100)
+		require.Error(t, c.once("mixer"))
+		c.wantOneRuntime()
+		got, message := c.deployed("mixer")
+		assert.Equal(t, "False RuntimeUnschedulable", got)
+		assert.Contains(t, message, "exceeded quota")
+	})
+	t.Run("a quota does not delay a hold", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitHolding)
+		c.limitByQuota()
+		c.queue(100)
+		c.hang()
+		c.run(quiet + handover)
+		assert.True(t, c.writerAnswers())
+		assert.Contains(t, c.sent, "exceeded quota")
+	})
+}
+
+// Req: I-05
+func TestRequestsOfTheTemplateCauseNoResize(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("70m"), corev1.ResourceMemory: resource.MustParse("90Mi")}
+	c.c.Template.Spec.Containers = []corev1.Container{
+		{Name: fieldpod.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
+	}
+	c.run(handover)
+	writer := c.unit.Status.RuntimePodUID
+	c.queue(100)
+	c.run(handover)
+	assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
+	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
+}
+
+// Random edits, commands, losses and full nodes. An active Unit whose runtime answers gets no new pod, and the Unit always gets a runtime.
+//
+// Req: P-15, S-03, S-17
+func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
+	states := []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitStopped}
+	for seed := range uint64(12) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			c := newSizedCluster(t, v1alpha1.UnitIdle)
+			c.host.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+				assert.True(t, !isActive(c.unit) || c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
+				return false, nil, nil
+			})
+			for range 30 {
+				switch random.IntN(10) {
+				case 0:
+					c.hang()
+					c.become(v1alpha1.UnitHolding)
+					c.run(quiet + 2*handover)
+					require.True(t, c.writerAnswers())
+					// Early successors have a quota.
+					c.c.quota.used = nil
+				case 1, 2:
+					c.maxSize = new(fieldpod.Size(random.IntN(5)))
+				case 3, 4, 5:
+					c.queue(1 + random.Int64N(200))
+				default:
+					c.become(states[random.IntN(len(states))])
+				}
+				c.run(time.Duration(1+random.IntN(5)) * overdueCheck)
+				require.LessOrEqual(t, len(c.pods()), 2)
+			}
+			c.maxSize = nil
+			c.become(v1alpha1.UnitIdle)
+			c.run(3 * handover)
+			c.wantOneRuntime()
+			load := fieldpod.Load{QueueBytes: c.unit.Spec.Publish.QueueSize.Value(), ConfigBytes: len(c.config("mixer"))}
+			assert.True(t, load.Suits(fieldpod.SizeOf(c.pods()[0])), "size %s for %+v", c.writerSize(), load)
+		})
+	}
+}

@@ -47,7 +47,7 @@ func BenchmarkSizes(b *testing.B) {
 	for p, name := range programs {
 		p.start(b, filepath.Join(env.BinDir, name))
 	}
-	for _, generation := range []int64{2, 3} {
+	for _, generation := range []int64{1, 2, 3} {
 		for p := range programs {
 			p.writeConfig(b, generation)
 		}
@@ -75,6 +75,7 @@ func BenchmarkSizes(b *testing.B) {
 func BenchmarkHoldOnFullNode(b *testing.B) {
 	p := newLoadedProgram(b, workload{protocol: v1alpha1.ProtocolModbus, devices: 10, channels: 100, period: time.Second})
 	p.start(b, filepath.Join(env.BinDir, "unit-runtime"))
+	p.awaitConfig(b, 1)
 	request := p.load().Size().MilliCPU()
 	node := newCPUNode(b)
 	node.add(b, p.Process, request)

@@ -142,13 +142,13 @@ func (p *loadedProgram) addTags(module string, spec *v1alpha1.IOModuleSpec) {
 	}
 }
 
-// start runs unit-runtime or io-probe until the benchmark ends, and waits until it has reached all devices.
+// start runs unit-runtime or io-probe until the benchmark ends.
 func (p *loadedProgram) start(b *testing.B, path string) {
 	const namespace = "bench"
 	authority := probetest.NewAuthority(b)
 	authority.Write(b, p.dir, authority.Namespace(b, namespace))
-	listen := freeAddress(b)
-	p.health = freeAddress(b)
+	listen := reservedAddress(b)
+	p.health = reservedAddress(b)
 	args := []string{
 		"--config=" + filepath.Join(p.dir, "config.json"), "--tls-dir=" + p.dir, "--namespace=" + namespace,
 		"--listen=" + listen, "--health-listen=" + p.health,
@@ -168,7 +168,13 @@ func (p *loadedProgram) start(b *testing.B, path string) {
 	p.Process, err = child.Start(child.Spec{Name: filepath.Base(path), Path: path, Args: args, Output: log})
 	require.NoError(b, err)
 	b.Cleanup(p.Kill)
-	p.awaitConfig(b, 1)
+}
+
+// reservedAddress returns an address that no connection of another program takes.
+func reservedAddress(b *testing.B) string {
+	port, err := env.Cluster.ReservePort()
+	require.NoError(b, err)
+	return fmt.Sprint("127.0.0.1:", port)
 }
 
 // writeConfig writes a config in which all modules have a generation.
@@ -193,6 +199,7 @@ func (p *loadedProgram) writeConfig(b *testing.B, generation int64) {
 	require.NoError(b, os.Rename(next, filepath.Join(p.dir, "config.json")))
 }
 
+// awaitConfig waits until the program has reached all devices with the config of a generation.
 func (p *loadedProgram) awaitConfig(b *testing.B, generation int64) {
 	harness.Within(2*time.Minute).Until(b, func() string {
 		if p.runtime != nil {

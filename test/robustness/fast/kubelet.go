@@ -26,7 +26,7 @@ const (
 	nodeGrace = 40 * time.Second
 	nodeCount = 3
 	// resizeAge is the age at which a runtime begins to look too large.
-	resizeAge = 20 * time.Second
+	resizeAge = 2 * time.Second
 )
 
 // kubelet is the scheduler and the kubelet of all nodes.
@@ -39,7 +39,7 @@ type kubelet struct {
 	nodes     []*node
 	sandboxes map[types.UID]*sandbox
 	scheduled int
-	// resizes makes runtimes look too large, so that the server replaces them whenever their Unit is at rest.
+	// resizes makes runtimes look too large, so that the server replaces them whenever their Unit is Idle.
 	resizes bool
 }
 

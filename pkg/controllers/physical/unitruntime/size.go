@@ -13,9 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// Every new pod gets the size that its config needs. While the Unit is at rest, a runtime of the wrong size also gets a successor: a
-// resize. If the Unit starts meanwhile, a successor without a node is deleted. One that has a node takes over as in any move, because it
-// may become the writer at any moment.
+// Every new pod gets the size that its config needs. While the Unit is Idle, a runtime of the wrong size also gets a successor: a resize.
+// In the other states at rest a successor would write the hold values again, and late writes surprise people at the equipment.
+//
+// If the Unit leaves Idle during a resize, a successor without a node is deleted. One that has a node takes over as in any move, because
+// it may become the writer at any moment.
 
 // resizesAnnotation marks a successor that exists only because of its size. Its value is the UID of the runtime that it replaces.
 const resizesAnnotation = "fieldplane.dev/resizes"
@@ -52,7 +54,7 @@ func (c *Controller) planResize(
 		if s.have != nil && s.have.Spec.NodeName != "" {
 			return s, nil
 		}
-		if !isActive(unit) && c.wrongSize(s.resized, want, load) && (s.have == nil || fieldpod.SizeOf(s.have) == load.Size()) {
+		if isIdle(unit) && c.wrongSize(s.resized, want, load) && (s.have == nil || fieldpod.SizeOf(s.have) == load.Size()) {
 			return s, nil
 		}
 		alone, err := c.survey(ctx, unit, []*corev1.Pod{s.resized}, want)
@@ -62,10 +64,10 @@ func (c *Controller) planResize(
 	if !s.settled(unit) || !c.wrongSize(s.have, want, load) {
 		return s, nil
 	}
-	if isActive(unit) {
+	if !isIdle(unit) {
 		if size := fieldpod.SizeOf(s.have); size < load.Size() {
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, fmt.Sprintf(
-				"The runtime has size %s. It gets %s when the Unit is at rest, or when it moves", size, fieldpod.DescribeSize(want)))
+				"The runtime has size %s. It gets %s when the Unit is Idle, or when it moves", size, fieldpod.DescribeSize(want)))
 		}
 		return s, nil
 	}
@@ -74,14 +76,18 @@ func (c *Controller) planResize(
 	if err != nil {
 		return s, fmt.Errorf("state of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
-	if isActive(stored) {
-		// If the Unit comes to rest again at once, the cache may never show that it ran.
+	if !isIdle(stored) {
+		// If the Unit is Idle again at once, the cache may never show that it ran.
 		s.after = silenceCheck
 		return s, nil
 	}
 	var next survey
 	next.resize(s.have)
 	return next, nil
+}
+
+func isIdle(unit *v1alpha1.Unit) bool {
+	return unit.Status.State == "" || unit.Status.State == v1alpha1.UnitIdle
 }
 
 // settled reports whether the Unit has only one runtime, which answers and does not wait for a replacement.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -60,18 +59,17 @@ func (c *cluster) limitByQuota() {
 }
 
 // Req: P-15
-func TestOnlyUnitsAtRestAreResized(t *testing.T) {
-	atRest := []isa88.State{isa88.Idle, isa88.Stopped, isa88.Aborted, isa88.Complete}
+func TestOnlyIdleUnitsAreResized(t *testing.T) {
 	for _, state := range isa88.States() {
 		c := newSizedCluster(t, v1alpha1.UnitState(state))
 		first := c.unit.Status.RuntimePodUID
 		c.queue(100)
 		c.run(handover)
 		c.wantOneRuntime()
-		if !slices.Contains(atRest, state) {
+		if state != isa88.Idle {
 			assert.Equal(t, first, c.unit.Status.RuntimePodUID, state)
 			assert.Contains(t, c.sent, "RuntimeTooSmall The runtime has size xs. It gets size l (250m CPU, 256Mi memory) when", state)
-			c.become(v1alpha1.UnitStopped)
+			c.become(v1alpha1.UnitIdle)
 			c.run(handover)
 		}
 		assert.Equal(t, "l", c.writerSize(), state)
@@ -132,12 +130,14 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		assert.Equal(t, "l", c.writerSize())
 	})
 	t.Run("a hold does not wait for a resize", func(t *testing.T) {
-		c := newSizedCluster(t, v1alpha1.UnitStopped)
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
 		c.run(handover)
 		c.hang()
-		c.run(quiet + handover)
+		c.run(quiet + overdueCheck)
+		c.become(v1alpha1.UnitStopping)
+		c.run(handover)
 		assert.True(t, c.writerAnswers())
 		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
 	})
@@ -190,7 +190,7 @@ func TestRequestsOfTheTemplateCauseNoResize(t *testing.T) {
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. An active Unit whose runtime answers gets no new pod, and the Unit always gets a runtime.
+// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers gets no successor. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
 func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
@@ -200,7 +200,7 @@ func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newSizedCluster(t, v1alpha1.UnitIdle)
 			c.host.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-				assert.True(t, !isActive(c.unit) || c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
+				assert.True(t, isIdle(c.unit) || c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
 				return false, nil, nil
 			})
 			for range 30 {

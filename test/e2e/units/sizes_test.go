@@ -57,11 +57,14 @@ func TestPodsGrowWithTheirConfig(t *testing.T) {
 	pods := env.Host().CoreV1().Pods(s.name)
 	_, err := pods.Create(t.Context(), filler, metav1.CreateOptions{})
 	require.NoError(t, err)
-	fast := readOnlyTag("temperature", "valve", temperature)
-	fast.Period.Duration = 10 * time.Millisecond
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "fast"}}
 	module.Spec.UnitRef.Name = "mixing"
-	module.Spec.Tags = []v1alpha1.Tag{fast}
+	for i := range 10 {
+		// Each period is another read.
+		tag := readOnlyTag(fmt.Sprint("temperature-", i), "valve", temperature)
+		tag.Period.Duration = time.Duration(100+i) * time.Millisecond
+		module.Spec.Tags = append(module.Spec.Tags, tag)
+	}
 	_, err = s.client.PhysicalV1alpha1().ControlModules(s.name).Create(t.Context(), module, metav1.CreateOptions{})
 	require.NoError(t, err)
 	unit := s.waitForConditions(t, contactLimit, "mixing",

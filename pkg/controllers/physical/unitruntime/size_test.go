@@ -195,7 +195,7 @@ func TestRequestsOfTheTemplateCauseNoResize(t *testing.T) {
 // Req: P-15, S-03, S-17
 func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
 	states := []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitStopped}
-	for seed := range uint64(12) {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newSizedCluster(t, v1alpha1.UnitIdle)

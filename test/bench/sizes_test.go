@@ -126,17 +126,21 @@ func (p *loadedProgram) timeHolds(b *testing.B, done int) (durations []time.Dura
 			}
 		})
 	})
+	// Like the controllers, put repeats an order that takes too long.
+	put := func(order runtimeapi.Order) {
+		for _, err := p.runtime.Put(ctx, order); err != nil; _, err = p.runtime.Put(ctx, order) {
+			require.NoError(b, ctx.Err(), "the runtime takes no order: %v", err)
+		}
+	}
 	for i := done; i < done+10; i++ {
 		order := runtimeapi.Order{UID: "mixer", Revision: int64(2*i + 1), State: isa88.Running}
-		_, err := p.runtime.Put(ctx, order)
-		require.NoError(b, err)
+		put(order)
 		time.Sleep(430 * time.Millisecond)
 		order.Revision++
 		order.State = isa88.Holding
 		order.Episode = strconv.Itoa(i)
 		began := time.Now()
-		_, err = p.runtime.Put(ctx, order)
-		require.NoError(b, err)
+		put(order)
 		for episode := ""; episode != order.Episode; {
 			select {
 			case episode = <-held:

@@ -36,7 +36,7 @@ func BenchmarkSizes(b *testing.B) {
 	for w, name := range map[workload]string{
 		{protocol: modbus, devices: 10, channels: 100}:                      "unit-runtime",
 		{protocol: modbus, devices: 10, channels: 1000, explicit: true}:     "unit-runtime",
-		{protocol: modbus, devices: 100, channels: 1000}:                    "unit-runtime",
+		{protocol: modbus, devices: 30, channels: 1000}:                     "unit-runtime",
 		{protocol: v1alpha1.ProtocolOPCUA, devices: 5, channels: 1000}:      "unit-runtime",
 		{protocol: v1alpha1.ProtocolEtherNetIP, devices: 5, channels: 1000}: "unit-runtime",
 		{protocol: modbus, devices: 1000, channels: 10}:                     "io-probe",

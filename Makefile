@@ -4,6 +4,8 @@ LOCAL := $(CURDIR)/_local
 BIN := $(LOCAL)/bin
 # Runs a command with the compiler settings of development builds.
 DEV := . hack/env.sh &&
+# Runs a command with the compiler settings of releases.
+OPTIMIZED := export GOFLAGS=-buildvcs=false CGO_ENABLED=0 &&
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 VERSION ?=
@@ -61,7 +63,7 @@ picture: build-test ## Take docs/console.png from the simulated plant. Needs Chr
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.
-test test-integration test-extended test-node test-losses test-robustness test-upgrade bench: export override KUBEBUILDER_ASSETS =
+test test-integration test-extended test-node test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -126,9 +128,17 @@ test-mutants: ## Check that the robustness test finds seven faults that are put 
 test-fresh: ## Run make run and make test on a fresh Debian. Needs root.
 	@hack/test-fresh.sh
 
-bench: ## Measure fully optimized programs against their budgets. For long lists: FIELDPLANE_BENCH_OBJECTS=10000
+bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other programs: FORMER=COMMIT or FORMER=FOLDER
 	@hack/prerequisites.sh bench
-	@export GOFLAGS=-buildvcs=false CGO_ENABLED=0 && test/build.sh && go run ./hack/bench
+	@$(OPTIMIZED) hack/bench.sh "$(RUN)" "$(FORMER)"
+
+bench-page: ## Write the results of the last complete make bench into docs/reference/performance.md.
+	@$(OPTIMIZED) go -C test run ./bench/cmd/bench -log $(LOCAL)/log/bench.log -page ../docs/reference/performance.md
+
+bench-long: ## Measure the discovery of machines and of OPC UA variables, and the console. Prints plain Go benchmarks.
+	@hack/prerequisites.sh bench-long
+	@$(OPTIMIZED) test/build.sh && go -C test test -tags extended -run '^$$' -bench '^BenchmarkLong' -benchtime 1x -p 1 -timeout 90m \
+		./bench ./e2e/console ./interop/opcua
 
 vulnerabilities: ## List known vulnerabilities that the programs can reach.
 	@hack/vulnerabilities.sh

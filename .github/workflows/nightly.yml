@@ -16,7 +16,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, vulnerabilities]
+        targets:
+          [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, bench-long,
+          vulnerabilities]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

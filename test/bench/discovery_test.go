@@ -52,8 +52,8 @@ const (
 	refusingNet   = 100
 )
 
-// BenchmarkDiscovery measures one discovery sweep with the real controller and its real dialer. Only the API is a fake.
-func BenchmarkDiscovery(b *testing.B) {
+// BenchmarkLongDiscovery measures one discovery sweep with the real controller and its real dialer. Only the API is a fake.
+func BenchmarkLongDiscovery(b *testing.B) {
 	b.Run("refusing", func(b *testing.B) {
 		sweep(b, addresses(refusingNet, candidates), 0, 1, "<0.5")
 	})

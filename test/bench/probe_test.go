@@ -31,7 +31,7 @@ const (
 	probedEtherNetIP = 300
 	probedDevices    = probedModbus + probedOPCUA + probedEtherNetIP
 	// probing is the duration of the measurement.
-	probing = 15 * time.Second
+	probing = 10 * time.Second
 
 	probedNet           = 110
 	probedOPCUANet      = 114
@@ -107,11 +107,9 @@ func BenchmarkProbe(b *testing.B) {
 		requests += device.Requests()
 	}
 	assert.Empty(b, connected())
-	hideTotalTime(b)
-	report(b, float64(probedDevices), "modules", "")
 	report(b, float64(requests)/took.Seconds(), "requests/s", "")
-	report(b, used.Seconds()/took.Seconds(), "cores", "≤0.5")
-	report(b, memory/1e6, "MB-RSS", "≤150")
+	limitRow(b, "probe 1,800 devices of three protocols: CPU", used.Seconds()/took.Seconds(), "cores", atMost(0.5))
+	limitRow(b, "probe 1,800 devices of three protocols: memory", memory/(1<<20), "MiB", atMost(150e6/(1<<20)))
 }
 
 func firstDisconnected(list *probeapi.List) string {

@@ -62,3 +62,20 @@ func cpuOf(b *testing.B, pids []int) time.Duration {
 	}
 	return sum
 }
+
+// countCores returns a function that returns how many cores the processes have used since the call of countCores.
+func countCores(b *testing.B, pids ...int) func() float64 {
+	b.Helper()
+	before := cpuOf(b, pids)
+	began := time.Now()
+	return func() float64 { return (cpuOf(b, pids) - before).Seconds() / time.Since(began).Seconds() }
+}
+
+// peakRSS waits for a time, and returns the highest resident memory of a process in bytes.
+func peakRSS(b *testing.B, pid int, duration time.Duration) (peak float64) {
+	b.Helper()
+	for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(min(100*time.Millisecond, time.Until(end))) {
+		peak = max(peak, rss(b, pid))
+	}
+	return peak
+}

@@ -28,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/test/bench/result"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
@@ -45,44 +46,56 @@ const (
 	setpoint = "tag-999"
 )
 
-// BenchmarkTags measures a unit-runtime that reads 100,000 tags of 100 Modbus devices once per second while its Unit is
-// Running. The devices have one profile with 1,000 contiguous registers, and each has its own connection. The second part
-// writes values meanwhile.
+// BenchmarkRead measures a unit-runtime that reads up to 100,000 changing tags once per second while its Unit is Running. The Modbus
+// devices have one profile with 1,000 contiguous registers, and each has its own connection. Then it writes values meanwhile.
 //
 // Req: F-05, F-06
-func BenchmarkTags(b *testing.B) {
-	devices := startDevices(b, readNet, readDevices)
-	for _, device := range devices {
-		device.Unit(1).SetHolding(0, make([]uint16, tagsPerDevice)...)
+func BenchmarkRead(b *testing.B) {
+	devices := startChangingDevices(b, readNet, readDevices)
+	for _, n := range []int{readDevices / 10, readDevices / 2} {
+		runtime := startRuntime(b, devices[:n])
+		runtime.read(b, devices[:n], reading/3)
+		runtime.process.Kill()
 	}
 	runtime := startRuntime(b, devices)
-	runtime.order(b)
-	harness.Within(time.Minute).Until(b, runtime.allGood)
-	b.Run("read", func(b *testing.B) {
-		requests := -requestsTo(devices)
-		took := runtime.measure(b)
-		requests += requestsTo(devices)
-		report(b, float64(requests)/took.Seconds(), "requests/s", "")
-	})
-	b.Run("write", func(b *testing.B) {
-		var durations []time.Duration
-		for i := range 200 {
-			began := time.Now()
-			key := runtimeapi.TagKey{ControlModule: fmt.Sprintf("module-%d", i%readDevices), Name: setpoint}
-			answer, err := runtime.client.WriteTags(b.Context(), runtimeapi.WriteRequest{
-				UID: readUnit, Writes: []runtimeapi.TagWrite{{TagKey: key, Value: strconv.Itoa(i)}},
-			})
-			require.NoError(b, err)
-			require.Len(b, answer.Results, 1)
-			require.True(b, answer.Results[0].Done)
-			durations = append(durations, time.Since(began))
-			time.Sleep(20 * time.Millisecond)
-		}
-		hideTotalTime(b)
-		report(b, milliseconds(durations, 0.5), "ms-p50", "")
-		report(b, milliseconds(durations, 0.99), "ms-p99", "≤50")
-	})
-	hideTotalTime(b)
+	cores, memory := runtime.read(b, devices, reading)
+	// The limits are the CPU that reading took before values could be published, and the memory of Telegraf 1.39 for the same work.
+	limitRow(b, "read 100,000 changing tags: CPU", cores, "cores", atMost(0.17))
+	limitRow(b, "read 100,000 changing tags: memory", memory, "MiB", atMost(110))
+
+	var durations []time.Duration
+	for i := range 200 {
+		began := time.Now()
+		key := runtimeapi.TagKey{ControlModule: fmt.Sprintf("module-%d", i%readDevices), Name: setpoint}
+		answer, err := runtime.client.WriteTags(b.Context(), runtimeapi.WriteRequest{
+			UID: readUnit, Writes: []runtimeapi.TagWrite{{TagKey: key, Value: strconv.Itoa(i)}},
+		})
+		require.NoError(b, err)
+		require.Len(b, answer.Results, 1)
+		require.True(b, answer.Results[0].Done)
+		durations = append(durations, time.Since(began))
+		time.Sleep(10 * time.Millisecond)
+	}
+	report(b, milliseconds(durations, 0.5), "ms-p50-of-write", "")
+	limitRow(b, "write a tag in that runtime, p99", milliseconds(durations, 0.99), "ms", atMost(50))
+}
+
+// read runs the Unit, and returns the cores and the MiB that its runtime uses. The runtime must read each device once per second.
+func (r *runtimeProcess) read(b *testing.B, devices []*modbustest.Device, duration time.Duration) (cores, memory float64) {
+	b.Helper()
+	const requestsPerRead = tagsPerDevice / 125
+	r.order(b)
+	harness.Within(time.Minute).Until(b, r.allGood)
+	before := requestsTo(devices)
+	used := countCores(b, r.process.Pid())
+	memory = peakRSS(b, r.process.Pid(), duration) / (1 << 20)
+	cores = used()
+	assert.GreaterOrEqual(b, requestsTo(devices)-before, len(devices)*requestsPerRead*int(duration/time.Second-1))
+	assert.Empty(b, r.allGood())
+	const x = "tags that change each second"
+	addPoint(b, result.Plot{File: "read-cpu", X: x, Y: "Cores for reading"}, "runtime", float64(r.tags), cores)
+	addPoint(b, result.Plot{File: "read-memory", X: x, Y: "MiB for reading"}, "runtime", float64(r.tags), memory)
+	return cores, memory
 }
 
 func requestsTo(devices []*modbustest.Device) (n int) {
@@ -97,19 +110,26 @@ type runtimeProcess struct {
 	client  *runtimeclient.Client
 	// health is the address of its metrics.
 	health string
+	tags   int
+}
+
+// meterProfile returns a profile with tagsPerDevice scaled registers.
+func meterProfile() v1alpha1.DeviceProfileSpec {
+	profile := v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolModbus}
+	for i := range tagsPerDevice {
+		profile.Channels = append(profile.Channels, v1alpha1.Channel{
+			Name: fmt.Sprintf("tag-%d", i), Address: fmt.Sprintf("holding:%d", i), DataType: v1alpha1.DataTypeUint16,
+			Scaling: &v1alpha1.Scaling{Factor: ptr.To(valueFactor)},
+		})
+	}
+	return profile
 }
 
 // startRuntime runs a unit-runtime until the benchmark ends. It reads tagsPerDevice tags of each device.
 func startRuntime(b *testing.B, devices []*modbustest.Device) *runtimeProcess {
 	b.Helper()
 	const namespace = "bench"
-	profile := v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolModbus}
-	for i := range tagsPerDevice {
-		profile.Channels = append(profile.Channels, v1alpha1.Channel{
-			Name: fmt.Sprintf("tag-%d", i), Address: fmt.Sprintf("holding:%d", i), DataType: v1alpha1.DataTypeUint16,
-			Scaling: &v1alpha1.Scaling{Factor: ptr.To(0.1)},
-		})
-	}
+	profile := meterProfile()
 	encode := func(value any) json.RawMessage {
 		text, err := json.Marshal(value)
 		require.NoError(b, err)
@@ -154,7 +174,7 @@ func startRuntime(b *testing.B, devices []*modbustest.Device) *runtimeProcess {
 	b.Cleanup(process.Kill)
 	client := runtimeclient.New(listen, namespace, authority.Controllers(b), (&net.Dialer{}).DialContext, clock.RealClock{})
 	b.Cleanup(client.Close)
-	return &runtimeProcess{process, client, health}
+	return &runtimeProcess{process, client, health, len(devices) * tagsPerDevice}
 }
 
 // order sends the order to run the Unit, and repeats it like the controllers until the benchmark ends.
@@ -185,30 +205,6 @@ func (r *runtimeProcess) order(b *testing.B) {
 	})
 }
 
-// measure reports the CPU and memory of the runtime. All tags must be Good at each check.
-func (r *runtimeProcess) measure(b *testing.B) time.Duration {
-	b.Helper()
-	began := time.Now()
-	before := cpu(b, r.process.Pid())
-	var memory float64
-	for i := 1; time.Since(began) < reading; i++ {
-		time.Sleep(reading / 15)
-		memory = max(memory, rss(b, r.process.Pid()))
-		// Counting the tags takes time, and monitoring does it at most every 5 s.
-		if i%5 != 0 {
-			continue
-		}
-		assert.Empty(b, r.allGood())
-	}
-	took := time.Since(began)
-	used := cpu(b, r.process.Pid()) - before
-	hideTotalTime(b)
-	report(b, readTags, "tags", "")
-	report(b, used.Seconds()/took.Seconds(), "cores", "≤0.07")
-	report(b, memory/(1<<20), "MiB-RSS", "≤150")
-	return took
-}
-
 // allGood reads the runtime's metrics. It returns "" if all tags are Good, otherwise the problem.
 func (r *runtimeProcess) allGood() string {
 	const good = `fieldplane_runtime_tags{quality="Good"} `
@@ -219,8 +215,8 @@ func (r *runtimeProcess) allGood() string {
 	defer response.Body.Close()
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
 		if text, ok := strings.CutPrefix(lines.Text(), good); ok {
-			if n, err := strconv.Atoi(text); err != nil || n != readTags {
-				return fmt.Sprintf("%s of %d tags are Good", text, readTags)
+			if n, err := strconv.Atoi(text); err != nil || n != r.tags {
+				return fmt.Sprintf("%s of %d tags are Good", text, r.tags)
 			}
 			return ""
 		}

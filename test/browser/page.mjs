@@ -53,7 +53,7 @@ export async function run(scenario, options = {}) {
 
 export const picture = (page, name, options = {}) => page.screenshot({ path: `${PICTURES}/${name}.png`, ...options })
 
-// scroll scrolls down and up again, and prints how long the frames took. BenchmarkFrames reads that.
+// scroll scrolls down and up again, and prints how long the frames took. BenchmarkLongFrames reads that.
 export async function scroll(page) {
   const times = await page.evaluate(async () => {
     const frames = []

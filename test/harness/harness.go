@@ -2,6 +2,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -24,6 +25,9 @@ import (
 
 // startLimit limits the start of the cluster and its server.
 const startLimit = 3 * time.Minute
+
+// ProgramsVariable is the environment variable that names a folder with other programs than those of _local/bin.
+const ProgramsVariable = "FIELDPLANE_PROGRAMS"
 
 // Options configures the environment of a test package.
 type Options struct {
@@ -76,7 +80,7 @@ func (e *Env) Stop() {
 // Start starts an environment. Tests use it for a second cluster. The caller stops it and removes its Dir.
 func Start(options Options) (*Env, error) {
 	repo := repoDir()
-	bin := filepath.Join(repo, "_local", "bin")
+	bin := cmp.Or(os.Getenv(ProgramsVariable), filepath.Join(repo, "_local", "bin"))
 	for _, program := range []string{"kube-apiserver", "kubectl", "fieldplane-apiserver", "io-probe", "unit-runtime"} {
 		if _, err := os.Stat(filepath.Join(bin, program)); err != nil {
 			return nil, fmt.Errorf("%s is not built: run make build-test first", program)

@@ -2,13 +2,15 @@
 package result
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 )
 
 // marker precedes each result in the output of go test.
-const marker = "result: "
+const marker = "bench-result: "
 
 // Row is one line of the table.
 type Row struct {
@@ -45,8 +47,10 @@ type Plot struct {
 
 // Results are rows and points in the order of their measurement.
 type Results struct {
-	Rows   []Row   `json:",omitempty"`
-	Points []Point `json:",omitempty"`
+	// Machine says where and when the benchmarks ran.
+	Machine string  `json:",omitempty"`
+	Rows    []Row   `json:",omitempty"`
+	Points  []Point `json:",omitempty"`
 }
 
 // Print writes results as one line.
@@ -57,4 +61,40 @@ func (r Results) Print(out io.Writer) error {
 	}
 	_, err = fmt.Fprintf(out, "%s%s\n", marker, text)
 	return err
+}
+
+// Parse returns the results in the output of go test.
+func Parse(output string) (Results, error) {
+	var all Results
+	for line := range strings.Lines(output) {
+		// The name of a benchmark may precede the result on its line.
+		_, text, found := strings.Cut(line, marker+"{")
+		if !found {
+			continue
+		}
+		var next Results
+		if err := json.Unmarshal([]byte("{"+text), &next); err != nil {
+			return Results{}, fmt.Errorf("line %q: %w", line, err)
+		}
+		all.Machine = cmp.Or(all.Machine, next.Machine)
+		all.Rows = append(all.Rows, next.Rows...)
+		all.Points = append(all.Points, next.Points...)
+	}
+	return all, nil
+}
+
+// Met reports whether the row has a figure that reaches its goal.
+func (r Row) Met() bool {
+	limit := r.Goal.Limit
+	if r.Peer != "" {
+		limit *= r.Theirs
+	}
+	switch {
+	case r.Problem != "":
+		return false
+	case r.Goal.AtLeast:
+		return r.Ours >= limit
+	default:
+		return r.Ours <= limit
+	}
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/fieldplane/fieldplane/test/browser"
 )
 
-// BenchmarkFrames measures how long the page needs to draw a frame while the user scrolls through 1,000 Units, and through a Unit with
+// BenchmarkLongFrames measures how long the page needs to draw a frame while the user scrolls through 1,000 Units, and through a Unit with
 // 1,000 tags.
 //
 // Req: U-04
-func BenchmarkFrames(b *testing.B) {
+func BenchmarkLongFrames(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	for name, output := range map[string]string{
 		"units": browser.Run(b, "thousand.mjs", thousand(b).serve(b), nil),

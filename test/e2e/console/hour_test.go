@@ -19,11 +19,11 @@ import (
 	"github.com/fieldplane/fieldplane/test/browser"
 )
 
-// BenchmarkHour measures the memory of the page and of the plugin after each quarter of an hour with 1,000 Units and 10,000 tags.
+// BenchmarkLongHour measures the memory of the page and of the plugin after each quarter of an hour with 1,000 Units and 10,000 tags.
 // Time passes as fast as both can follow.
 //
 // Req: U-04
-func BenchmarkHour(b *testing.B) {
+func BenchmarkLongHour(b *testing.B) {
 	s := thousand(b)
 	s.speed = 100
 	link := s.serve(b)

@@ -11,9 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// BenchmarkDiscoveryOfTenThousandVariables discovers the maximum number of channels of a module. Driver and server take
+// BenchmarkLongDiscovery discovers the maximum number of channels of a module. Driver and server take
 // turns, so their total CPU time is the duration on an idle machine.
-func BenchmarkDiscoveryOfTenThousandVariables(b *testing.B) {
+func BenchmarkLongDiscovery(b *testing.B) {
 	s := start(b, settings{Variables: driver.MaxChannels})
 	device := open(b, newDriver(nil), s.plain())
 	check(b, device)

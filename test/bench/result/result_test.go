@@ -1,0 +1,78 @@
+package result
+
+import (
+	"encoding/xml"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRowsShowWhetherTheGoalIsMet(t *testing.T) {
+	for want, row := range map[string]Row{
+		"500 ms limit 500 ms 1.00 ≤ 1 × yes":      {Ours: 500, Unit: "ms", Goal: Goal{Limit: 500}},
+		"2,712 ms limit 500 ms 5.42 ≤ 1 × MISSED": {Ours: 2712.3, Unit: "ms", Goal: Goal{Limit: 500}},
+		"81.2 % limit 100 % 0.81 ≥ 1 × MISSED":    {Ours: 81.23, Unit: "%", Goal: Goal{Limit: 100, AtLeast: true}},
+		"0/s limit 0/s – ≤ 0 yes":                 {Unit: "/s"},
+		"100,000/s limit 0/s – ≤ 0 MISSED":        {Ours: 1e5, Unit: "/s"},
+		"300/s CRD 200/s 1.50 ≥ 1.2 × yes":        {Ours: 300, Unit: "/s", Peer: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
+		"220/s CRD 200/s 1.10 ≥ 1.2 × MISSED":     {Ours: 220, Unit: "/s", Peer: "CRD", Theirs: 200, Goal: Goal{1.2, true}},
+		"0.3 s alone 0.2 s 1.50 ≤ 1.2 × MISSED":   {Ours: 0.3, Unit: "s", Peer: "alone", Theirs: 0.2, Goal: Goal{Limit: 1.2}},
+		"not possible – – – MISSED":               {Problem: "not possible"},
+	} {
+		assert.Equal(t, want, strings.Join(strings.Fields(row.Text()), " "))
+	}
+}
+
+func TestResultsGoFromLogToPage(t *testing.T) {
+	var log strings.Builder
+	require.NoError(t, Results{Machine: "a laptop"}.Print(&log))
+	log.WriteString("goos: linux\nBenchmarkRead-2 \t")
+	require.NoError(t, Results{Rows: []Row{{What: "read", Ours: 3, Goal: Goal{Limit: 2}}, {What: "write"}}}.Print(&log))
+	require.NoError(t, Results{Points: []Point{{Plot: Plot{"read", "tags", "cores"}, X: 1, Y: 2}}}.Print(&log))
+	results, err := Parse(log.String())
+	require.NoError(t, err)
+
+	page, err := results.Page("before\n"+pageBegin+"outdated\n"+pageEnd+"after\n", "plots")
+	require.NoError(t, err)
+	assert.Regexp(t, `(?s)^before\n.*after\n$`, page)
+	assert.NotContains(t, page, "outdated")
+	assert.Contains(t, page, "| read | 3 | limit 2 | 1.50 | ≤ 1 × | **missed** |\n")
+	assert.Contains(t, page, "Missed goals: 1 of 2. Measured on a laptop.")
+	assert.Contains(t, page, "![cores by tags](plots/read.svg)")
+	again, err := results.Page(page, "plots")
+	require.NoError(t, err)
+	assert.Equal(t, page, again)
+
+	_, err = results.Page("a page without the two lines", "plots")
+	assert.ErrorContains(t, err, "no place")
+}
+
+func TestPointsAreInsideTheAxes(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	plot := Plot{X: "<tags>", Y: "CPU & memory"}
+	for range 200 {
+		var results Results
+		for range 3 {
+			point := Point{Plot: plot, X: math.Pow(10, float64(random.IntN(6))), Y: math.Pow(10, 8*random.Float64()-4)}
+			results.Points = append(results.Points, point)
+		}
+		var svg struct {
+			Circles []struct {
+				X float64 `xml:"cx,attr"`
+				Y float64 `xml:"cy,attr"`
+			} `xml:"circle"`
+		}
+		require.NoError(t, xml.Unmarshal([]byte(results.SVG(plot)), &svg))
+		require.Len(t, svg.Circles, 3)
+		highest := float64(bottom)
+		for _, circle := range svg.Circles {
+			assert.True(t, circle.X >= left && circle.X <= right && circle.Y >= top && circle.Y <= bottom, "%v", results.Points)
+			highest = min(highest, circle.Y)
+		}
+		assert.Less(t, highest, float64(top+bottom)/2, "the axis is too long for %v", results.Points)
+	}
+}

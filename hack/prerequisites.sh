@@ -34,6 +34,7 @@ extended)
 	need chromium chromium --version
 	need iproute2 ip -V
 	need openssl openssl version
+	need "mosquitto mosquitto-clients" test -x /usr/sbin/mosquitto -a -x /usr/bin/mosquitto_sub
 	need strace strace --version
 	# Debian's packages belong to Debian's python3.
 	need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'

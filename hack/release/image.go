@@ -44,8 +44,8 @@ func newImage(s source, b binary) (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.program == server || b.program == plugin {
-		// Webhooks and clusters may have certificates of a public CA. Programs in the field trust only the CA of their installation.
+	if b.program != probe {
+		// Webhooks, clusters and MQTT brokers may have certificates of a public CA. No connection to a device or probe trusts those.
 		roots := file{"etc/ssl/certs/ca-certificates.crt", 0o644, rootCertificates()}
 		if image, err = addLayer(image, s.time, "CA certificates", roots); err != nil {
 			return nil, err

@@ -23,7 +23,8 @@ type module struct {
 }
 
 var (
-	licenseFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice)([-.].*)?$`)
+	// Projects of Eclipse offer the license in edl-v10 as an alternative to the EPL. It is BSD-3-Clause.
+	licenseFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|edl)([-.].*)?$`)
 	spaces      = regexp.MustCompile(`\s+`)
 )
 

@@ -306,7 +306,7 @@ func checkImages(t *testing.T, images v1.ImageIndex) {
 		require.NoError(t, err, "%s prints the version %q", program, version)
 		assert.Equal(t, "0.2.0\n", string(version), "%s prints the version %q", program, version)
 		_, found := files["etc/ssl/certs/ca-certificates.crt"]
-		assert.Equal(t, program == server || program == plugin, found, "%s has CA certificates", program)
+		assert.Equal(t, program != probe, found, "%s has CA certificates", program)
 		document := "usr/share/doc/" + program + "/"
 		assert.Contains(t, string(files[document+"licenses.txt"]),
 			"BSD-3-Clause   std 1.", "%s does not list the license of the standard library", program)

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/machineconfig"
 	"github.com/fieldplane/fieldplane/pkg/admission/machineendpoint"
 	"github.com/fieldplane/fieldplane/pkg/admission/memoryguard"
+	"github.com/fieldplane/fieldplane/pkg/admission/publishpermission"
 	"github.com/fieldplane/fieldplane/pkg/admission/scanpermission"
 	"github.com/fieldplane/fieldplane/pkg/admission/statuswriters"
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
@@ -44,6 +45,7 @@ func OwnAdmissionPlugins() []string {
 		iomodulerules.PluginName,
 		discoveryranges.PluginName,
 		scanpermission.PluginName,
+		publishpermission.PluginName,
 		accesspermission.PluginName,
 		machineapproval.PluginName,
 		machineendpoint.PluginName,
@@ -61,6 +63,7 @@ func RegisterAdmissionPlugins(plugins *admission.Plugins) {
 	iomodulerules.Register(plugins)
 	discoveryranges.Register(plugins)
 	scanpermission.Register(plugins)
+	publishpermission.Register(plugins)
 	accesspermission.Register(plugins)
 	machineapproval.Register(plugins)
 	machineendpoint.Register(plugins)

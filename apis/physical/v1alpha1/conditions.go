@@ -44,6 +44,8 @@ const (
 	ConditionHoldValuesWritten = "HoldValuesWritten"
 	// ConditionWatchdogFailed is True while a device does not take the values of a watchdog tag. Otherwise it is absent.
 	ConditionWatchdogFailed = "WatchdogFailed"
+	// ConditionPublishing is True while an MQTT broker takes the values of the Unit. It is set if the Unit has spec.publish.
+	ConditionPublishing = "Publishing"
 	// ConditionTransientStateTimeout is True while a transient state lasts longer than spec.holdTimeout. Otherwise it is absent.
 	ConditionTransientStateTimeout = "TransientStateTimeout"
 	// ConditionRestored is True from a restore of the store until the Unit runs again.

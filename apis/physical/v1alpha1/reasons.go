@@ -138,6 +138,23 @@ const (
 	ReasonFromSnapshot    = "FromSnapshot"
 )
 
+// Reasons of Publishing of a Unit.
+const (
+	ReasonBrokerConnected          = "BrokerConnected"
+	ReasonBrokerConnecting         = "BrokerConnecting"
+	ReasonBrokerUnreachable        = "BrokerUnreachable"
+	ReasonBrokerTLSFailed          = "BrokerTLSFailed"
+	ReasonBrokerNotAuthorized      = "BrokerNotAuthorized"
+	ReasonBrokerRefused            = "BrokerRefused"
+	ReasonBrokerCredentialsInvalid = "BrokerCredentialsInvalid"
+	ReasonBrokerNotBound           = "BrokerNotBound"
+	ReasonSessionTakenOver         = "SessionTakenOver"
+	ReasonPacketTooLarge           = "PacketTooLarge"
+	ReasonPrimaryHostOffline       = "PrimaryHostOffline"
+	ReasonQueueFull                = "QueueFull"
+	ReasonPublishNotUnderstood     = "PublishNotUnderstood"
+)
+
 // Reasons of Events of a Unit.
 const (
 	ReasonHeldByFault         = "HeldByFault"

@@ -66,17 +66,23 @@ func validateUnitSpec(spec *physical.UnitSpec, path *field.Path) field.ErrorList
 
 	if spec.Metrics != nil {
 		for i, pattern := range spec.Metrics.Tags {
-			at := path.Child("metrics", "tags").Index(i)
-			errs = append(errs, validatePattern(at, pattern)...)
-			if pattern != "" && !strings.ContainsAny(pattern, "/*") {
-				errs = append(errs, field.Invalid(at, pattern, `matches no tag: write CONTROLMODULE/TAG, such as "pump/speed" or "pump/*"`))
-			}
+			errs = append(errs, validateTagPattern(path.Child("metrics", "tags").Index(i), pattern)...)
 		}
 	}
+	errs = append(errs, validatePublish(spec.Publish, path.Child("publish"))...)
 	for i, tag := range spec.KeyValues {
 		errs = append(errs, validateTagPath(path.Child("keyValues").Index(i), tag)...)
 	}
 	return append(errs, validateLogic(spec, path)...)
+}
+
+// validateTagPattern checks a pattern for CONTROLMODULE/TAG.
+func validateTagPattern(path *field.Path, pattern string) field.ErrorList {
+	errs := validatePattern(path, pattern)
+	if pattern != "" && !strings.ContainsAny(pattern, "/*") {
+		errs = append(errs, field.Invalid(path, pattern, `matches no tag: write CONTROLMODULE/TAG, such as "pump/speed" or "pump/*"`))
+	}
+	return errs
 }
 
 // validatePattern checks a pattern for names, in which * matches any text.

@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
 )
@@ -73,6 +74,8 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		NewID:     func() string { return string(uuid.NewUUID()) },
 		Paused:    stalls.LongestStall,
 		StateFile: o.StateFile,
+		Namespace: o.Namespace,
+		Brokers:   publish.Network{Dial: (&net.Dialer{}).DialContext, Credentials: device.CredentialFiles(o.CredentialsDir).Read},
 		Log:       log,
 		Registry:  registry,
 	})

@@ -172,6 +172,7 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 		{v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionRuntimeDeployed, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, true},
+		{v1alpha1.ConditionPublishing, metav1.ConditionFalse, false},
 	} {
 		if found := findCondition(unit, check.kind, check.status); found != nil {
 			alarms = append(alarms, cmp.Or(found.Reason, check.kind))

@@ -76,6 +76,8 @@ type Unit struct {
 	Metrics []string `json:"metrics,omitempty"`
 	// KeyValues are the tags in spec.keyValues, as CONTROLMODULE/TAG.
 	KeyValues []string `json:"keyValues,omitempty"`
+	// Publish is a v1alpha1.UnitPublish, or empty. It is decoded separately, so that an error in it does not affect the hold plan.
+	Publish json.RawMessage `json:"publish,omitempty"`
 }
 
 // RuntimeModule is an IOModule in the config file of a runtime.

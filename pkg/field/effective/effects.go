@@ -19,7 +19,7 @@ import (
 // These lists name the harmless fields. A change of any other field is guarded.
 var (
 	// Admission has its own rules for bypass and outOfService.
-	harmlessInUnit   = []string{"keyValues", "metrics", "interlocks.bypass"}
+	harmlessInUnit   = []string{"keyValues", "metrics", "publish", "interlocks.bypass"}
 	harmlessInTag    = []string{"unit", "texts", "alarm.response"}
 	harmlessInModule = []string{"channels.unit", "channels.texts", "outOfService"}
 

@@ -67,7 +67,7 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	harmless := []string{
 		"Unit.KeyValues", "Unit.Metrics", "ControlModule.Tags.Unit", "ControlModule.Tags.Texts", "ControlModule.Tags.Alarm.Response",
 		"IOModule.Channels.Unit", "IOModule.Channels.Texts", "IOModule.OutOfService",
-		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts", "Unit.Interlocks.Bypass",
+		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts", "Unit.Interlocks.Bypass", "Unit.Publish",
 	}
 	harmlessAtRest := append([]string{
 		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost", "Unit.Interlocks", "Unit.CompleteWhen",

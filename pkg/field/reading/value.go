@@ -10,42 +10,47 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// kind is the type of a value.
-type kind uint8
+// Kind is the type of a value.
+type Kind uint8
 
+// The kinds of values.
 const (
-	kindNone kind = iota
-	kindBool
-	kindInt
-	kindUint
-	kindFloat32
-	kindFloat64
-	kindString
+	KindNone Kind = iota
+	KindBool
+	KindInt
+	KindUint
+	KindFloat32
+	KindFloat64
+	KindString
 )
 
 // Value is a value in engineering units. The zero value means that there is none.
 type Value struct {
-	kind kind
+	kind Kind
 	bits uint64
 	// str is a text, or a scaled integer that has more digits than the float64 in bits.
 	str string
 }
 
 // Exists reports whether there is a value.
-func (v Value) Exists() bool { return v.kind != kindNone }
+func (v Value) Exists() bool { return v.kind != KindNone }
+
+// Parts returns the value without a conversion. bits has a bool as 0 or 1, an integer, or a real number in IEEE 754.
+// text is a text, or the digits of a scaled integer that do not fit into bits.
+func (v Value) Parts() (kind Kind, bits uint64, text string) { return v.kind, v.bits, v.str }
 
 // Text returns the value as text. Numbers have as many digits as necessary to distinguish them.
 func (v Value) Text() string {
 	switch v.kind {
-	case kindBool:
+	case KindBool:
 		return strconv.FormatBool(v.bits != 0)
-	case kindInt:
+	case KindInt:
 		return strconv.FormatInt(int64(v.bits), 10)
-	case kindUint:
+	case KindUint:
 		return strconv.FormatUint(v.bits, 10)
-	case kindFloat32:
+	case KindFloat32:
 		return FormatReal(float64(math.Float32frombits(uint32(v.bits))), 32)
-	case kindFloat64:
+	case KindFloat64:
 		if v.str != "" {
 			return v.str
 		}
@@ -58,13 +63,13 @@ func (v Value) Text() string {
 // Number returns the value as a number. A bool is 0 or 1. A text has none.
 func (v Value) Number() (number float64, ok bool) {
 	switch v.kind {
-	case kindBool, kindUint:
+	case KindBool, KindUint:
 		return float64(v.bits), true
-	case kindInt:
+	case KindInt:
 		return float64(int64(v.bits)), true
-	case kindFloat32:
+	case KindFloat32:
 		return driver.Widen(math.Float32frombits(uint32(v.bits))), true
-	case kindFloat64:
+	case KindFloat64:
 		return math.Float64frombits(v.bits), true
 	default:
 		return 0, false
@@ -73,11 +78,17 @@ func (v Value) Number() (number float64, ok bool) {
 
 // FormatReal returns a real number as text, with as many digits as necessary to distinguish it.
 func FormatReal(f float64, bits int) string {
+	var buffer [32]byte
+	return string(AppendReal(buffer[:0], f, bits))
+}
+
+// AppendReal appends the text of FormatReal.
+func AppendReal(b []byte, f float64, bits int) []byte {
 	format := byte('f')
 	if a := math.Abs(f); a != 0 && (a < 1e-6 || a >= 1e21) {
 		format = 'e'
 	}
-	return strconv.FormatFloat(f, format, -1, bits)
+	return strconv.AppendFloat(b, f, format, -1, bits)
 }
 
 // maxText is the maximum length of a text from a device.
@@ -103,28 +114,28 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 		if r {
 			v.bits = 1
 		}
-		v.kind = kindBool
+		v.kind = KindBool
 	case int8:
-		v = Value{kind: kindInt, bits: uint64(r)}
+		v = Value{kind: KindInt, bits: uint64(r)}
 	case int16:
-		v = Value{kind: kindInt, bits: uint64(r)}
+		v = Value{kind: KindInt, bits: uint64(r)}
 	case int32:
-		v = Value{kind: kindInt, bits: uint64(r)}
+		v = Value{kind: KindInt, bits: uint64(r)}
 	case int64:
-		v = Value{kind: kindInt, bits: uint64(r)}
+		v = Value{kind: KindInt, bits: uint64(r)}
 	case uint8:
-		v = Value{kind: kindUint, bits: uint64(r)}
+		v = Value{kind: KindUint, bits: uint64(r)}
 	case uint16:
-		v = Value{kind: kindUint, bits: uint64(r)}
+		v = Value{kind: KindUint, bits: uint64(r)}
 	case uint32:
-		v = Value{kind: kindUint, bits: uint64(r)}
+		v = Value{kind: KindUint, bits: uint64(r)}
 	case uint64:
-		v = Value{kind: kindUint, bits: r}
+		v = Value{kind: KindUint, bits: r}
 	case float32:
-		v = Value{kind: kindFloat32, bits: uint64(math.Float32bits(r))}
+		v = Value{kind: KindFloat32, bits: uint64(math.Float32bits(r))}
 		real = float64(r)
 	case float64:
-		v = Value{kind: kindFloat64, bits: math.Float64bits(r)}
+		v = Value{kind: KindFloat64, bits: math.Float64bits(r)}
 		real = r
 	case string:
 		if len(r) > maxText {
@@ -132,12 +143,12 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 				driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a text with more than %d bytes", maxText),
 			}
 		}
-		v = Value{kind: kindString, str: r}
+		v = Value{kind: KindString, str: r}
 	default:
 		return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a %T, which is not a single value", raw)}
 	}
 	switch {
-	case v.kind == kindBool || v.kind == kindString:
+	case v.kind == KindBool || v.kind == KindString:
 		if scaled {
 			return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the device sent a %T, which cannot be scaled", raw)}
 		}
@@ -147,11 +158,11 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 	case scaled:
 		var digits string
 		switch v.kind {
-		case kindInt:
+		case KindInt:
 			real, digits = s.ScaleInt(int64(v.bits), p.exponent)
-		case kindUint:
+		case KindUint:
 			real, digits = s.ScaleUint(v.bits, p.exponent)
-		case kindFloat32:
+		case KindFloat32:
 			real = s.ScaleFloat(real, 32, p.exponent)
 		default:
 			real = s.ScaleFloat(real, 64, p.exponent)
@@ -159,7 +170,7 @@ func ValueOf(raw any, s driver.Scaling) (Value, *Error) {
 		if !driver.Finite(real) {
 			return Value{}, &Error{driver.StatusBadConfigurationError, fmt.Sprintf("the scaled value of %v is out of range", raw)}
 		}
-		v = Value{kind: kindFloat64, bits: math.Float64bits(real), str: digits}
+		v = Value{kind: KindFloat64, bits: math.Float64bits(real), str: digits}
 	}
 	return v, nil
 }

@@ -72,12 +72,19 @@ func (r *Runtime) keep(next configs) {
 // activate puts a config in force. The caller holds applyMu.
 func (r *Runtime) activate(next configs) {
 	defer r.changes.Notify()
-	if next.current == r.Config() || r.outputs.StoodDown() {
+	if r.outputs.StoodDown() {
 		r.configs.Store(&next)
+		return
+	}
+	published := next.selection()
+	if next.current == r.Config() {
+		r.configs.Store(&next)
+		r.publisher.Apply(published)
 		return
 	}
 	r.devices.Apply(next.current, func(set *values.Set) {
 		r.outputs.Apply(set)
+		r.publisher.Apply(published)
 		r.alarms.Apply(set.Config)
 		r.trends.Apply(set.Config)
 		r.configs.Store(&next)

@@ -18,7 +18,9 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -222,6 +224,8 @@ type site struct {
 	log logr.Logger
 	// revision is that of the last call of next.
 	revision int64
+	// network leads to brokers.
+	network testnet.Network
 }
 
 // path is a path to a fake device, through its probe or direct.
@@ -294,6 +298,8 @@ func (s *site) boot() {
 			return fmt.Sprintf("latch-%d", s.ids)
 		},
 		StateFile: s.state,
+		Namespace: "site-a",
+		Brokers:   publish.Network{Dial: s.network.Dial},
 		Log:       s.log,
 		Registry:  prometheus.NewRegistry(),
 	})

@@ -1,6 +1,7 @@
 // Package runtime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
 //
 //	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ server
+//	             └────▶ publish
 //
 // It does not use the API server: its config file names the tags, and the controllers' orders allow writes.
 package runtime
@@ -24,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/server"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/trends"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -50,6 +52,9 @@ type Options struct {
 	Paused func(since time.Time) time.Duration
 	// StateFile is the path of the file with the last order. The last config is stored beside it. The directory must exist.
 	StateFile string
+	// Namespace is that of the Unit. It and Brokers are only for spec.publish.
+	Namespace string
+	Brokers   publish.Network
 	Log       logr.Logger
 	Registry  *prometheus.Registry
 }
@@ -61,11 +66,12 @@ type Runtime struct {
 	// changes notifies of changes of the report.
 	changes notify.Broadcaster
 
-	store   *values.Store
-	devices *values.Devices
-	outputs *outputs.Outputs
-	alarms  *alarms.List
-	trends  *trends.Recorder
+	store     *values.Store
+	devices   *values.Devices
+	outputs   *outputs.Outputs
+	alarms    *alarms.List
+	trends    *trends.Recorder
+	publisher *publish.Publisher
 
 	// applyMu serializes changes of the config and of the devices.
 	applyMu sync.Mutex
@@ -89,6 +95,7 @@ func New(o Options) *Runtime {
 		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
+	r.publisher = r.newPublisher()
 	return r
 }
 
@@ -111,6 +118,8 @@ func (r *Runtime) Run(ctx context.Context) {
 
 // Stop stops all reading and writing and closes the connections. The values stay as they are.
 func (r *Runtime) Stop() {
+	// It may wait for the broker, and a successor may need the connections to the devices.
+	defer r.publisher.Stop()
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
 	r.outputs.Stop()
@@ -133,6 +142,7 @@ func (r *Runtime) PutOrder(ctx context.Context, o runtimeapi.Order) (runtimeapi.
 	}
 	r.metrics.orders.WithLabelValues("Accepted").Inc()
 	r.alarms.Resume(o.Alarms)
+	r.publisher.Observe()
 	return r.Report(), nil
 }
 
@@ -172,6 +182,7 @@ func (r *Runtime) Report() runtimeapi.Report {
 	report.Runtime = info
 	report.Modules = r.devices.Report()
 	r.alarms.Report(&report)
+	report.Publishing = r.publisher.Status()
 	report.StoodDown = report.StoodDown && r.devices.Closed()
 	return report
 }

@@ -86,7 +86,8 @@ func (t *tag) raw(text string) float64 {
 func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 	p := &plan{complete: true}
 	p.plain = hasOnly(u.Spec,
-		"HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences")
+		"HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences",
+		"Publish")
 	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue

@@ -70,6 +70,7 @@ func decide(f facts) decision {
 	d.setCompletionArmed()
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
+	d.setPublishing()
 	d.setHoldValuesWritten()
 	d.setReady()
 	d.checkTimeout()

@@ -104,6 +104,10 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags
 	}
+	if unit.Spec.Publish != nil {
+		// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
+		identity.Publish, _ = json.Marshal(unit.Spec.Publish)
+	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
 		modules[i] = c.withPaths(unit.Namespace, m.Module, formerly, second)

@@ -217,3 +217,29 @@ func (g *Gate) Uptime() time.Duration { return g.options.Clock.Since(g.started) 
 
 // SinceOrder returns the time since the last order, or since the program started.
 func (g *Gate) SinceOrder() time.Duration { return g.options.Clock.Since(g.mandate().lastContact) }
+
+// Standing is what the runtime knows about its Unit and about its own role.
+type Standing struct {
+	// State is that of the order, or Holding or Completing after the runtime's own decision. It is empty before the first order.
+	State   isa88.State
+	Latched bool
+	// InContact is true while the order is recent.
+	InContact         bool
+	Writer, Contested bool
+}
+
+// Standing returns the present standing.
+func (g *Gate) Standing() Standing {
+	m := g.mandate()
+	if m.order == nil {
+		return Standing{}
+	}
+	s := Standing{
+		State: m.order.State, Latched: m.latch.Holds(), InContact: m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
+		Writer: m.names(g.options.PodUID) && !m.stoodDown, Contested: m.order.Contested,
+	}
+	if m.latch != nil {
+		s.State = m.observedState()
+	}
+	return s
+}

@@ -197,6 +197,14 @@ type Report struct {
 	// AlarmsKnown is false before the first order since the program started, because the runtime does not know Order.Alarms yet, and after
 	// it has stood down. The status of the Unit then keeps its alarms.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
+	// Publishing is nil if the runtime has no settings for MQTT.
+	Publishing *Publishing `json:"publishing,omitempty"`
+}
+
+// Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
+type Publishing struct {
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
 }
 
 // Alarm is a tag that is outside its limits or has a bad measurement, or an output that differs from what was written.

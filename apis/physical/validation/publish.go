@@ -1,0 +1,53 @@
+package validation
+
+import (
+	"strings"
+	"unicode"
+
+	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+func validatePublish(publish *physical.UnitPublish, path *field.Path) field.ErrorList {
+	if publish == nil {
+		return nil
+	}
+	var errs field.ErrorList
+	if _, err := protocol.ParseBroker(publish.Broker); err != nil && publish.Broker != "" {
+		// The URL may contain a password.
+		errs = append(errs, field.Invalid(path.Child("broker"), field.OmitValueType{}, err.Error()))
+	}
+	for i, pattern := range publish.Tags {
+		errs = append(errs, validateTagPattern(path.Child("tags").Index(i), pattern)...)
+	}
+	for i, deadband := range publish.Deadbands {
+		at := path.Child("deadbands").Index(i)
+		if deadband.Tags != "" {
+			errs = append(errs, validateTagPattern(at.Child("tags"), deadband.Tags)...)
+		}
+		if !driver.Finite(deadband.Absolute) || deadband.Absolute < 0 {
+			errs = append(errs, field.Invalid(at.Child("absolute"), field.OmitValueType{}, "must be a finite number, 0 or more"))
+		}
+	}
+	if key := publish.CredentialsKey; key != "" {
+		for _, rule := range kubevalidation.IsConfigMapKey(key) {
+			errs = append(errs, field.Invalid(path.Child("credentialsKey"), Cut(key), rule))
+		}
+	}
+	notInTopic := func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("/+#\uFFFD", r) }
+	switch host := publish.PrimaryHost; {
+	case host != "" && publish.Format == physical.PublishJSON:
+		errs = append(errs, field.Forbidden(path.Child("primaryHost"), "must be absent for format JSON"))
+	case strings.ContainsFunc(host, notInTopic):
+		errs = append(errs, field.Invalid(path.Child("primaryHost"), Cut(host), "must be printable characters without /, + and #"))
+	}
+	if size := publish.QueueSize; size != nil && !v1alpha1.ValidPublishQueueSize(size) {
+		errs = append(errs, field.Invalid(path.Child("queueSize"), field.OmitValueType{}, "must be from 1Mi to 256Mi"))
+	}
+	return errs
+}

@@ -1,0 +1,45 @@
+package unit
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// publishingFailures returns the reasons for which Publishing is False.
+func publishingFailures() []string {
+	return []string{
+		v1alpha1.ReasonBrokerUnreachable, v1alpha1.ReasonBrokerTLSFailed, v1alpha1.ReasonBrokerNotAuthorized, v1alpha1.ReasonBrokerRefused,
+		v1alpha1.ReasonBrokerCredentialsInvalid, v1alpha1.ReasonBrokerNotBound, v1alpha1.ReasonSessionTakenOver,
+		v1alpha1.ReasonPacketTooLarge, v1alpha1.ReasonPrimaryHostOffline, v1alpha1.ReasonQueueFull, v1alpha1.ReasonPublishNotUnderstood,
+	}
+}
+
+// setPublishing sets or removes the condition. It affects no state and no command.
+func (d *draft) setPublishing() {
+	set := func(status metav1.ConditionStatus, reason, message string) {
+		d.setCondition(v1alpha1.ConditionPublishing, status, reason, message)
+	}
+	switch reported := d.runtime.report.Publishing; {
+	case d.unit.Spec.Publish == nil:
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionPublishing)
+	case d.runtime.awaited:
+		// Keep the condition until the runtime has had time to report to the new controllers.
+	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
+	case reported == nil:
+		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
+	case reported.Reason == v1alpha1.ReasonBrokerConnected:
+		set(metav1.ConditionTrue, reported.Reason, reported.Message)
+	case reported.Reason == v1alpha1.ReasonBrokerConnecting:
+		set(metav1.ConditionUnknown, reported.Reason, reported.Message)
+	case slices.Contains(publishingFailures(), reported.Reason):
+		set(metav1.ConditionFalse, reported.Reason, reported.Message)
+	default:
+		// An invalid reason would make the store refuse the whole status.
+		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, reported.Message)
+	}
+}

@@ -1,0 +1,37 @@
+package unit
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Req
+func TestPublishingConditionOnlyInforms(t *testing.T) {
+	f := factsOf(unitIn(isa88.Running), moduleIn("press", v1alpha1.ModuleOnline))
+	ready := condition(decide(f), v1alpha1.ConditionReady)
+	f.unit.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://broker"}
+	assert.Equal(t, "Unknown BrokerConnecting", condition(decide(f), v1alpha1.ConditionPublishing))
+	want := map[string]string{
+		"BrokerConnected": "True BrokerConnected", "BrokerConnecting": "Unknown BrokerConnecting", "not valid!": "False BrokerUnreachable",
+	}
+	for _, reason := range publishingFailures() {
+		want[reason] = "False " + reason
+	}
+	for reason, shown := range want {
+		f.runtime.report.Publishing = &runtimeapi.Publishing{Reason: reason, Message: "m"}
+		d := decide(f)
+		assert.Equal(t, shown, condition(d, v1alpha1.ConditionPublishing))
+		assert.Equal(t, v1alpha1.UnitRunning, d.status.State, reason)
+		assert.Equal(t, ready, condition(d, v1alpha1.ConditionReady), reason)
+		f = storedFacts(f, d)
+	}
+	f.runtime.inContact = false
+	assert.Equal(t, "Unknown RuntimeUnreachable", condition(decide(f), v1alpha1.ConditionPublishing))
+	f.unit.Spec.Publish = nil
+	assert.Empty(t, condition(decide(f), v1alpha1.ConditionPublishing))
+}

@@ -1,0 +1,168 @@
+package publish
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtt"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/queue"
+)
+
+// A value is repeated at the first check at which it is older than repeatAge. So a new subscriber has all values within a minute.
+const (
+	repeatAge   = 50 * time.Second
+	repeatCheck = 5 * time.Second
+)
+
+// plainJSON is the format JSON. All messages have QoS 1.
+type plainJSON struct {
+	*sender
+	// prefix is fieldplane/NAMESPACE/UNIT.
+	prefix    string
+	checkedAt time.Time
+}
+
+func (f *plainJSON) stateMessage(payload []byte) mqtt.Message {
+	return mqtt.Message{Topic: f.prefix + "/state", Payload: payload, QoS: 1, Retain: true}
+}
+
+func (f *plainJSON) will() mqtt.Message { return f.stateMessage([]byte(`{"online":false}`)) }
+
+func (f *plainJSON) receive(mqtt.Message) error { return nil }
+
+func (f *plainJSON) start(s *sender) error {
+	f.sender = s
+	return nil
+}
+
+// demand is called before each batch, so it also repeats steady values.
+func (f *plainJSON) demand() (ready, rebirth bool) {
+	if f.view.layout != nil && f.clock.Since(f.checkedAt) >= repeatCheck {
+		f.checkedAt = f.clock.Now()
+		f.recorder.repeat(repeatAge)
+	}
+	return true, false
+}
+
+func (f *plainJSON) birth() error {
+	if err := f.publishState(); err != nil {
+		return err
+	}
+	for index, g := range f.view.groups {
+		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
+			return appendJSONValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i])
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *plainJSON) data(group int, changes []change, historical bool) error {
+	level := "/values"
+	if historical {
+		level = "/history"
+	}
+	err := f.publishValues(level, group, len(changes), func(b []byte, i int) []byte {
+		return appendJSONValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample)
+	})
+	if err != nil || historical || group != unitGroup {
+		return err
+	}
+	return f.publishState()
+}
+
+func (f *plainJSON) caughtUp() error { return nil }
+
+func (f *plainJSON) end() error { return nil }
+
+func (f *plainJSON) publishValues(level string, group, count int, add func(b []byte, i int) []byte) error {
+	topic := f.prefix + level
+	if group != unitGroup {
+		topic += "/" + f.view.groups[group].name
+	}
+	// The last value ends with a comma, too.
+	finish := func(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
+	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, count, `{"values":[`, add, finish)
+}
+
+func (f *plainJSON) publishState() error {
+	state := &f.view.samples[statePlace]
+	latch := &f.view.samples[latchPlace]
+	b := append(f.buffer, `{"online":true,"state":`...)
+	b = appendJSONString(b, state.Text)
+	b = append(b, `,"heldByRuntime":`...)
+	b = strconv.AppendBool(b, latch.Bits != 0)
+	b = appendJSONEnd(b, state.Status, max(state.Time, latch.Time))
+	return f.publish(f.stateMessage(b))
+}
+
+// appendJSONValue appends an object and a comma.
+func appendJSONValue(b []byte, name string, s *queue.Sample) []byte {
+	b = append(b, `{"tag":`...)
+	b = appendJSONString(b, name)
+	b = append(b, `,"value":`...)
+	switch {
+	case s.Null():
+		b = append(b, "null"...)
+	case s.Kind == reading.KindString:
+		b = appendJSONString(b, s.Text)
+	case s.Text != "":
+		b = append(b, s.Text...)
+	case s.Kind == reading.KindFloat64:
+		b = reading.AppendReal(b, math.Float64frombits(s.Bits), 64)
+	case s.Kind == reading.KindFloat32:
+		b = reading.AppendReal(b, float64(math.Float32frombits(uint32(s.Bits))), 32)
+	case s.Kind == reading.KindInt:
+		b = strconv.AppendInt(b, int64(s.Bits), 10)
+	case s.Kind == reading.KindUint:
+		b = strconv.AppendUint(b, s.Bits, 10)
+	default:
+		b = strconv.AppendBool(b, s.Bits != 0)
+	}
+	if s.Unit != "" {
+		b = append(b, `,"unit":`...)
+		b = appendJSONString(b, s.Unit)
+	}
+	return append(appendJSONEnd(b, s.Status, s.Time), ',')
+}
+
+// appendJSONEnd appends the quality and the time, and closes the object.
+func appendJSONEnd(b []byte, status driver.StatusCode, time int64) []byte {
+	switch {
+	case status.Good():
+		b = append(b, `,"quality":"Good"`...)
+	case status.Uncertain():
+		b = append(b, `,"quality":"Uncertain"`...)
+	default:
+		b = append(b, `,"quality":"Bad"`...)
+	}
+	if status != driver.StatusGood {
+		b = append(b, `,"status":`...)
+		b = appendJSONString(b, status.String())
+	}
+	b = append(b, `,"time":`...)
+	b = strconv.AppendInt(b, time, 10)
+	return append(b, '}')
+}
+
+// appendJSONString appends a text that is valid UTF-8.
+func appendJSONString(b []byte, text string) []byte {
+	const hex = "0123456789abcdef"
+	b = append(b, '"')
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c == '"' || c == '\\':
+			b = append(b, '\\', c)
+		case c < ' ':
+			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
+		default:
+			b = append(b, c)
+		}
+	}
+	return append(b, '"')
+}

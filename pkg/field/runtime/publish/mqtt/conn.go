@@ -1,0 +1,393 @@
+// Package mqtt is one connection to an MQTT 5 broker, with limits for time and memory.
+//
+// paho.golang encodes and decodes the packets. See docs/architecture/libraries/paho.md.
+package mqtt
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"math"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/eclipse/paho.golang/packets"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+const (
+	// timeout is how long the broker may take to accept a connection, to take some bytes, or to send the next response.
+	timeout = 10 * time.Second
+	// pingPeriod is the longest time without a response after which the connection is checked.
+	pingPeriod = 5 * time.Second
+	// keepAlive is in seconds. The broker publishes the will after 1.5 times this silence.
+	keepAlive = 15
+	// chunk is the number of bytes that are written at once, and after which a response is requested.
+	chunk = 32 << 10
+	// maxPending is the maximum number of requests without a response, in each direction.
+	maxPending = 32
+	// MinPacket is the smallest limit of a broker's packets at which each value fits.
+	MinPacket = 8 << 10
+	// publishOverhead is the size of a PUBLISH without its topic and payload.
+	publishOverhead = 10
+	// barrierFilter is never subscribed. The response to its UNSUBSCRIBE shows that the broker has all earlier messages.
+	barrierFilter = "fieldplane/barrier"
+)
+
+// Message is an application message.
+type Message struct {
+	Topic   string
+	Payload []byte
+	QoS     byte
+	Retain  bool
+}
+
+// Options describe a connection.
+type Options struct {
+	Broker   protocol.Broker
+	ClientID string
+	// CredentialsKey may be empty. Credentials returns the value of a key.
+	CredentialsKey string
+	Credentials    func(key string) ([]byte, error)
+	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
+	// Will is called immediately before CONNECT is sent.
+	Will func() Message
+	// Receive gets the messages of subscriptions, during calls of the Conn. Its error ends the call.
+	Receive func(Message) error
+}
+
+// Conn is a connection with a clean session. It is not safe for concurrent use, and must be closed after an error.
+type Conn struct {
+	receive func(Message) error
+	writer  *bufio.Writer
+	close   context.CancelFunc
+	reading sync.WaitGroup
+	// incoming is closed after readErr is set.
+	incoming chan *packets.ControlPacket
+	readErr  error
+
+	// maxPacket, window and ping respect the limits of the broker.
+	maxPacket, window int
+	ping              time.Duration
+
+	// pending are the expected responses.
+	pending     []response
+	lastID      uint16
+	respondedAt time.Time
+	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
+	unconfirmed int
+}
+
+type response struct {
+	packetType byte
+	id         uint16
+}
+
+// Connect opens a connection, which is closed when ctx ends. All errors of this package are *Error.
+func Connect(ctx context.Context, o Options) (*Conn, error) {
+	secrets, err := readCredentials(o.Credentials, o.CredentialsKey, o.Broker)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	c := &Conn{receive: o.Receive, close: cancel, incoming: make(chan *packets.ControlPacket, maxPending), window: 1}
+	socket, err := c.dial(ctx, o, secrets.tls)
+	if err != nil {
+		c.Close()
+		return nil, linkError(err)
+	}
+	c.writer = bufio.NewWriterSize(deadlineWriter{socket}, chunk)
+	c.reading.Go(func() {
+		defer close(c.incoming)
+		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.incoming)
+	})
+	if err := c.connect(o.ClientID, o.Will(), secrets); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+func (c *Conn) dial(ctx context.Context, o Options, config *tls.Config) (net.Conn, error) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	socket, err := o.Dial(limited, "tcp", o.Broker.HostPort)
+	if err != nil {
+		return nil, err
+	}
+	// Close the socket and not TLS, which would wait for a broker that does not read.
+	c.reading.Go(func() {
+		<-ctx.Done()
+		_ = socket.Close()
+	})
+	if !o.Broker.TLS {
+		return socket, nil
+	}
+	secure := tls.Client(socket, config)
+	return secure, secure.HandshakeContext(limited)
+}
+
+func (c *Conn) connect(clientID string, will Message, secrets credentials) error {
+	err := c.request(packets.CONNACK, 0, &packets.Connect{
+		ProtocolName: "MQTT", ProtocolVersion: 5, ClientID: clientID, CleanStart: true, KeepAlive: keepAlive,
+		Properties: &packets.Properties{
+			SessionExpiryInterval: new(uint32(0)), MaximumPacketSize: new(uint32(maxIncoming)), ReceiveMaximum: new(uint16(maxPending)),
+		},
+		UsernameFlag: secrets.username != "", Username: secrets.username,
+		PasswordFlag: secrets.password != "", Password: []byte(secrets.password),
+		WillFlag: true, WillTopic: will.Topic, WillMessage: will.Payload, WillQOS: will.QoS, WillRetain: will.Retain,
+		WillProperties: &packets.Properties{},
+	})
+	if err != nil {
+		return err
+	}
+	return c.await(0)
+}
+
+// accept takes the limits of the broker.
+func (c *Conn) accept(ack *packets.Connack) error {
+	if ack.ReasonCode != packets.ConnackSuccess {
+		return refusal("refuses the connection", ack.ReasonCode, ack.Reason())
+	}
+	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
+	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
+	c.ping = pingPeriod
+	if seconds := ptr.Deref(ack.Properties.ServerKeepAlive, 0); seconds > 0 {
+		c.ping = min(pingPeriod, time.Duration(seconds)*time.Second/2)
+	}
+	if c.maxPacket < MinPacket {
+		return Errorf(v1alpha1.ReasonPacketTooLarge, "the broker limits packets to %d bytes. Allow at least %d", c.maxPacket, MinPacket)
+	}
+	return nil
+}
+
+// Subscribe subscribes to a topic with QoS 1. With retained, the broker also sends its retained message.
+func (c *Conn) Subscribe(topic string, retained bool) error {
+	const never = 2
+	options := packets.SubOptions{Topic: topic, QoS: 1}
+	if !retained {
+		options.RetainHandling = never
+	}
+	id := c.nextID()
+	subscribe := &packets.Subscribe{PacketID: id, Subscriptions: []packets.SubOptions{options}, Properties: &packets.Properties{}}
+	if err := c.request(packets.SUBACK, id, subscribe); err != nil {
+		return err
+	}
+	return c.await(0)
+}
+
+// MaxPayload returns the size of the largest payload that the broker accepts for a topic.
+func (c *Conn) MaxPayload(topic string) int { return c.maxPacket - len(topic) - publishOverhead }
+
+// Publish sends a message with QoS 0 or 1. It may stay in a buffer until Confirm. The caller may use the payload again.
+func (c *Conn) Publish(m Message) error {
+	if len(m.Payload) > c.MaxPayload(m.Topic) {
+		return Errorf(v1alpha1.ReasonPacketTooLarge, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
+			m.Topic, c.maxPacket)
+	}
+	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: &packets.Properties{}}
+	if m.QoS > 0 {
+		packet.PacketID = c.nextID()
+		return c.request(packets.PUBACK, packet.PacketID, packet)
+	}
+	if err := c.write(packet); err != nil {
+		return err
+	}
+	// Regular responses distinguish a slow link from a dead one.
+	if c.unconfirmed += len(m.Topic) + len(m.Payload); c.unconfirmed >= chunk {
+		return c.barrier()
+	}
+	return nil
+}
+
+func (c *Conn) barrier() error {
+	c.unconfirmed = 0
+	id := c.nextID()
+	return c.request(packets.UNSUBACK, id, &packets.Unsubscribe{
+		PacketID: id, Topics: []string{barrierFilter}, Properties: &packets.Properties{},
+	})
+}
+
+// Confirm returns when the broker has all messages. Call it at least twice a second: it also keeps the connection alive.
+func (c *Conn) Confirm() error {
+	var err error
+	switch {
+	case c.unconfirmed > 0:
+		err = c.barrier()
+	case len(c.pending) == 0 && time.Since(c.respondedAt) >= c.ping:
+		err = c.request(packets.PINGRESP, 0, &packets.Pingreq{})
+	}
+	if err != nil {
+		return err
+	}
+	return c.await(0)
+}
+
+// Wait receives messages for some time.
+func (c *Conn) Wait(duration time.Duration) error {
+	timer := time.NewTimer(duration)
+	defer timer.Stop()
+	for {
+		select {
+		case packet := <-c.incoming:
+			if err := c.handle(packet); err != nil {
+				return err
+			}
+		case <-timer.C:
+			return nil
+		}
+	}
+}
+
+// Disconnect ends the session, and asks the broker to publish the will.
+func (c *Conn) Disconnect() {
+	if c.write(&packets.Disconnect{ReasonCode: packets.DisconnectDisconnectWithWillMessage, Properties: &packets.Properties{}}) == nil {
+		_ = c.writer.Flush()
+	}
+}
+
+// Close closes the connection at once.
+func (c *Conn) Close() {
+	c.close()
+	c.reading.Wait()
+}
+
+func (c *Conn) nextID() uint16 {
+	c.lastID = c.lastID%math.MaxUint16 + 1
+	return c.lastID
+}
+
+// request sends a packet that gets a response.
+func (c *Conn) request(responseType byte, id uint16, packet packets.Packet) error {
+	if len(c.pending) >= c.window {
+		// Wait for several, so that the next requests share a write.
+		if err := c.await(c.window / 2); err != nil {
+			return err
+		}
+	}
+	c.pending = append(c.pending, response{responseType, id})
+	return c.write(packet)
+}
+
+func (c *Conn) write(packet packets.Packet) error {
+	if _, err := packet.WriteTo(c.writer); err != nil {
+		return c.writeError(err)
+	}
+	return nil
+}
+
+// writeError prefers the reason that the broker has sent before it closed the connection.
+func (c *Conn) writeError(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return errSilent
+	}
+	timer := time.NewTimer(time.Second)
+	defer timer.Stop()
+	for {
+		select {
+		case packet := <-c.incoming:
+			if packet == nil || packet.Type == packets.DISCONNECT {
+				return c.handle(packet)
+			}
+		case <-timer.C:
+			return linkError(err)
+		}
+	}
+}
+
+// await sends the buffer, and waits until at most some responses are pending.
+func (c *Conn) await(remaining int) error {
+	if err := c.writer.Flush(); err != nil {
+		return c.writeError(err)
+	}
+	if len(c.pending) <= remaining {
+		return nil
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	for len(c.pending) > remaining {
+		select {
+		case packet := <-c.incoming:
+			if err := c.handle(packet); err != nil {
+				return err
+			}
+			if packet.Type != packets.PUBLISH {
+				timer.Reset(timeout)
+			}
+		case <-timer.C:
+			return errSilent
+		}
+	}
+	return nil
+}
+
+// handle handles an element of incoming.
+func (c *Conn) handle(packet *packets.ControlPacket) error {
+	if packet == nil {
+		return c.readErr
+	}
+	switch p := packet.Content.(type) {
+	case *packets.Publish:
+		return c.deliver(p)
+	case *packets.Disconnect:
+		return refusal("ends the connection", p.ReasonCode, p.Reason())
+	}
+	i := slices.Index(c.pending, response{packet.Type, packet.PacketID()})
+	if i < 0 {
+		return errGarbage
+	}
+	c.pending = slices.Delete(c.pending, i, i+1)
+	c.respondedAt = time.Now()
+	switch p := packet.Content.(type) {
+	case *packets.Connack:
+		return c.accept(p)
+	case *packets.Puback:
+		if p.ReasonCode >= packets.PubackUnspecifiedError {
+			return refusal("refuses a message", p.ReasonCode, (&packets.Disconnect{ReasonCode: p.ReasonCode}).Reason())
+		}
+	case *packets.Suback:
+		if len(p.Reasons) != 1 {
+			return errGarbage
+		}
+		if p.Reasons[0] >= packets.SubackUnspecifiederror {
+			return refusal("refuses a subscription", p.Reasons[0], p.Reason(0))
+		}
+	}
+	return nil
+}
+
+func (c *Conn) deliver(p *packets.Publish) error {
+	if p.QoS > 1 {
+		return errGarbage
+	}
+	if p.QoS == 1 {
+		if err := c.write(&packets.Puback{PacketID: p.PacketID, Properties: &packets.Properties{}}); err != nil {
+			return err
+		}
+	}
+	return c.receive(Message{Topic: p.Topic, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain})
+}
+
+// deadlineWriter gives each chunk its own deadline.
+type deadlineWriter struct{ socket net.Conn }
+
+func (w deadlineWriter) Write(data []byte) (written int, err error) {
+	for part := range slices.Chunk(data, chunk) {
+		if err := w.socket.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
+			return written, err
+		}
+		n, err := w.socket.Write(part)
+		written += n
+		if err != nil {
+			return written, err
+		}
+	}
+	return written, nil
+}

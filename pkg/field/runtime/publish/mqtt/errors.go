@@ -1,0 +1,85 @@
+package mqtt
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Error is why a connection has failed. Its message has no secret and no text from the broker, and is the same for each attempt.
+type Error struct {
+	// Reason is a reason of the condition Publishing.
+	Reason  string
+	Message string
+}
+
+// Error returns the message.
+func (e *Error) Error() string { return e.Message }
+
+// Errorf returns an *Error.
+func Errorf(reason, format string, args ...any) error {
+	return &Error{Reason: reason, Message: fmt.Sprintf(format, args...)}
+}
+
+var (
+	errSilent  = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not answer"}
+	errGarbage = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT 5. Check its version and port"}
+)
+
+// linkError describes an error of the network or of TLS.
+func linkError(err error) error {
+	if known, ok := errors.AsType[*Error](err); ok {
+		return known
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker ends TLS with %q. It may need a client certificate", op.Err)
+	}
+	switch {
+	case is[x509.HostnameError](err):
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker's certificate is for another host. Use a name that it has")
+	case is[x509.UnknownAuthorityError](err):
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the CA of the broker's certificate is unknown. Set ca in the credentials")
+	case is[*tls.CertificateVerificationError](err):
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker's certificate has expired or is invalid. Check it and the node's clock")
+	case is[tls.RecordHeaderError](err):
+		return Errorf(v1alpha1.ReasonBrokerTLSFailed, "the broker does not use TLS at this port")
+	case is[*net.DNSError](err):
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the name of the broker cannot be resolved")
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
+		return errSilent
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "no program listens at the port of the broker")
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "there is no route to the broker")
+	default:
+		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker")
+	}
+}
+
+func is[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
+// refusal describes a reason code of the broker. explanation is the library's text for the code.
+func refusal(what string, code byte, explanation string) error {
+	reason := v1alpha1.ReasonBrokerRefused
+	switch code {
+	case packets.ConnackBadUsernameOrPassword, packets.ConnackNotAuthorized:
+		reason = v1alpha1.ReasonBrokerNotAuthorized
+	case packets.DisconnectSessionTakenOver:
+		return Errorf(v1alpha1.ReasonSessionTakenOver, "another client has connected with the name of this Unit")
+	}
+	name, _, _ := strings.Cut(explanation, " - ")
+	return Errorf(reason, "the broker %s: %s", what, strings.TrimSpace(fmt.Sprintf("0x%02X %s", code, name)))
+}

@@ -1,0 +1,241 @@
+// Package publish sends the values and the state of a Unit to an MQTT broker.
+//
+//	store ─▶ recorder ─▶ queue ─▶ session ─▶ sparkplug or plainJSON ─▶ mqtt
+//
+// The runtime waits only for the recorder, which never waits for the network.
+package publish
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-logr/logr"
+	"github.com/prometheus/client_golang/prometheus"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// checkPeriod is how often the publisher checks the Unit and its link.
+const checkPeriod = 250 * time.Millisecond
+
+// Unit is what the runtime knows about its Unit.
+type Unit struct {
+	// State is empty before the first order. Latched is true while the runtime holds the Unit by itself.
+	State   isa88.State
+	Latched bool
+	// InContact is true while the orders of the server are recent.
+	InContact bool
+	// Writer is true if this runtime is the writer. Contested is true while the former writer may still be active.
+	Writer, Contested bool
+}
+
+// Network is how a publisher reaches brokers.
+type Network struct {
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Credentials returns the value of a key in the Secret fieldplane-device-credentials.
+	Credentials func(key string) ([]byte, error)
+}
+
+// Options are the dependencies of a Publisher.
+type Options struct {
+	Network
+	// Namespace is that of the Unit.
+	Namespace string
+	// Subscribe is values.Store.Subscribe. It returns the function that ends the subscription.
+	Subscribe func(tags []*config.Tag, handle func([]values.Change)) (cancel func())
+	Unit      func() Unit
+	// Changes is notified when the Unit changes. The publisher notifies it when its status changes.
+	Changes  *notify.Broadcaster
+	Clock    clock.Clock
+	Log      logr.Logger
+	Registry *prometheus.Registry
+}
+
+// Publisher publishes while its runtime is the writer of the Unit.
+type Publisher struct {
+	options   Options
+	recorder  *recorder
+	selection atomic.Pointer[Selection]
+	status    atomic.Pointer[runtimeapi.Publishing]
+	// enabled and connected are for the metrics.
+	enabled, connected atomic.Bool
+	// nextBdSeq belongs to the link. There is at most one.
+	nextBdSeq uint8
+
+	// applyMu guards the fields below.
+	applyMu     sync.Mutex
+	unsubscribe func()
+	stop        context.CancelFunc
+	supervising sync.WaitGroup
+
+	// observeMu keeps the states of the Unit in order, and guards the fields below.
+	observeMu sync.Mutex
+	stopped   bool
+	// successor is true if another runtime was the writer, until this one has connected.
+	successor bool
+}
+
+// New returns a publisher that does nothing before Apply.
+func New(o Options) *Publisher {
+	p := &Publisher{options: o, recorder: newRecorder(o.Clock), unsubscribe: func() {}}
+	p.selection.Store(&Selection{})
+	p.registerMetrics(o.Registry)
+	return p
+}
+
+// Apply activates a selection of the store's present tags. It keeps the queue and the connection as far as the selection allows.
+func (p *Publisher) Apply(s *Selection) {
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+	if p.stop == nil && !s.wanted() {
+		return
+	}
+	p.unsubscribe()
+	p.recorder.apply(s)
+	p.unsubscribe = p.options.Subscribe(s.tags, p.recorder.record)
+	p.selection.Store(s)
+	if p.stop == nil {
+		var ctx context.Context
+		ctx, p.stop = context.WithCancel(context.Background())
+		p.supervising.Go(func() { p.supervise(ctx) })
+	}
+}
+
+// Observe records the state of the Unit, and returns it. The publisher does that by itself, but may miss a short state.
+func (p *Publisher) Observe() Unit {
+	p.observeMu.Lock()
+	defer p.observeMu.Unlock()
+	u := p.options.Unit()
+	u.Writer = u.Writer && !p.stopped
+	if u.State != "" && (!u.Writer || u.Contested) {
+		p.successor = true
+	}
+	p.recorder.recordUnit(u)
+	return u
+}
+
+// Status returns the status for the report, or nil if the Unit does not publish.
+func (p *Publisher) Status() *runtimeapi.Publishing { return p.status.Load() }
+
+// Stop sends the queue for at most 2 s, and closes the connection. Nothing is published after it.
+func (p *Publisher) Stop() {
+	p.observeMu.Lock()
+	p.stopped = true
+	p.observeMu.Unlock()
+	p.Observe()
+
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+	p.unsubscribe()
+	if p.stop == nil {
+		p.stop = func() {}
+	}
+	p.stop()
+	p.supervising.Wait()
+}
+
+// supervise starts and stops links, and updates the status, until ctx ends.
+func (p *Publisher) supervise(ctx context.Context) {
+	changed, cancel := p.options.Changes.Subscribe()
+	defer cancel()
+	s := supervisor{Publisher: p}
+	for running := true; running; running = notify.Wait(ctx, p.options.Clock, checkPeriod, changed) {
+		selection := p.selection.Load()
+		unit := p.Observe()
+		s.updateLink(selection.target, unit)
+		s.updateStatus(selection, unit)
+	}
+	if s.link != nil {
+		s.link.stop()
+		<-s.link.ended
+	}
+	s.discard()
+	p.enabled.Store(false)
+	p.connected.Store(false)
+}
+
+// supervisor is the state of supervise.
+type supervisor struct {
+	*Publisher
+	// link may be nil. stopping is true after its stop.
+	link     *link
+	stopping bool
+
+	target    target
+	damper    damper
+	dropped   int64
+	droppedAt time.Time
+}
+
+func (s *supervisor) updateLink(wanted target, u Unit) {
+	if s.link != nil && (s.link.target != wanted || !u.Writer) {
+		s.stopping = true
+		s.link.stop()
+	}
+	if s.link != nil && s.link.hasEnded() {
+		s.link = nil
+		s.stopping = false
+		if !u.Writer {
+			s.discard()
+		}
+	}
+	if s.link == nil && wanted != (target{}) && u.Writer && !u.Contested {
+		s.link = s.startLink(wanted, s.takeDelay())
+	}
+}
+
+// takeDelay returns the time that the former writer gets to send its queue.
+func (p *Publisher) takeDelay() time.Duration {
+	p.observeMu.Lock()
+	defer p.observeMu.Unlock()
+	if !p.successor {
+		return 0
+	}
+	p.successor = false
+	return flushTime
+}
+
+func (s *supervisor) discard() {
+	if queued := s.recorder.counts().Queued; queued > 0 {
+		s.options.Log.Info("Publishing ends with values that the broker has not confirmed", "values", queued)
+	}
+	s.recorder.clear()
+}
+
+func (s *supervisor) updateStatus(selection *Selection, u Unit) {
+	now := s.options.Clock.Now()
+	if dropped := s.recorder.counts().Dropped; dropped != s.dropped {
+		s.dropped = dropped
+		s.droppedAt = now
+	}
+	state := connecting
+	if s.link != nil && !s.stopping {
+		state = s.link.state.Load()
+	}
+	s.enabled.Store(u.Writer && selection.wanted())
+	s.connected.Store(state == connected)
+	if selection.target != s.target {
+		// A user waits for the result of the edit.
+		s.target = selection.target
+		s.damper.delay = 0
+	}
+	status := statusOf(selection, state, s.dropped > 0 && now.Sub(s.droppedAt) < droppingTime)
+	if !s.damper.update(status, now) {
+		return
+	}
+	if status.Reason == "" {
+		s.status.Store(nil)
+	} else {
+		s.options.Log.Info("Publishing", "reason", status.Reason, "message", status.Message)
+		s.status.Store(&status)
+	}
+	s.options.Changes.Notify()
+}

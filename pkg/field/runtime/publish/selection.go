@@ -1,0 +1,164 @@
+package publish
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/wildcard"
+)
+
+// target has the settings whose change needs a new connection. The zero value means that nothing is published.
+type target struct {
+	unit                        string
+	broker                      protocol.Broker
+	format                      v1alpha1.PublishFormat
+	credentialsKey, primaryHost string
+}
+
+// Selection is what a config publishes, and where.
+type Selection struct {
+	target    target
+	queueSize int
+	// tags are sorted by ControlModule and name. deadbands has an element for each.
+	tags      []*config.Tag
+	deadbands []float64
+	// err is why the settings cannot be used.
+	err error
+}
+
+// Select applies the settings of a Unit to tags. Settings that cannot be used only turn publishing off.
+func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
+	if len(unit.Publish) == 0 {
+		return &Selection{}
+	}
+	var settings v1alpha1.UnitPublish
+	if err := device.Decode(unit.Publish, &settings); err != nil {
+		return &Selection{err: err}
+	}
+	v1alpha1.SetDefaults_UnitPublish(&settings)
+	broker, err := protocol.ParseBroker(settings.Broker)
+	switch {
+	case err != nil:
+		return &Selection{err: fmt.Errorf("broker %w", err)}
+	case settings.Format != v1alpha1.PublishSparkplugB && settings.Format != v1alpha1.PublishJSON:
+		return &Selection{err: fmt.Errorf("format %q is unknown", settings.Format)}
+	case !v1alpha1.ValidPublishQueueSize(settings.QueueSize):
+		return &Selection{err: fmt.Errorf("queueSize %s is out of range", settings.QueueSize)}
+	}
+	s := &Selection{
+		target:    target{unit.Name, broker, settings.Format, settings.CredentialsKey, settings.PrimaryHost},
+		queueSize: int(settings.QueueSize.Value()),
+	}
+	for _, t := range tags {
+		if path := t.Path(); t.Access != driver.AccessWrite && wildcard.Patterns(settings.Tags).Match(path) {
+			s.tags = append(s.tags, t)
+			s.deadbands = append(s.deadbands, deadbandOf(settings.Deadbands, path))
+		}
+	}
+	return s
+}
+
+// wanted reports whether the Unit has settings, even if they cannot be used.
+func (s *Selection) wanted() bool { return s.err != nil || s.target != target{} }
+
+func deadbandOf(deadbands []v1alpha1.Deadband, path string) float64 {
+	for _, d := range deadbands {
+		if (wildcard.Patterns{d.Tags}).Match(path) {
+			return d.Absolute
+		}
+	}
+	return 0
+}
+
+// The Unit's own metrics are the first in each layout, and its first group. The tags follow.
+const (
+	statePlace = iota
+	latchPlace
+	firstTagPlace
+)
+
+// unitGroup is the index of the group with the Unit's own metrics.
+const unitGroup = 0
+
+// layout lists the published metrics. It does not change.
+type layout struct {
+	metrics []metric
+	groups  []group
+	// places has the index in metrics by ID.
+	places map[uint32]int32
+	// lastID is the highest ID that this layout or a former one has used.
+	lastID uint32
+}
+
+// metric is a published tag, or a part of the Unit's state.
+type metric struct {
+	name string
+	// id names the metric in the queue, and is its alias in Sparkplug. It stays the same in all layouts.
+	id    uint32
+	group int32
+	// declared is the type before the first value.
+	declared dataType
+}
+
+// group has the metrics of a ControlModule, from first to before end.
+type group struct {
+	name       string
+	first, end int
+}
+
+func unitLayout() *layout {
+	l := &layout{groups: []group{{}}, places: map[uint32]int32{}, lastID: bdSeqAlias}
+	l.add("", metric{name: "State", declared: typeString})
+	l.add("", metric{name: "HeldByRuntime", declared: typeBoolean})
+	return l
+}
+
+// add appends a metric. It gets a new ID if it has none.
+func (l *layout) add(controlModule string, m metric) {
+	if l.groups[len(l.groups)-1].name != controlModule {
+		l.groups = append(l.groups, group{name: controlModule, first: len(l.metrics)})
+	}
+	if m.id == 0 {
+		l.lastID++
+		m.id = l.lastID
+	}
+	m.group = int32(len(l.groups) - 1)
+	l.places[m.id] = int32(len(l.metrics))
+	l.metrics = append(l.metrics, m)
+	l.groups[m.group].end = len(l.metrics)
+}
+
+// compare sorts a metric and a tag by ControlModule and name.
+func (l *layout) compare(m metric, t *config.Tag) int {
+	return cmp.Or(strings.Compare(l.groups[m.group].name, t.ControlModule), strings.Compare(m.name, t.Name))
+}
+
+// with returns the layout for some tags. That is l itself if they are the same for a consumer.
+func (l *layout) with(tags []*config.Tag) *layout {
+	former := l.metrics[firstTagPlace:]
+	if slices.EqualFunc(former, tags, func(m metric, t *config.Tag) bool { return l.compare(m, t) == 0 && m.declared == declaredType(t) }) {
+		return l
+	}
+	next := unitLayout()
+	next.lastID = l.lastID
+	next.metrics = slices.Grow(next.metrics, len(tags))
+	for _, t := range tags {
+		for len(former) > 0 && l.compare(former[0], t) < 0 {
+			former = former[1:]
+		}
+		m := metric{name: t.Name, declared: declaredType(t)}
+		if len(former) > 0 && l.compare(former[0], t) == 0 {
+			m.id = former[0].id
+		}
+		next.add(t.ControlModule, m)
+	}
+	return next
+}

@@ -119,6 +119,10 @@ test-robustness: build-test ## Try generated faults and edits on real processes:
 	@$(DEV) cd test && GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration $(DURATION) -seed $(SEED) -batch $(BATCH)
 
+test-outage: ## Cut the link to Mosquitto for 10 minutes at 1,000 changes a second. Needs root.
+	@hack/prerequisites.sh extended
+	@$(DEV) cd test && go test -tags extended -count=1 -timeout 20m -run TestSilentCut -v ./interop/mqtt -cut 10m
+
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)
 

@@ -243,7 +243,6 @@ var unitConditions = []struct {
 	{physical.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, priorityMedium, false},
 	{physical.ConditionRuntimeDeployed, metav1.ConditionFalse, priorityMedium, true},
 	{physical.ConditionRuntimeReady, metav1.ConditionFalse, priorityMedium, true},
-	{physical.ConditionPublishing, metav1.ConditionFalse, priorityLow, true},
 }
 
 func (a *alarms) addUnits(s *snapshot, now time.Time) {

@@ -55,6 +55,7 @@ func (c *unitCommand) show(ctx context.Context) error {
 	}
 	for _, check := range []struct{ name, kind string }{
 		{"Equipment", v1alpha1.ConditionEquipmentHealthy}, {"Runtime", v1alpha1.ConditionRuntimeReady},
+		{"Publishing", v1alpha1.ConditionPublishing},
 	} {
 		if value := describeCondition(unit, check.kind); value != "" {
 			line(check.name, value)

@@ -54,6 +54,7 @@ func Start(t *testing.T) *Cluster {
 	proto := protobuf.NewSerializer(c.scheme, c.scheme)
 	codecs := serializer.NewCodecFactory(c.scheme)
 	c.store = newStore(codecs.CodecForVersions(proto, proto, v1alpha1.SchemeGroupVersion, runtime.InternalGroupVersioner))
+	c.startBrokers()
 	c.kubelet = startKubelet(c)
 	c.startServer()
 	t.Cleanup(func() {

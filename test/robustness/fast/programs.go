@@ -30,6 +30,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
@@ -101,6 +102,8 @@ func (p *program) startRuntime() {
 		PodUID:    string(p.pod.UID),
 		NewID:     p.cluster.ids.next,
 		StateFile: filepath.Join(p.cluster.dir, string(p.pod.UID)),
+		Namespace: p.pod.Namespace,
+		Brokers:   publish.Network{Dial: p.dial, Credentials: device.CredentialFiles(p.cluster.dir).Read},
 		Log:       klog.Background().WithName(p.pod.Name),
 		Registry:  metrics,
 	})

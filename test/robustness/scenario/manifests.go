@@ -17,7 +17,9 @@ func (p Plant) Manifests(started []history.Device) []history.Object {
 	declared := map[string]bool{}
 	for _, unit := range p.Units {
 		name := metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}
-		objects = append(objects, &v1alpha1.Unit{ObjectMeta: name, Spec: unit.spec()})
+		spec := unit.spec()
+		spec.Publish = unit.Publish.DeepCopy()
+		objects = append(objects, &v1alpha1.Unit{ObjectMeta: name, Spec: spec})
 		for i, device := range started {
 			if !declared[unit.Namespace] {
 				objects = append(objects, p.module(unit.Namespace, i, device)...)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/kube-openapi/pkg/common"
 	"k8s.io/kube-openapi/pkg/util"
@@ -101,6 +102,9 @@ func (m *mutator) fill(value reflect.Value, field string) {
 	case *metav1.Duration:
 		target.Duration = pick(m.r, 0, 50*time.Millisecond, 100*time.Millisecond, time.Second, 3*time.Second, 30*time.Second, time.Hour)
 		return
+	case *resource.Quantity:
+		*target = resource.MustParse(pick(m.r, "0", "1Mi", "64Mi", "1Gi"))
+		return
 	case *metav1.Time:
 		target.Time = time.Now().Add(pick(m.r, 20*time.Second, time.Hour))
 		return
@@ -183,7 +187,7 @@ func visitStrings(value reflect.Value, field string, visit func(field string, va
 
 // isLeaf reports whether a struct is one value in JSON, such as a time.
 func isLeaf(value reflect.Value) bool {
-	return value.Type().Implements(reflect.TypeFor[json.Marshaler]())
+	return reflect.PointerTo(value.Type()).Implements(reflect.TypeFor[json.Marshaler]())
 }
 
 func fieldKey(value reflect.Value, i int) string {

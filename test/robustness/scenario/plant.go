@@ -46,6 +46,8 @@ type Unit struct {
 	// LogicTags are the tags that only Units with Logic have. They have no hold values.
 	LogicTags []Tag
 	Logic
+	// Publish may be nil.
+	Publish *v1alpha1.UnitPublish
 }
 
 func (u Unit) hasLogic() bool { return len(u.LogicTags) > 0 }
@@ -146,6 +148,9 @@ func (p Plant) String() string {
 	}
 	for _, unit := range p.Units {
 		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, slices.Concat(unit.Tags, unit.LogicTags), unit.describe())
+		if unit.Publish != nil {
+			fmt.Fprintf(&text, "publishes %s to %s\n", unit.Publish.Format, unit.Publish.Broker)
+		}
 	}
 	return text.String()
 }

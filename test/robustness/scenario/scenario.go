@@ -69,6 +69,7 @@ type generator struct {
 func Generate(seed uint64, options Options) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := generator{Scenario: Scenario{Seed: seed, Plant: generatePlant(r)}, options: options, r: r, busy: map[string]time.Duration{}}
+	g.Plant.addPublishing(rand.New(rand.NewPCG(seed, 1)))
 	for range options.Rounds {
 		g.round()
 	}

@@ -1,0 +1,27 @@
+package fast
+
+import (
+	"time"
+
+	"github.com/eclipse/paho.golang/packets"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/test/robustness/scenario"
+)
+
+// brokerPhase is how long the flaky broker works, and how long it is silent.
+const brokerPhase = 23 * time.Second
+
+// startBrokers starts the MQTT brokers of the scenarios.
+func (c *Cluster) startBrokers() {
+	stalled := must(c.network.Listen("tcp", scenario.StalledBroker))
+	listener := must(c.network.Listen("tcp", scenario.FlakyBroker))
+	flaky := mqtttest.Serve(c.t, listener, mqtttest.Options{Receive: func(*packets.Publish) {}})
+	c.running.Go(func() {
+		defer stalled.Close()
+		for cut := false; c.ctx.Err() == nil; cut = !cut {
+			flaky.Cut(cut)
+			time.Sleep(brokerPhase)
+		}
+	})
+}

@@ -1,0 +1,29 @@
+package scenario
+
+import (
+	"math/rand/v2"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// The addresses of MQTT brokers. A form that starts no brokers has three that are gone.
+const (
+	// FlakyBroker works for some time, and is then silent for some time.
+	FlakyBroker = "127.0.0.1:18831"
+	// StalledBroker accepts connections, and never reads.
+	StalledBroker = "127.0.0.1:18832"
+	goneBroker    = "127.0.0.1:18833"
+)
+
+// addPublishing makes some Units publish. No promise depends on that.
+func (p *Plant) addPublishing(r *rand.Rand) {
+	for i := range p.Units {
+		if oneIn(r, 2) {
+			p.Units[i].Publish = &v1alpha1.UnitPublish{
+				Broker: "mqtt://" + pick(r, FlakyBroker, FlakyBroker, StalledBroker, goneBroker),
+				Format: pick(r, v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON),
+				Tags:   []string{"*"},
+			}
+		}
+	}
+}

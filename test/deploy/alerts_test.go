@@ -70,6 +70,18 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_runtime_tags{namespace="site-a",pod="unit-mixing",quality="Bad"} 0x180
 		  fieldplane_runtime_modules{namespace="site-a",pod="unit-mixing",state="Lost"} 0x180`, ""},
 	},
+	"FieldplanePublishingFailed": {
+		{`fieldplane_runtime_mqtt_connected{namespace="site-a",pod="unit-mixing"} 1x170 0x9
+		  fieldplane_runtime_mqtt_enabled{namespace="site-a",pod="unit-mixing"} 1x180`,
+			"Runtime site-a/unit-mixing cannot publish to its MQTT broker"},
+		{`fieldplane_runtime_mqtt_connected{namespace="site-a",pod="unit-mixing"} 0x180
+		  fieldplane_runtime_mqtt_enabled{namespace="site-a",pod="unit-mixing"} 0x180`, ""},
+	},
+	"FieldplaneValuesDropped": {
+		{`fieldplane_runtime_mqtt_dropped_values_total{namespace="site-a",pod="unit-mixing"} 0x175 2500x4`,
+			"Runtime site-a/unit-mixing drops values that its MQTT broker has not taken"},
+		{`fieldplane_runtime_mqtt_dropped_values_total{namespace="site-a",pod="unit-mixing"} 0x100 2500x79`, ""},
+	},
 	"FieldplaneDeviceFailed": {
 		{`fieldplane_modules{namespace="site-a",state="Fault",reason="Timeout"} 0x170 2x9`, "2 devices in site-a are Fault (Timeout)"},
 		{`fieldplane_modules{namespace="site-a",state="Fault",reason="Timeout"} 0x176 2x3

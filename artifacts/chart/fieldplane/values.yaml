@@ -105,7 +105,7 @@ fieldPods: {}
 # devices.
 networkPolicies:
   enabled: false
-  # Networks of the devices, for example [192.0.2.0/24].
+  # Networks of the devices and of MQTT brokers, for example [192.0.2.0/24].
   deviceNetworks: []
   # Namespaces with probes and runtimes.
   namespaces: []

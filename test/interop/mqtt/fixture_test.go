@@ -167,7 +167,9 @@ func (s *site) get(key string) value {
 
 func (s *site) waitFor(key, want string) {
 	s.t.Helper()
-	patiently.Until(s.t, func() string { return testkit.Unless(s.get(key).Value == want, "%s is %+v, want %s", key, s.get(key), want) })
+	patiently.Until(s.t, func() string {
+		return testkit.Unless(s.get(key).Value == want, "%s is %+v, want %s", key, s.get(key), want)
+	})
 }
 
 // fakeDevice returns the samples of a function.

@@ -84,6 +84,24 @@ spec:
         description: >-
           Run `kubectl fieldplane tags UNIT -n {{ $labels.namespace }}` to see why. Often the address or the data type of a tag is wrong.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplanePublishingFailed
+      expr: fieldplane_runtime_mqtt_connected == 0 and fieldplane_runtime_mqtt_enabled == 1
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: Runtime {{ $labels.namespace }}/{{ $labels.pod }} cannot publish to its MQTT broker
+        description: The condition Publishing of its Unit has the reason. The runtime queues values until spec.publish.queueSize is full.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneValuesDropped
+      expr: increase(fieldplane_runtime_mqtt_dropped_values_total[10m]) > 0
+      for: 1m
+      labels:
+        severity: warning
+      annotations:
+        summary: Runtime {{ $labels.namespace }}/{{ $labels.pod }} drops values that its MQTT broker has not taken
+        description: Its queue is full. Repair the way to the broker, publish fewer changes, or raise spec.publish.queueSize.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
   - name: fieldplane-devices
     rules:
     - alert: FieldplaneDeviceFailed

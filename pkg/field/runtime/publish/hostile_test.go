@@ -215,7 +215,8 @@ func TestPasswordGoesOnlyToVerifiedBroker(t *testing.T) {
 				}
 				pair, err := tls.X509KeyPair(served.Certificate, served.Key)
 				require.NoError(t, err)
-				listener := tls.NewListener(s.listen(), &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert})
+				config := &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
+				listener := tls.NewListener(s.listen(), config)
 				s.broker = mqtttest.Serve(t, listener, mqtttest.Options{Password: "right", Receive: s.consumer.Receive})
 				s.secret = map[string]string{"plant": fmt.Sprintf(
 					"{brokers: [mqtts://broker.example], username: u, password: %s, ca: %q, certificate: %q, key: %q}",

@@ -126,7 +126,8 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 		abort()
 	})
 	defer disarm()
-	s := session{sender: sender{conn: conn, recorder: l.recorder, clock: l.options.Clock}, format: format, report: l.setReady}
+	s := session{format: format, report: l.setReady}
+	s.sender = sender{conn: conn, recorder: l.recorder, clock: l.options.Clock, view: view{target: l.target}}
 	return s.run(ctx)
 }
 

@@ -99,6 +99,7 @@ func (p *Publisher) Apply(s *Selection) {
 		return
 	}
 	p.unsubscribe()
+	p.Observe()
 	p.recorder.apply(s)
 	p.unsubscribe = p.options.Subscribe(s.tags, p.recorder.record)
 	p.selection.Store(s)

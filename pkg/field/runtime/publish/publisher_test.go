@@ -259,7 +259,8 @@ func TestEditsCauseOnlyNecessaryBirthsAndConnections(t *testing.T) {
 		assert.Equal(t, []string{"NBIRTH", "DBIRTH/pump"}, effect("pump/speed"))
 		assert.EqualValues(t, 1, s.recorder.counts().Discarded)
 		s.settings.Format = v1alpha1.PublishJSON
-		assert.Equal(t, []string{"NDEATH", "NDEATH", "state", "values", "values/pump"}, effect("pump/speed"))
+		assert.Equal(t, []string{"NDEATH", "NDEATH", "state", "values", "values/pump", "history/pump"}, effect("pump/new", "pump/speed"),
+			"the former target must not get the new tag")
 		s.settings.Broker = ""
 		assert.Equal(t, []string{"state"}, effect("pump/speed"))
 		assert.Nil(t, s.Status())

@@ -30,8 +30,9 @@ type recorder struct {
 	// latest has an element for each metric of layout.
 	latest []tracked
 	queue  queue.Queue
-	// Changes are queued only while the Unit has a target, and this runtime is its writer.
-	hasTarget, writer bool
+	target target
+	// queueing is true while the Unit has a target, and this runtime is its writer.
+	writer, queueing bool
 	// sampledAt is the last time at which the recorder itself has put a time on samples.
 	sampledAt int64
 }
@@ -45,6 +46,8 @@ type tracked struct {
 
 // view is what a consumer knows: a sample for each metric of a layout.
 type view struct {
+	// target is the consumer. After an edit of the target, the former one gets nothing more.
+	target target
 	*layout
 	samples []queue.Sample
 }
@@ -81,11 +84,12 @@ func (r *recorder) apply(s *Selection) {
 	}
 	r.layout = next
 	r.latest = latest
-	r.hasTarget = s.target != target{}
+	r.target = s.target
+	r.setWriter(r.writer)
 	for i, deadband := range s.deadbands {
 		r.setDeadband(firstTagPlace+i, deadband)
 	}
-	if !r.hasTarget {
+	if r.target == (target{}) {
 		r.queue.Clear()
 	}
 	r.queue.SetLimit(s.queueSize)
@@ -143,9 +147,14 @@ func (r *recorder) recordUnit(u Unit) {
 	if u.Latched {
 		latch.Bits = 1
 	}
-	r.writer = u.Writer
+	r.setWriter(u.Writer)
 	r.note(statePlace, &state)
 	r.note(latchPlace, &latch)
+}
+
+func (r *recorder) setWriter(writer bool) {
+	r.writer = writer
+	r.queueing = writer && r.target != target{}
 }
 
 // note queues a sample if it differs enough from the last one. The caller holds the lock.
@@ -169,7 +178,7 @@ func (r *recorder) note(place int, s *queue.Sample) {
 func (r *recorder) enqueue(place int, newUnit bool) {
 	t := &r.latest[place]
 	t.markPublished()
-	if r.hasTarget && r.writer {
+	if r.queueing {
 		r.queue.Add(&queue.Entry{Sample: t.Sample, ID: r.layout.metrics[place].id, NewUnit: newUnit})
 	}
 }
@@ -206,13 +215,16 @@ func numberOf(s *queue.Sample) (number float64, ok bool) {
 	}
 }
 
-// snapshot returns all samples with the present time. The queued changes become the backlog. It may use the memory of a former view.
-func (r *recorder) snapshot(former view) view {
+// snapshot fills a view with all samples at the present time. The queued changes become the backlog. It fails for a former target.
+func (r *recorder) snapshot(v *view) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if v.target != r.target {
+		return false
+	}
 	r.queue.Cut()
 	r.sampledAt = r.clock.Now().UnixMilli()
-	v := view{layout: r.layout, samples: former.samples}
+	v.layout = r.layout
 	if len(v.samples) != len(r.latest) {
 		v.samples = make([]queue.Sample, len(r.latest))
 	}
@@ -222,7 +234,7 @@ func (r *recorder) snapshot(former view) view {
 		t.markPublished()
 		v.samples[i] = t.Sample
 	}
-	return v
+	return true
 }
 
 // repeat queues the samples that were not published for some time again, with the present time.
@@ -253,14 +265,18 @@ func (r *recorder) outdated(v view) (otherLayout, gap bool) {
 	return v.layout != r.layout, r.queue.Gap()
 }
 
-// next returns the blocks to send to a consumer with a view. It returns none if the view has a former layout.
+// next returns the blocks to send to a consumer with a view. It returns none for a former target or layout.
 func (r *recorder) next(v view, replay bool) queue.Batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if v.layout != r.layout {
+	switch {
+	case v.target != r.target:
+		return queue.Batch{}
+	case v.layout != r.layout:
 		return queue.Batch{MoreLive: true, MoreBacklog: true}
+	default:
+		return r.queue.Next(replay)
 	}
-	return r.queue.Next(replay)
 }
 
 func (r *recorder) confirm(b queue.Batch) {

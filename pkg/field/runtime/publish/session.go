@@ -154,7 +154,9 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	otherLayout, gap := s.recorder.outdated(s.view)
 	if otherLayout || (rebirth || gap) && now.Sub(s.bornAt) >= rebirthPause {
 		s.bornAt = now
-		s.view = s.recorder.snapshot(s.view)
+		if !s.recorder.snapshot(&s.view) {
+			return queue.Batch{}, nil
+		}
 		if err := s.format.birth(); err != nil {
 			return queue.Batch{}, err
 		}

@@ -8,6 +8,7 @@ replace github.com/fieldplane/fieldplane => ../
 
 require (
 	github.com/danomagnum/gologix v0.41.0-beta
+	github.com/eclipse/paho.golang v0.24.0
 	github.com/fieldplane/fieldplane v0.0.0
 	github.com/google/go-containerregistry v0.22.1
 	github.com/gopcua/opcua v0.8.0
@@ -122,7 +123,6 @@ require (
 	github.com/distribution/reference v0.6.0 // indirect
 	github.com/docker/go-units v0.5.0 // indirect
 	github.com/dustin/go-humanize v1.0.1 // indirect
-	github.com/eclipse/paho.golang v0.24.0
 	github.com/emicklei/go-restful/v3 v3.13.0 // indirect
 	github.com/evanphx/json-patch v5.9.11+incompatible // indirect
 	github.com/exponent-io/jsonpath v0.0.0-20210407135951-1de76d718b3f // indirect

@@ -23,6 +23,9 @@ type plainJSON struct {
 	// prefix is fieldplane/NAMESPACE/UNIT.
 	prefix    string
 	checkedAt time.Time
+	// ending is the result of appendJSONEnd for endingOf. The values of one read share it.
+	ending   []byte
+	endingOf queue.Sample
 }
 
 func (f *plainJSON) stateMessage(payload []byte) mqtt.Message {
@@ -53,7 +56,7 @@ func (f *plainJSON) birth() error {
 	}
 	for index, g := range f.view.groups {
 		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
-			return appendJSONValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i])
+			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i])
 		})
 		if err != nil {
 			return err
@@ -68,7 +71,7 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 		level = "/history"
 	}
 	err := f.publishValues(level, group, len(changes), func(b []byte, i int) []byte {
-		return appendJSONValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample)
+		return f.appendValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample)
 	})
 	if err != nil || historical || group != unitGroup {
 		return err
@@ -101,8 +104,8 @@ func (f *plainJSON) publishState() error {
 	return f.publish(f.stateMessage(b))
 }
 
-// appendJSONValue appends an object and a comma.
-func appendJSONValue(b []byte, name string, s *queue.Sample) []byte {
+// appendValue appends an object and a comma.
+func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample) []byte {
 	b = append(b, `{"tag":`...)
 	b = appendJSONString(b, name)
 	b = append(b, `,"value":`...)
@@ -114,7 +117,7 @@ func appendJSONValue(b []byte, name string, s *queue.Sample) []byte {
 	case s.Text != "":
 		b = append(b, s.Text...)
 	case s.Kind == reading.KindFloat64:
-		b = reading.AppendReal(b, math.Float64frombits(s.Bits), 64)
+		b = appendDouble(b, math.Float64frombits(s.Bits))
 	case s.Kind == reading.KindFloat32:
 		b = reading.AppendReal(b, float64(math.Float32frombits(uint32(s.Bits))), 32)
 	case s.Kind == reading.KindInt:
@@ -128,7 +131,36 @@ func appendJSONValue(b []byte, name string, s *queue.Sample) []byte {
 		b = append(b, `,"unit":`...)
 		b = appendJSONString(b, s.Unit)
 	}
-	return append(appendJSONEnd(b, s.Status, s.Time), ',')
+	if f.ending == nil || s.Time != f.endingOf.Time || s.Status != f.endingOf.Status {
+		f.endingOf = *s
+		f.ending = append(appendJSONEnd(f.ending[:0], s.Status, s.Time), ',')
+	}
+	return append(b, f.ending...)
+}
+
+// appendDouble appends the same text as reading.AppendReal. It is faster for the usual numbers, which have at most three decimals.
+func appendDouble(b []byte, number float64) []byte {
+	// Below 15 digits, different decimal numbers are different doubles.
+	magnitude := math.Abs(number)
+	if magnitude == 0 || magnitude >= 1e11 {
+		return reading.AppendReal(b, number, 64)
+	}
+	thousandths := int64(magnitude*1000 + 0.5)
+	if float64(thousandths)/1000 != magnitude {
+		return reading.AppendReal(b, number, 64)
+	}
+	if number < 0 {
+		b = append(b, '-')
+	}
+	b = strconv.AppendInt(b, thousandths/1000, 10)
+	rest := thousandths % 1000
+	if rest != 0 {
+		b = append(b, '.')
+	}
+	for ; rest != 0; rest = rest % 100 * 10 {
+		b = append(b, byte('0'+rest/100))
+	}
+	return b
 }
 
 // appendJSONEnd appends the quality and the time, and closes the object.
@@ -154,15 +186,14 @@ func appendJSONEnd(b []byte, status driver.StatusCode, time int64) []byte {
 func appendJSONString(b []byte, text string) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
+	copied := 0
 	for i := range len(text) {
-		switch c := text[i]; {
-		case c == '"' || c == '\\':
-			b = append(b, '\\', c)
-		case c < ' ':
+		if c := text[i]; c < ' ' || c == '"' || c == '\\' {
+			b = append(b, text[copied:i]...)
 			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
-		default:
-			b = append(b, c)
+			copied = i + 1
 		}
 	}
+	b = append(b, text[copied:]...)
 	return append(b, '"')
 }

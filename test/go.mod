@@ -8,6 +8,7 @@ replace github.com/fieldplane/fieldplane => ../
 
 require (
 	github.com/danomagnum/gologix v0.41.0-beta
+	github.com/eclipse/paho.golang v0.24.0
 	github.com/fieldplane/fieldplane v0.0.0
 	github.com/google/go-containerregistry v0.22.1
 	github.com/gopcua/opcua v0.8.0

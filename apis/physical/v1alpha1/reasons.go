@@ -57,6 +57,7 @@ const (
 const (
 	ReasonProbeNameTaken               = "ProbeNameTaken"
 	ReasonTooLargeForProbe             = "TooLargeForProbe"
+	ReasonProbeTooSmall                = "ProbeTooSmall"
 	ReasonProbeImageNotPulled          = "ProbeImageNotPulled"
 	ReasonClientCertificateUnavailable = "ClientCertificateUnavailable"
 )
@@ -107,6 +108,9 @@ const (
 	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
 
+// ReasonRuntimeTooSmall is the reason of an Event: the pod of a runtime requests less than its Unit needs.
+const ReasonRuntimeTooSmall = "RuntimeTooSmall"
+
 // Reasons of RuntimeReady and RuntimeDevicesConnected of a Unit.
 const (
 	ReasonRuntimeInContact     = "RuntimeInContact"
@@ -136,6 +140,23 @@ const (
 	ReasonWatchdogRefused = "WatchdogRefused"
 	ReasonStateTooLong    = "StateTooLong"
 	ReasonFromSnapshot    = "FromSnapshot"
+)
+
+// Reasons of Publishing of a Unit.
+const (
+	ReasonBrokerConnected          = "BrokerConnected"
+	ReasonBrokerConnecting         = "BrokerConnecting"
+	ReasonBrokerUnreachable        = "BrokerUnreachable"
+	ReasonBrokerTLSFailed          = "BrokerTLSFailed"
+	ReasonBrokerNotAuthorized      = "BrokerNotAuthorized"
+	ReasonBrokerRefused            = "BrokerRefused"
+	ReasonBrokerCredentialsInvalid = "BrokerCredentialsInvalid"
+	ReasonBrokerNotBound           = "BrokerNotBound"
+	ReasonSessionTakenOver         = "SessionTakenOver"
+	ReasonPacketTooLarge           = "PacketTooLarge"
+	ReasonPrimaryHostOffline       = "PrimaryHostOffline"
+	ReasonQueueFull                = "QueueFull"
+	ReasonPublishNotUnderstood     = "PublishNotUnderstood"
 )
 
 // Reasons of Events of a Unit.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/admission"
@@ -93,6 +92,7 @@ type Server struct {
 	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
+	caches      *watchCaches
 }
 
 // New builds a server from its settings.
@@ -198,6 +198,8 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := etcd.ApplyWithStorageFactoryTo(factory, &config.Config); err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
+	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd, scheme)
+	config.RESTOptionsGetter = server.caches
 
 	reviewConfig := rest.CopyConfig(settings.Host)
 	reviewConfig.QPS = -1
@@ -278,14 +280,6 @@ func (s *Server) connectLoopback(loopback *rest.Config) error {
 		return fmt.Errorf("client for fieldplane kinds: %w", err)
 	}
 	s.Client = client
-	// No controller reads managedFields, which can take more memory than the rest of an object.
-	s.Informers = informers.NewSharedInformerFactoryWithOptions(client, 0, informers.WithTransform(withoutManagedFields))
+	s.Informers = informers.NewSharedInformerFactoryWithOptions(client, 0, informers.WithTransform(s.caches.forInformer))
 	return nil
-}
-
-func withoutManagedFields(object any) (any, error) {
-	if accessor, err := meta.Accessor(object); err == nil {
-		accessor.SetManagedFields(nil)
-	}
-	return object, nil
 }

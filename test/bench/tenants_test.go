@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
 const (
@@ -24,29 +22,20 @@ const (
 	tenantTime = 10 * time.Second
 )
 
-// BenchmarkTenants measures how much one tenant slows down when another one stores and lists the largest objects that
-// admission accepts, on both servers. It also measures the server's memory for these objects.
+// BenchmarkTenants measures how much one tenant slows down when another one stores and lists the largest objects that admission accepts.
+// It also measures the server's memory for these objects.
 func BenchmarkTenants(b *testing.B) {
-	first := namespace(b)
-	second := env.Namespace(b)
-	ours, twin := sides(b, first)
-	neighbour, twinNeighbour := sides(b, second)
-	server := child.Alive(filepath.Join(env.Dir, "fieldplane-apiserver.pid"))
-	waitUntilIdle(b)
-	before := rss(b, server)
+	useNewCluster(b)
+	first := keptNamespace(b, "first")
+	second := keptNamespace(b, "second")
+	tenant, _ := sides(b, first)
+	neighbour, _ := sides(b, second)
 
-	alone, beside := neighbours(b, ours, neighbour, first, second)
-	hideTotalTime(b)
-	report(b, milliseconds(alone, 0.99), "ms-p99-alone", "")
-	report(b, milliseconds(beside, 0.99), "ms-p99", "")
-	report(b, milliseconds(beside, 0.99)/milliseconds(alone, 0.99), "x-alone", "≤2")
-	stored := float64(largeObjects * largestModule(0).Size())
-	report(b, stored/(1<<20), "MiB-stored", "")
-	report(b, rss(b, server)/(1<<20), "MiB-server", "")
-	report(b, (rss(b, server)-before)/stored, "B-server/B-stored", "")
-
-	alone, beside = neighbours(b, twin, twinNeighbour, first, second)
-	report(b, milliseconds(beside, 0.99)/milliseconds(alone, 0.99), "x-alone-twin", "")
+	alone, beside := neighbours(b, tenant, neighbour, first, second)
+	stored := fmt.Sprintf("%d MiB", largeObjects*largestModule(0).Size()>>20)
+	peerRow(b, "p99 of a tenant beside one who stores "+stored, milliseconds(beside, 0.99), "ms",
+		"alone", milliseconds(alone, 0.99), atMost(5))
+	limitRow(b, "peak memory of the server with these "+stored, serverPeak(b), "MiB", atMost(1024))
 }
 
 // neighbours returns the durations of a tenant's requests alone, and while the neighbour stores and lists large objects.
@@ -57,6 +46,7 @@ func neighbours(b *testing.B, tenant, neighbour side, first, second string) (alo
 	alone = requests(b, tenant, first, time.After(tenantTime))
 
 	done := make(chan time.Time)
+	began := time.Now()
 	var failed error
 	go func() {
 		defer close(done)
@@ -71,6 +61,7 @@ func neighbours(b *testing.B, tenant, neighbour side, first, second string) (alo
 	}()
 	beside = requests(b, tenant, first, done)
 	require.NoError(b, failed)
+	report(b, time.Since(began).Seconds(), "s-of-neighbour", "")
 	return alone, beside
 }
 

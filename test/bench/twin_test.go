@@ -24,9 +24,9 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// twinGroup is the API group of the twins: CustomResourceDefinitions with the structural schemas of fieldplane's kinds,
-// from the same OpenAPI document. The twins have no defaults (clients send complete objects), no validation beyond the
-// schema, and no admission. This makes them cheaper.
+// twinGroup is the API group of the twin: a CustomResourceDefinition with the structural schema of IOModule,
+// from the same OpenAPI document. The twin has no defaults (clients send complete objects), no validation beyond the
+// schema, and no admission. This makes it cheaper.
 var twinGroup = schema.GroupVersion{Group: "twin.bench.fieldplane.dev", Version: "v1alpha1"}
 
 // side is one of the two servers. Both are reached through the same kube-apiserver by the same ordinary user.
@@ -35,27 +35,23 @@ type side struct {
 	// typed is the client that a Go program would use: protobuf for fieldplane, and JSON for the twin, which supports
 	// nothing else.
 	typed rest.Interface
-	// untyped is the dynamic client.
-	untyped dynamic.Interface
-	group   schema.GroupVersion
+	group schema.GroupVersion
 }
 
 // sides creates a user with all rights in a namespace, and no others, and returns both servers.
 func sides(b *testing.B, namespace string) (ours, twin side) {
 	b.Helper()
-	installTwins(b)
+	installTwin(b)
 	user := namespace + "-operator"
 	config, err := env.Cluster.UserConfig(user)
-	require.NoError(b, err)
-	untyped, err := dynamic.NewForConfig(config)
 	require.NoError(b, err)
 
 	protobuf := rest.CopyConfig(config)
 	protobuf.ContentType = runtime.ContentTypeProtobuf
 	clientset, err := versioned.NewForConfig(protobuf)
 	require.NoError(b, err)
-	ours = side{name: "ours", typed: clientset.PhysicalV1alpha1().RESTClient(), untyped: untyped, group: v1alpha1.SchemeGroupVersion}
-	twin = side{name: "twin", typed: twinClient(b, config), untyped: untyped, group: twinGroup}
+	ours = side{name: "ours", typed: clientset.PhysicalV1alpha1().RESTClient(), group: v1alpha1.SchemeGroupVersion}
+	twin = side{name: "twin", typed: twinClient(b, config), group: twinGroup}
 
 	roles := env.Host().RbacV1()
 	_, err = roles.Roles(namespace).Create(b.Context(), &rbacv1.Role{
@@ -73,15 +69,12 @@ func sides(b *testing.B, namespace string) (ours, twin side) {
 	}, metav1.CreateOptions{})
 	require.NoError(b, err)
 	for _, s := range []side{ours, twin} {
-		for _, resource := range []string{"iomodules", "controllers", "controlmodules"} {
-			harness.Within(30*time.Second).Until(b, func() string {
-				_, err := s.untyped.Resource(s.group.WithResource(resource)).Namespace(namespace).List(b.Context(), metav1.ListOptions{})
-				if err != nil {
-					return err.Error()
-				}
-				return ""
-			})
-		}
+		harness.Within(30*time.Second).Until(b, func() string {
+			if err := s.typed.Get().Namespace(namespace).Resource("iomodules").Do(b.Context()).Error(); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
 	}
 	return ours, twin
 }
@@ -90,10 +83,7 @@ func sides(b *testing.B, namespace string) (ours, twin side) {
 func twinClient(b *testing.B, config *rest.Config) rest.Interface {
 	b.Helper()
 	scheme := runtime.NewScheme()
-	scheme.AddKnownTypes(twinGroup,
-		&v1alpha1.IOModule{}, &v1alpha1.IOModuleList{},
-		&v1alpha1.Controller{}, &v1alpha1.ControllerList{},
-		&v1alpha1.ControlModule{}, &v1alpha1.ControlModuleList{})
+	scheme.AddKnownTypes(twinGroup, &v1alpha1.IOModule{}, &v1alpha1.IOModuleList{})
 	metav1.AddToGroupVersion(scheme, twinGroup)
 	config = rest.CopyConfig(config)
 	config.APIPath = "/apis"
@@ -105,33 +95,31 @@ func twinClient(b *testing.B, config *rest.Config) rest.Interface {
 	return client
 }
 
-// installTwins creates the CustomResourceDefinitions if they do not exist.
-func installTwins(b *testing.B) {
+// installTwin creates the CustomResourceDefinition if it does not exist.
+func installTwin(b *testing.B) {
 	b.Helper()
 	admin, err := dynamic.NewForConfig(env.Cluster.AdminConfig())
 	require.NoError(b, err)
 	crds := admin.Resource(schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"})
 	definitions := readDefinitions(b)
-	for _, kind := range []string{"IOModule", "Controller", "ControlModule"} {
-		plural := strings.ToLower(kind) + "s"
-		crd := &unstructured.Unstructured{Object: map[string]any{
-			"apiVersion": "apiextensions.k8s.io/v1",
-			"kind":       "CustomResourceDefinition",
-			"metadata":   map[string]any{"name": plural + "." + twinGroup.Group},
-			"spec": map[string]any{
-				"group": twinGroup.Group,
-				"scope": "Namespaced",
-				"names": map[string]any{"kind": kind, "listKind": kind + "List", "plural": plural, "singular": strings.ToLower(kind)},
-				"versions": []any{map[string]any{
-					"name": twinGroup.Version, "served": true, "storage": true,
-					"subresources": map[string]any{"status": map[string]any{}},
-					"schema":       map[string]any{"openAPIV3Schema": definitions.structural(definitions.nameOf(b, kind))},
-				}},
-			},
-		}}
-		if _, err := crds.Create(b.Context(), crd, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
-			b.Fatal(err)
-		}
+	const kind, plural = "IOModule", "iomodules"
+	crd := &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "apiextensions.k8s.io/v1",
+		"kind":       "CustomResourceDefinition",
+		"metadata":   map[string]any{"name": plural + "." + twinGroup.Group},
+		"spec": map[string]any{
+			"group": twinGroup.Group,
+			"scope": "Namespaced",
+			"names": map[string]any{"kind": kind, "listKind": kind + "List", "plural": plural, "singular": strings.ToLower(kind)},
+			"versions": []any{map[string]any{
+				"name": twinGroup.Version, "served": true, "storage": true,
+				"subresources": map[string]any{"status": map[string]any{}},
+				"schema":       map[string]any{"openAPIV3Schema": definitions.structural(definitions.nameOf(b, kind))},
+			}},
+		},
+	}}
+	if _, err := crds.Create(b.Context(), crd, metav1.CreateOptions{}); err != nil && !apierrors.IsAlreadyExists(err) {
+		b.Fatal(err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -87,8 +88,10 @@ func NewCommand(ctx context.Context) *cobra.Command {
 // readiness fails, controllers stop, requests drain, and the store closes.
 func Run(parent context.Context, options *Options) (err error) {
 	ctx, cancel := context.WithCancelCause(parent)
+	var tuning sync.WaitGroup
+	defer tuning.Wait()
 	defer cancel(nil)
-	tuneMemory(os.Getenv, memlimit.FromCgroup)
+	tuning.Go(func() { tuneMemory(ctx, os.Getenv, memlimit.FromCgroup, liveMemory) })
 
 	// Open the store first. Its lock prevents a second server from changing the data or
 	// the certificate of this one.

@@ -56,12 +56,13 @@ const (
 type Index struct {
 	mu             sync.Mutex
 	controlModules map[types.NamespacedName]*v1alpha1.ControlModule
-	modules        map[types.NamespacedName]*v1alpha1.IOModule
 	profiles       map[types.NamespacedName]*v1alpha1.DeviceProfile
+	// modules are the IOModules by namespace and name.
+	modules map[string]map[string]*v1alpha1.IOModule
 	// members are the ControlModules of each Unit.
 	members map[types.NamespacedName]map[string]member
-	// lines are the modules on each line.
-	lines map[line]map[types.NamespacedName]bool
+	// lines are the names of the modules on each line. Most lines have one module, for which a map would take 400 bytes.
+	lines map[line][]string
 	// users are the ControlModules that use an IOModule.
 	users map[types.NamespacedName]map[types.NamespacedName]bool
 	// written are the outputs of each ControlModule. writers are the outputs at each location, oldest first.
@@ -119,10 +120,10 @@ func (o *output) writer() Writer {
 func NewIndex() *Index {
 	return &Index{
 		controlModules: map[types.NamespacedName]*v1alpha1.ControlModule{},
-		modules:        map[types.NamespacedName]*v1alpha1.IOModule{},
+		modules:        map[string]map[string]*v1alpha1.IOModule{},
 		profiles:       map[types.NamespacedName]*v1alpha1.DeviceProfile{},
 		members:        map[types.NamespacedName]map[string]member{},
-		lines:          map[line]map[types.NamespacedName]bool{},
+		lines:          map[line][]string{},
 		users:          map[types.NamespacedName]map[types.NamespacedName]bool{},
 		written:        map[types.NamespacedName][]*output{},
 		writers:        map[location][]*output{},
@@ -186,7 +187,7 @@ func (x *Index) Conflicts(object metav1.Object) []Conflict {
 		}
 		return x.conflicts(key)
 	case *v1alpha1.IOModule:
-		previous := x.modules[key]
+		previous := x.modules[key.Namespace][key.Name]
 		x.setModule(key, object, discarded)
 		defer x.setModule(key, previous, discarded)
 		return x.conflicts(slices.SortedFunc(maps.Keys(x.users[key]), byName)...)
@@ -219,8 +220,8 @@ func (x *Index) setProfile(key types.NamespacedName, profile *v1alpha1.DevicePro
 
 func (x *Index) profiled(key types.NamespacedName) []*v1alpha1.IOModule {
 	var modules []*v1alpha1.IOModule
-	for _, module := range x.modules {
-		if module.Namespace == key.Namespace && ProfileName(&module.Spec) == key.Name {
+	for _, module := range x.modules[key.Namespace] {
+		if ProfileName(&module.Spec) == key.Name {
 			modules = append(modules, module)
 		}
 	}
@@ -242,7 +243,7 @@ func (x *Index) Users(module types.NamespacedName) []*v1alpha1.ControlModule {
 func (x *Index) Module(key types.NamespacedName) *v1alpha1.IOModule {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.withProfile(x.modules[key])
+	return x.withProfile(x.modules[key.Namespace][key.Name])
 }
 
 // editedModules returns the IOModules that an edit of an IOModule, DeviceProfile or Controller changes, with their profiles.
@@ -262,9 +263,9 @@ func (x *Index) editedModules(before, after metav1.Object) (oldModules, newModul
 				modules[module.Name] = WithProfile(module, profile)
 			}
 		case *v1alpha1.Controller:
-			for key, module := range x.modules {
-				if key.Namespace == edited.GetNamespace() && controllerOf(module) == edited.GetName() {
-					modules[key.Name] = x.withProfile(module)
+			for name, module := range x.modules[edited.GetNamespace()] {
+				if controllerOf(module) == edited.GetName() {
+					modules[name] = x.withProfile(module)
 				}
 			}
 		}
@@ -293,8 +294,8 @@ func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 		}
 	}
 	for at := range lines {
-		for key := range x.lines[at] {
-			names[key.Name] = true
+		for _, name := range x.lines[at] {
+			names[name] = true
 		}
 	}
 	return names
@@ -369,20 +370,24 @@ func keyOf(object metav1.Object) types.NamespacedName {
 
 // setModule replaces an IOModule; nil removes it. It adds the locations whose writers change to touched.
 func (x *Index) setModule(key types.NamespacedName, module *v1alpha1.IOModule, touched map[location]bool) {
-	if at := lineOf(x.modules[key]); at != (line{}) {
-		if delete(x.lines[at], key); len(x.lines[at]) == 0 {
+	if at := lineOf(x.modules[key.Namespace][key.Name]); at != (line{}) {
+		x.lines[at] = slices.DeleteFunc(x.lines[at], func(name string) bool { return name == key.Name })
+		if len(x.lines[at]) == 0 {
 			delete(x.lines, at)
 		}
 	}
-	delete(x.modules, key)
-	if module != nil {
-		x.modules[key] = module
-	}
 	if at := lineOf(module); at != (line{}) {
-		if x.lines[at] == nil {
-			x.lines[at] = map[types.NamespacedName]bool{}
+		x.lines[at] = append(x.lines[at], key.Name)
+	}
+	switch modules := x.modules[key.Namespace]; {
+	case module == nil:
+		if delete(modules, key.Name); len(modules) == 0 {
+			delete(x.modules, key.Namespace)
 		}
-		x.lines[at][key] = true
+	case modules == nil:
+		x.modules[key.Namespace] = map[string]*v1alpha1.IOModule{key.Name: module}
+	default:
+		modules[key.Name] = module
 	}
 	for _, user := range slices.Collect(maps.Keys(x.users[key])) {
 		controlModule := x.controlModules[user]
@@ -461,7 +466,7 @@ func (x *Index) setControlModule(key types.NamespacedName, controlModule *v1alph
 func (x *Index) outputsOf(controlModule *v1alpha1.ControlModule) []*output {
 	var all []*output
 	for i, tag := range tagsOf(controlModule) {
-		module := x.modules[types.NamespacedName{Namespace: controlModule.Namespace, Name: tag.IOModule}]
+		module := x.modules[controlModule.Namespace][tag.IOModule]
 		if module == nil || !tag.writes() {
 			continue
 		}

@@ -42,7 +42,7 @@ func (x *Index) WrittenElsewhere(unit types.NamespacedName) []runtimeapi.TagKey 
 	}
 	return x.tagsWith(unit, func(o *output) bool {
 		name := o.controlModule.Spec.Tags[o.tag].IOModuleRef.Name
-		module := x.modules[types.NamespacedName{Namespace: unit.Namespace, Name: name}]
+		module := x.modules[unit.Namespace][name]
 		if hostPort, _ := protocol.Connection(&module.Spec); hostPort == "" {
 			return false // Each simulation is a separate device.
 		}

@@ -22,8 +22,8 @@ type facts struct {
 	// ofUnit has the ControlModules of each Unit. users counts, for each module and Unit, the ControlModules that refer to it.
 	ofUnit map[types.NamespacedName]map[string]bool
 	users  map[types.NamespacedName]map[types.NamespacedName]int
-	// at has the modules of each device.
-	at map[device]map[types.NamespacedName]bool
+	// at has the modules of each device. Most devices have one module, for which a map would take 400 bytes.
+	at map[device][]types.NamespacedName
 }
 
 // membership has the Unit and the modules of a ControlModule.
@@ -55,7 +55,7 @@ func newFacts() *facts {
 		modules:        map[types.NamespacedName]place{},
 		ofUnit:         map[types.NamespacedName]map[string]bool{},
 		users:          map[types.NamespacedName]map[types.NamespacedName]int{},
-		at:             map[device]map[types.NamespacedName]bool{},
+		at:             map[device][]types.NamespacedName{},
 	}
 }
 
@@ -148,7 +148,7 @@ func (f *facts) setModule(key types.NamespacedName, module *v1alpha1.IOModule) [
 	before, known := f.modules[key]
 	if known {
 		f.addSharers(concerned, key)
-		delete(f.at[before.device], key)
+		f.at[before.device] = slices.DeleteFunc(f.at[before.device], func(other types.NamespacedName) bool { return other == key })
 		if len(f.at[before.device]) == 0 {
 			delete(f.at, before.device)
 		}
@@ -158,10 +158,7 @@ func (f *facts) setModule(key types.NamespacedName, module *v1alpha1.IOModule) [
 		after := placeOf(module)
 		f.modules[key] = after
 		if after.device.hostPort != "" {
-			if f.at[after.device] == nil {
-				f.at[after.device] = map[types.NamespacedName]bool{}
-			}
-			f.at[after.device][key] = true
+			f.at[after.device] = append(f.at[after.device], key)
 		}
 		f.addSharers(concerned, key)
 	}
@@ -174,7 +171,7 @@ func (f *facts) addSharers(units map[types.NamespacedName]bool, module types.Nam
 	if limit == 0 {
 		return
 	}
-	for neighbour := range f.at[f.modules[module].device] {
+	for _, neighbour := range f.at[f.modules[module].device] {
 		for unit := range f.users[neighbour] {
 			units[unit] = true
 		}
@@ -186,7 +183,7 @@ func (f *facts) addSharers(units map[types.NamespacedName]bool, module types.Nam
 func (f *facts) limitOf(d device) (limit, probers int) {
 	distinct := map[string]bool{}
 	units := map[int32]bool{}
-	for module := range f.at[d] {
+	for _, module := range f.at[d] {
 		p := f.modules[module]
 		distinct[p.prober] = true
 		units[p.unit] = true
@@ -211,7 +208,7 @@ func (f *facts) shared(module types.NamespacedName, second bool) bool {
 		return false
 	}
 	units := map[types.NamespacedName]bool{}
-	for neighbour := range f.at[d] {
+	for _, neighbour := range f.at[d] {
 		for unit := range f.users[neighbour] {
 			if f.units[unit] {
 				units[unit] = true
@@ -237,9 +234,9 @@ func (f *facts) readThrough(pod types.NamespacedName) []types.NamespacedName {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	units := map[types.NamespacedName]bool{}
-	for module, p := range f.modules {
-		if module.Namespace == pod.Namespace && p.probePod == pod.Name {
-			for unit := range f.users[module] {
+	for module, users := range f.users {
+		if module.Namespace == pod.Namespace && f.modules[module].probePod == pod.Name {
+			for unit := range users {
 				units[unit] = true
 			}
 		}

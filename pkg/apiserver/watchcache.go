@@ -1,0 +1,189 @@
+package apiserver
+
+import (
+	"context"
+	"reflect"
+	"sync"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/apiserver/pkg/registry/generic"
+	genericoptions "k8s.io/apiserver/pkg/server/options"
+	"k8s.io/apiserver/pkg/storage"
+	"k8s.io/apiserver/pkg/storage/cacher"
+	"k8s.io/apiserver/pkg/storage/storagebackend"
+	"k8s.io/apiserver/pkg/storage/storagebackend/factory"
+	"k8s.io/client-go/tools/cache"
+)
+
+const (
+	// maxFieldSets is the number of different sets of managed fields that a watch remembers.
+	maxFieldSets = 256
+	// maxFieldSetBytes is the size above which a set of managed fields is unlikely to repeat.
+	maxFieldSetBytes = 8 << 10
+)
+
+// watchCaches opens stores whose watch caches keep each spec once. Otherwise the server has an object four times: the watch cache keeps
+// former versions, the informer has its own copy, and indexes keep the copy that they saw first.
+// The sharing is safe because no code changes the objects of watch caches and informers.
+type watchCaches struct {
+	generic.RESTOptionsGetter
+	options *genericoptions.EtcdOptions
+	scheme  *runtime.Scheme
+	// byKind is complete before the informers start.
+	byKind map[string]cachedVersion
+}
+
+func newWatchCaches(stores generic.RESTOptionsGetter, options *genericoptions.EtcdOptions, scheme *runtime.Scheme) *watchCaches {
+	return &watchCaches{RESTOptionsGetter: stores, options: options, scheme: scheme, byKind: map[string]cachedVersion{}}
+}
+
+// cachedVersion returns the version of an object that the watch cache has, or nil. It never waits for the store.
+type cachedVersion func(runtime.Object) runtime.Object
+
+// GetRESTOptions implements generic.RESTOptionsGetter.
+func (w *watchCaches) GetRESTOptions(resource schema.GroupResource, example runtime.Object) (generic.RESTOptions, error) {
+	options, err := w.RESTOptionsGetter.GetRESTOptions(resource, example)
+	if err != nil {
+		return options, err
+	}
+	sizes, err := genericoptions.ParseWatchCacheSizes(w.options.WatchCacheSizes)
+	if size, set := sizes[resource]; w.options.EnableWatchCache && (!set || size > 0) {
+		options.Decorator = w.open
+	}
+	return options, err
+}
+
+// open is a generic.StorageDecorator.
+func (w *watchCaches) open(config *storagebackend.ConfigForResource, prefix string, keyOf func(runtime.Object) (string, error),
+	newObject, newList func() runtime.Object, attributes storage.AttrFunc, triggers storage.IndexerFuncs, indexers *cache.Indexers,
+) (storage.Interface, factory.DestroyFunc, error) {
+	store, closeStore, err := generic.NewRawStorage(config, newObject, newList, prefix)
+	if err != nil {
+		return nil, nil, err
+	}
+	var watchCache *cacher.Cacher
+	// The cache begins to watch before its constructor returns.
+	created := make(chan struct{})
+	defer close(created)
+	cached := func(object runtime.Object) runtime.Object {
+		<-created
+		found := newObject()
+		key, err := keyOf(object)
+		if err != nil || watchCache.Get(context.Background(), key, storage.GetOptions{ResourceVersion: "0"}, found) != nil {
+			return nil
+		}
+		return found
+	}
+	watchCache, err = cacher.NewCacherFromConfig(cacher.Config{
+		Storage: sharingStore{store, cached}, Versioner: store.Versioner(), Codec: config.Codec,
+		GroupResource: config.GroupResource, ResourcePrefix: prefix, EventsHistoryWindow: config.EventsHistoryWindow,
+		KeyFunc: keyOf, NewFunc: newObject, NewListFunc: newList, GetAttrsFunc: attributes, IndexerFuncs: triggers, Indexers: indexers,
+	})
+	if err != nil {
+		closeStore()
+		return nil, nil, err
+	}
+	w.byKind[kindName(newObject())] = cached
+	delegator := cacher.NewCacheDelegator(watchCache, store)
+	return delegator, sync.OnceFunc(func() {
+		delegator.Stop()
+		watchCache.Stop()
+		closeStore()
+	}), nil
+}
+
+// kindName is the same for the internal and the served type.
+func kindName(object runtime.Object) string { return reflect.TypeOf(object).Elem().Name() }
+
+// forInformer is a cache.TransformFunc. It replaces an object by a shallow copy of the same version in the watch cache.
+func (w *watchCaches) forInformer(item any) (any, error) {
+	if object, ok := item.(runtime.Object); ok && w.byKind[kindName(object)] != nil {
+		cached, found := w.byKind[kindName(object)](object).(metav1.Object)
+		if found && cached.GetResourceVersion() == object.(metav1.Object).GetResourceVersion() {
+			served := reflect.New(reflect.TypeOf(object).Elem()).Interface()
+			if err := w.scheme.Convert(cached, served, nil); err == nil {
+				item = served
+			}
+		}
+	}
+	// No controller reads managedFields.
+	if object, ok := item.(metav1.Object); ok {
+		object.SetManagedFields(nil)
+	}
+	return item, nil
+}
+
+// sharingStore is the store as its watch cache sees it. New objects share memory with those that the cache has.
+type sharingStore struct {
+	storage.Interface
+	cached cachedVersion
+}
+
+// Watch implements storage.Interface.
+func (s sharingStore) Watch(ctx context.Context, key string, options storage.ListOptions) (watch.Interface, error) {
+	source, err := s.Interface.Watch(ctx, key, options)
+	if err != nil {
+		return nil, err
+	}
+	events := make(chan watch.Event)
+	shared := watch.NewProxyWatcher(events)
+	go func() {
+		<-shared.StopChan()
+		source.Stop()
+	}()
+	go func() {
+		defer close(events)
+		defer shared.Stop()
+		sets := fieldSets{}
+		for event := range source.ResultChan() {
+			if event.Type == watch.Added || event.Type == watch.Modified {
+				s.share(event.Object, sets)
+			}
+			select {
+			case events <- event:
+			case <-shared.StopChan():
+				return
+			}
+		}
+	}()
+	return shared, nil
+}
+
+// share replaces the parts of a new object that are in memory already.
+func (s sharingStore) share(object runtime.Object, sets fieldSets) {
+	if timed, ok := object.(storage.WatchEventWithRecordTime); ok {
+		object = timed.Unwrap()
+	}
+	sets.share(object.(metav1.Object).GetManagedFields())
+	former := s.cached(object)
+	if former == nil {
+		return
+	}
+	spec := reflect.ValueOf(object).Elem().FieldByName("Spec")
+	formerSpec := reflect.ValueOf(former).Elem().FieldByName("Spec")
+	if reflect.DeepEqual(spec.Addr().Interface(), formerSpec.Addr().Interface()) {
+		spec.Set(formerSpec)
+	}
+}
+
+// fieldSets has the latest sets of managed fields by their text. Objects from one template have equal sets.
+type fieldSets map[string]*metav1.FieldsV1
+
+func (sets fieldSets) share(entries []metav1.ManagedFieldsEntry) {
+	for i := range entries {
+		text := entries[i].FieldsV1.GetRawBytes()
+		if known, ok := sets[string(text)]; ok {
+			entries[i].FieldsV1 = known
+			continue
+		}
+		if len(sets) == maxFieldSets {
+			clear(sets)
+		}
+		if len(text) > 0 && len(text) <= maxFieldSetBytes {
+			sets[string(text)] = entries[i].FieldsV1
+		}
+	}
+}

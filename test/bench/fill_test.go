@@ -1,0 +1,95 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
+	"k8s.io/apimachinery/pkg/util/uuid"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
+	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/test/harness"
+)
+
+// useNewCluster replaces env until the benchmark ends. The memory of its server does not depend on former benchmarks.
+func useNewCluster(b *testing.B) {
+	b.Helper()
+	own, err := harness.Start(harness.Options{ServerArgs: []string{"--profiling"}})
+	require.NoError(b, err)
+	shared := env
+	env = own
+	b.Cleanup(func() {
+		env = shared
+		own.Stop()
+		if !b.Failed() {
+			_ = os.RemoveAll(own.Dir)
+		}
+	})
+}
+
+// keptNamespace creates a namespace that stays until its cluster ends.
+func keptNamespace(b *testing.B, name string) string {
+	b.Helper()
+	_, err := env.Host().CoreV1().Namespaces().Create(b.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}},
+		metav1.CreateOptions{})
+	require.NoError(b, err)
+	return name
+}
+
+// serverPeak returns the largest resident memory of the server since its start, in MiB. It includes the mapped file of the store.
+func serverPeak(b *testing.B) float64 {
+	b.Helper()
+	pids := serverPIDs(b)
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pids[len(pids)-1]))
+	require.NoError(b, err)
+	match := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
+	require.NotNil(b, match, "%s", status)
+	kibibytes, err := strconv.ParseFloat(string(match[1]), 64)
+	require.NoError(b, err)
+	return kibibytes / 1024
+}
+
+// fillStore writes new IOModules directly into the store of the stopped server, which is a hundred times faster than the API.
+func fillStore(b *testing.B, modules []*v1alpha1.IOModule) {
+	b.Helper()
+	// etcd accepts at most 128 operations in a transaction.
+	const batch = 128
+	store, err := etcd.Start(b.Context(), etcd.Options{DataDir: env.Installation.DataDir()})
+	require.NoError(b, err)
+	defer func() { require.NoError(b, store.Close(b.Context())) }()
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{store.Endpoint()}})
+	require.NoError(b, err)
+	defer client.Close()
+
+	encoder := protobuf.NewSerializer(scheme.Scheme, scheme.Scheme)
+	batches := slices.Collect(slices.Chunk(modules, batch))
+	require.NoError(b, inParallel(b.Context(), 0, len(batches), func(ctx context.Context, i int) error {
+		var puts []clientv3.Op
+		for _, module := range batches[i] {
+			module.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("IOModule"))
+			module.UID = uuid.NewUUID()
+			module.ResourceVersion = ""
+			encoded, err := runtime.Encode(encoder, module)
+			if err != nil {
+				return err
+			}
+			key := path.Join("/fieldplane", v1alpha1.GroupName, "iomodules", module.Namespace, module.Name)
+			puts = append(puts, clientv3.OpPut(key, string(encoded)))
+		}
+		_, err := client.Txn(ctx).Then(puts...).Commit()
+		return err
+	}))
+}

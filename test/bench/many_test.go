@@ -1,0 +1,132 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/bench/result"
+	"github.com/fieldplane/fieldplane/test/harness"
+)
+
+const (
+	// siteModules is the number of IOModules in each namespace.
+	siteModules = 500
+	// livesPerSize is the number of IOModules that are created, read, changed and deleted at each size of the store.
+	livesPerSize = 1000
+)
+
+// BenchmarkManyModules measures the server's memory, and its CPU time per request, with 1,000 to 100,000 stored IOModules. Each module has
+// its own address, and the status and managed fields that the server gave to a template.
+//
+// All controllers run, and each namespace has the ConfigMap and the pod of a probe. No node takes these pods, because the devices would
+// need more cores than the server.
+func BenchmarkManyModules(b *testing.B) {
+	useNewCluster(b)
+	site := keptNamespace(b, "requests")
+	user, _ := sides(b, site)
+	template := unscheduledModule(b, keptNamespace(b, "template"))
+
+	stored := 0
+	var costs []float64
+	for _, size := range []int{1000, 10_000, 100_000} {
+		var modules []*v1alpha1.IOModule
+		for ; stored < size; stored++ {
+			module := template.DeepCopy()
+			module.Namespace = fmt.Sprintf("plant-%03d", stored/siteModules)
+			module.Name = moduleName(stored)
+			module.Spec.Modbus.Endpoint = fmt.Sprintf("tcp://plc-%d.example.com:502", stored)
+			modules = append(modules, module)
+			if stored%siteModules == 0 {
+				keptNamespace(b, module.Namespace)
+			}
+		}
+		env.Installation.Stop(b.Context())
+		fillStore(b, modules)
+		// Until its probe has a pod, the controller iomodule would write the status of each module twice more.
+		startServer(b, "--controllers=networkprobe")
+		waitForProbes(b, size/siteModules+1)
+		env.Installation.Stop(b.Context())
+
+		began := time.Now()
+		startServer(b)
+		// The controllers have read all objects when a new one gets its status.
+		requestCost(b, user, site, writers)
+		report(b, time.Since(began).Seconds(), fmt.Sprintf("s-to-start-%d", size), "")
+		waitUntilIdle(b)
+		costs = append(costs, requestCost(b, user, site, livesPerSize))
+		addPoint(b, result.Plot{File: "server-memory", X: "IOModules", Y: "MiB"}, "server", float64(size), serverPeak(b))
+	}
+	limitRow(b, "peak memory of a server with 100,000 IOModules", serverPeak(b), "MiB", atMost(1536))
+	peerRow(b, "its CPU time for a request", costs[len(costs)-1], "ms", "with 1,000", costs[0], atMost(1.2))
+}
+
+// unscheduledModule returns a stored module whose probe no node takes.
+func unscheduledModule(b *testing.B, site string) *v1alpha1.IOModule {
+	b.Helper()
+	modules := env.Admin(b).PhysicalV1alpha1().IOModules(site)
+	module := ioModule("template", 0)
+	module.Spec.ControllerRef = nil
+	module.Spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: map[string]string{"zone": "none"}}
+	_, err := modules.Create(b.Context(), module, metav1.CreateOptions{})
+	require.NoError(b, err)
+	return harness.GetUntil(b, time.Minute, module.Name, modules.Get, func(module *v1alpha1.IOModule) string {
+		return testkit.Unless(module.Status.Reason == v1alpha1.ReasonProbeUnschedulable, "the reason is %s", module.Status.Reason)
+	})
+}
+
+func startServer(b *testing.B, args ...string) {
+	b.Helper()
+	require.NoError(b, env.Installation.StartServer(b.Context(), args...))
+	require.NoError(b, env.Installation.WaitAvailable(b.Context()))
+}
+
+// waitForProbes waits until the scheduler has refused the pods of n probes.
+func waitForProbes(b *testing.B, n int) {
+	b.Helper()
+	testkit.Within(5*time.Minute).Every(time.Second).Until(b, func() string {
+		pods, err := env.Host().CoreV1().Pods("").List(b.Context(), metav1.ListOptions{LabelSelector: fieldpod.KindLabel})
+		require.NoError(b, err)
+		refused := 0
+		for i := range pods.Items {
+			if len(pods.Items[i].Status.Conditions) > 0 {
+				refused++
+			}
+		}
+		return testkit.Unless(refused == n, "%d of %d probes have a pod that the scheduler has seen", refused, n)
+	})
+}
+
+// requestCost creates, reads, labels and deletes n modules. It returns the server's CPU time for each request in milliseconds, including
+// the work of its controllers.
+func requestCost(b *testing.B, user side, site string, n int) float64 {
+	b.Helper()
+	const requests = 4
+	pids := serverPIDs(b)
+	server := pids[len(pids)-1]
+	before := cpu(b, server)
+	require.NoError(b, inParallel(b.Context(), 0, n, func(ctx context.Context, i int) error {
+		return user.create(ctx, site, "iomodules", ioModule(moduleName(i), i), &v1alpha1.IOModule{})
+	}))
+	observed(b, user, site, moduleName(n-1))
+	require.NoError(b, inParallel(b.Context(), 0, n, func(ctx context.Context, i int) error {
+		if err := user.get(ctx, site, "iomodules", moduleName(i), &v1alpha1.IOModule{}); err != nil {
+			return err
+		}
+		label := []byte(`{"metadata":{"labels":{"area":"filling"}}}`)
+		err := user.typed.Patch(types.MergePatchType).Namespace(site).Resource("iomodules").Name(moduleName(i)).Body(label).Do(ctx).Error()
+		if err != nil {
+			return err
+		}
+		return user.typed.Delete().Namespace(site).Resource("iomodules").Name(moduleName(i)).Do(ctx).Error()
+	}))
+	return (cpu(b, server) - before).Seconds() * 1e3 / float64(requests*n)
+}

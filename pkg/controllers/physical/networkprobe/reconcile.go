@@ -48,12 +48,17 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	controllers := byName(c.Controllers.In(namespace))
 	maps.DeleteFunc(configMaps, func(_ string, configMap *corev1.ConfigMap) bool { return !fieldpod.IsProbe(configMap) })
 	maps.DeleteFunc(pods, func(_ string, pod *corev1.Pod) bool { return !fieldpod.IsProbe(pod) })
+	// A ConfigMap has up to a megabyte, so parse each only once.
+	contents := make(map[string][]string, len(configMaps))
+	for name, configMap := range configMaps {
+		contents[name] = ListedModules(configMap)
+	}
 	shards, failed, err := planWithoutFailed(ctx, modules, func(modules []*v1alpha1.IOModule) ([]shard, error) {
 		profiles, err := configfile.ProfilesOf(modules, c.Profiles.Get)
 		if err != nil {
 			return nil, err
 		}
-		return c.plan(modules, profiles, controllers, configMaps)
+		return c.plan(modules, profiles, controllers, contents)
 	})
 	if err != nil {
 		return work.Again{}, err
@@ -70,7 +75,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	certificateErr := c.EnsureCertificate(ctx, namespace)
 	errs = append(errs, certificateErr)
 	slices.SortStableFunc(shards, func(a, b shard) int {
-		return losses(configMaps[b.name], b) - losses(configMaps[a.name], a)
+		return losses(contents[b.name], b) - losses(contents[a.name], a)
 	})
 	for _, s := range shards {
 		if certificateErr != nil && pods[s.name] == nil {
@@ -119,12 +124,9 @@ func byName[T metav1.Object](objects []T) map[string]T {
 }
 
 // losses returns the number of modules that a ConfigMap lists and its shard no longer has.
-func losses(configMap *corev1.ConfigMap, s shard) int {
-	if configMap == nil {
-		return 0
-	}
+func losses(listed []string, s shard) int {
 	lost := 0
-	for _, name := range ListedModules(configMap) {
+	for _, name := range listed {
 		if _, keeps := slices.BinarySearch(s.modules, name); !keeps {
 			lost++
 		}
@@ -132,15 +134,15 @@ func losses(configMap *corev1.ConfigMap, s shard) int {
 	return lost
 }
 
-// plan returns the wanted probes and their modules.
+// plan returns the wanted probes and their modules. contents has the modules that each ConfigMap lists.
 func (c *Controller) plan(
 	modules []*v1alpha1.IOModule,
 	profiles configfile.Profiles,
 	controllers map[string]*v1alpha1.Controller,
-	configMaps map[string]*corev1.ConfigMap,
+	contents map[string][]string,
 ) ([]shard, error) {
 	listed := map[string]map[int][]string{}
-	for name, configMap := range configMaps {
+	for name, names := range contents {
 		base, n, ok := parseName(name)
 		if !ok {
 			continue
@@ -148,7 +150,7 @@ func (c *Controller) plan(
 		if listed[base] == nil {
 			listed[base] = map[int][]string{}
 		}
-		listed[base][n] = ListedModules(configMap)
+		listed[base][n] = names
 	}
 	var shards []shard
 	for _, g := range groups(modules, controllers) {

@@ -1,0 +1,126 @@
+package apiserver
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/registry/rest"
+	genericoptions "k8s.io/apiserver/pkg/server/options"
+	"k8s.io/apiserver/pkg/storage/storagebackend"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+)
+
+// openModules returns a store of IOModules on an embedded etcd.
+func openModules(t *testing.T) (*object.REST, *watchCaches) {
+	t.Helper()
+	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: filepath.Join(t.TempDir(), "store")})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, store.Close(context.Background())) })
+	scheme := NewScheme()
+	options := genericoptions.NewEtcdOptions(storagebackend.NewDefaultConfig(EtcdPrefix, nil))
+	options.StorageConfig.Transport.ServerList = []string{store.Endpoint()}
+	options.StorageConfig.CountMetricPollPeriod = 0
+	factory := NewStorageFactory(options.StorageConfig, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
+	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options, scheme)
+	group := object.NewGroup(scheme, caches, clock.RealClock{})
+	require.NoError(t, iomodule.Install(group, nil))
+	modules := group.Served["iomodules"].(*object.REST)
+	t.Cleanup(modules.Destroy)
+	return modules, caches
+}
+
+// Req: I-08. After random edits, the watch cache and the informer have what the store has, and each spec is in memory once.
+func TestCachesKeepEachSpecOnce(t *testing.T) {
+	modules, caches := openModules(t)
+	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"), &request.RequestInfo{
+		IsResourceRequest: true, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1", Resource: "iomodules",
+	})
+	cachedVersionOf := func(stored runtime.Object) (cached *physical.IOModule) {
+		testkit.Within(time.Minute).Until(t, func() string {
+			cached, _ = caches.byKind["IOModule"](stored).(*physical.IOModule)
+			return testkit.Unless(cached != nil && cached.ResourceVersion == stored.(metav1.Object).GetResourceVersion(), "not cached")
+		})
+		require.Equal(t, stored, cached)
+		return cached
+	}
+	servedCopy := func(module *physical.IOModule) *v1alpha1.IOModule {
+		served := &v1alpha1.IOModule{}
+		require.NoError(t, caches.scheme.Convert(module.DeepCopy(), served, nil))
+		return served
+	}
+	first := &v1alpha1.IOModule{
+		ObjectMeta: metav1.ObjectMeta{Name: "meter", ManagedFields: []metav1.ManagedFieldsEntry{{
+			Manager: "test", Operation: metav1.ManagedFieldsOperationUpdate, APIVersion: v1alpha1.SchemeGroupVersion.String(),
+			FieldsType: "FieldsV1", FieldsV1: metav1.NewFieldsV1(`{"f:spec":{}}`),
+		}}},
+		Spec: v1alpha1.IOModuleSpec{
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://meter.example.com:502"},
+			Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+		},
+	}
+	caches.scheme.Default(first)
+	module := &physical.IOModule{}
+	require.NoError(t, caches.scheme.Convert(first, module, nil))
+	stored, err := modules.Create(ctx, module, nil, &metav1.CreateOptions{})
+	require.NoError(t, err)
+	former := cachedVersionOf(stored)
+
+	random := rand.New(rand.NewPCG(1, 2))
+	for i := range 30 {
+		formerCopy := former.DeepCopy()
+		edited := former.DeepCopy()
+		edited.Labels = map[string]string{"edit": fmt.Sprint(i)}
+		sameSpec := random.IntN(2) == 0
+		if !sameSpec {
+			edited.Spec.Channels[0].Unit = fmt.Sprint(i)
+		}
+		stored, _, err := modules.Update(ctx, "meter", rest.DefaultUpdatedObjectInfo(edited), nil, nil, false, &metav1.UpdateOptions{})
+		require.NoError(t, err)
+		cached := cachedVersionOf(stored)
+		assert.Equal(t, sameSpec, &cached.Spec.Channels[0] == &former.Spec.Channels[0], "versions share the spec")
+		assert.Same(t, former.ManagedFields[0].FieldsV1, cached.ManagedFields[0].FieldsV1)
+		assert.Equal(t, formerCopy, former, "the former version")
+
+		for _, version := range []*physical.IOModule{former, cached} {
+			informed, err := caches.forInformer(servedCopy(version))
+			require.NoError(t, err)
+			want := servedCopy(version)
+			want.ManagedFields = nil
+			require.Equal(t, want, informed)
+			channel := &informed.(*v1alpha1.IOModule).Spec.Channels[0]
+			assert.Equal(t, version == cached, &channel.Name == &cached.Spec.Channels[0].Name, "the informer shares the spec")
+		}
+		former = cachedVersionOf(stored)
+	}
+}
+
+func TestFieldSetsHaveALimit(t *testing.T) {
+	sets := fieldSets{}
+	for size := 0; size < 2*maxFieldSetBytes; size += 7 {
+		text := string(slices.Repeat([]byte{'x'}, size))
+		entries := []metav1.ManagedFieldsEntry{{FieldsV1: metav1.NewFieldsV1(text)}, {}}
+		sets.share(entries)
+		assert.Equal(t, text, entries[0].FieldsV1.GetRawString())
+		assert.Nil(t, entries[1].FieldsV1)
+		require.LessOrEqual(t, len(sets), maxFieldSets)
+		require.Equal(t, size > 0 && size <= maxFieldSetBytes, sets[text] != nil)
+	}
+}

@@ -26,6 +26,7 @@ import (
 	"k8s.io/component-base/compatibility"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
@@ -151,9 +152,14 @@ func New(settings Settings) (*Server, error) {
 		Client: server.Client.TalosV1alpha1(), Bundles: server.bundles, Events: server.HostClient.CoreV1(), EventSource: EventSource,
 		Clock: settings.Clock,
 	}
-	err = InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, catalogue, configurations, runtimes, issuer)
+	stores, err := InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock,
+		catalogue, configurations, runtimes, issuer)
 	if err != nil {
 		return nil, err
+	}
+	if direct, ok := server.Client.(*directClient); ok {
+		direct.stores = stores[physical.GroupName]
+		direct.admission = config.AdmissionControl.(admission.ValidationInterface)
 	}
 	generic.AddPostStartHookOrDie("start-fieldplane-informers", func(hook genericapiserver.PostStartHookContext) error {
 		server.Informers.Start(hook.Done())
@@ -231,7 +237,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.ExtraAdmissionInitializers = func(config *genericapiserver.RecommendedConfig) ([]admission.PluginInitializer, error) {
 		config.Authorization.Authorizer = authorizer
 		authorized = true
-		if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {
+		if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
 			return nil, err
 		}
 		initializers := []admission.PluginInitializer{
@@ -257,7 +263,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	return nil
 }
 
-func (s *Server) connectLoopback(loopback *rest.Config) error {
+func (s *Server) connectLoopback(loopback *rest.Config, audited bool) error {
 	config := rest.CopyConfig(loopback)
 	config.ContentType = runtime.ContentTypeProtobuf
 	// API Priority and Fairness limits the requests, so the client need not.
@@ -278,8 +284,12 @@ func (s *Server) connectLoopback(loopback *rest.Config) error {
 		return fmt.Errorf("client for fieldplane kinds: %w", err)
 	}
 	s.Client = client
+	// Only requests over HTTP reach the audit log.
+	if !audited {
+		s.Client = &directClient{Interface: client}
+	}
 	// No controller reads managedFields, which can take more memory than the rest of an object.
-	s.Informers = informers.NewSharedInformerFactoryWithOptions(client, 0, informers.WithTransform(withoutManagedFields))
+	s.Informers = informers.NewSharedInformerFactoryWithOptions(s.Client, 0, informers.WithTransform(withoutManagedFields))
 	return nil
 }
 

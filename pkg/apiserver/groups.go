@@ -29,10 +29,11 @@ type installKind func(object.Group) error
 
 // InstallGroups opens the stores and serves both API groups. catalogue provides the data of iomodules/channels,
 // configurations that of talosmachines/config, and runtimes that of units/tags. issuer signs the certificates of users.
+// It returns the stores by the name of their group.
 func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Scheme, codecs serializer.CodecFactory,
 	options generic.RESTOptionsGetter, clock clock.WithTicker, catalogue iomodule.Catalogue, configurations talosmachine.Configurations,
 	runtimes unit.Runtimes, issuer taloscluster.Issuer,
-) error {
+) (map[string]object.Group, error) {
 	parameters := runtime.NewParameterCodec(scheme)
 	groups := []struct {
 		name, version string
@@ -49,18 +50,20 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 			func(g object.Group) error { return talosmachine.Install(g, configurations) },
 		}},
 	}
+	installed := map[string]object.Group{}
 	for _, group := range groups {
 		stores := object.NewGroup(scheme, options, clock)
 		for _, install := range group.kinds {
 			if err := install(stores); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		info := genericapiserver.NewDefaultAPIGroupInfo(group.name, scheme, parameters, codecs)
 		info.VersionedResourcesStorageMap[group.version] = stores.Served
 		if err := server.InstallAPIGroup(&info); err != nil {
-			return fmt.Errorf("install API group %s: %w", group.name, err)
+			return nil, fmt.Errorf("install API group %s: %w", group.name, err)
 		}
+		installed[group.name] = stores
 	}
-	return nil
+	return installed, nil
 }

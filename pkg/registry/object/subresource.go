@@ -60,6 +60,9 @@ func (s *Subresource) Update(ctx context.Context, name string, objInfo rest.Upda
 	createValidation rest.ValidateObjectFunc, updateValidation rest.ValidateObjectUpdateFunc,
 	_ bool, options *metav1.UpdateOptions,
 ) (runtime.Object, bool, error) {
+	if isOwnStatusWrite(ctx) {
+		objInfo = untracked{objInfo}
+	}
 	return s.store.Update(ctx, name, objInfo, createValidation, updateValidation, false, options)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -69,8 +70,9 @@ type Options struct {
 // Controller keeps a session to each runtime. A Unit has several while a runtime replaces another one.
 type Controller struct {
 	Options
-	sources []watch.Source
-	queue   work.Queue
+	sources    []watch.Source
+	queue      work.Queue
+	podsByUnit func(types.NamespacedName) []*corev1.Pod
 
 	mu        sync.Mutex
 	startedAt time.Time
@@ -83,11 +85,12 @@ type Controller struct {
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{
-		Options:  o,
-		queue:    work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
-		orders:   map[types.NamespacedName]runtimeapi.Order{},
-		sessions: map[types.NamespacedName]map[types.UID]*session{},
-		gone:     map[types.NamespacedName][]*session{},
+		Options:    o,
+		podsByUnit: hosted.PodsByUnit(o.Pods),
+		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		orders:     map[types.NamespacedName]runtimeapi.Order{},
+		sessions:   map[types.NamespacedName]map[types.UID]*session{},
+		gone:       map[types.NamespacedName][]*session{},
 	}
 	c.sources = []watch.Source{watch.OnChange(o.Pods, c.podChanged)}
 	return c

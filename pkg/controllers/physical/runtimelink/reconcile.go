@@ -14,7 +14,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -107,10 +106,7 @@ func (c *Controller) podsOf(unit types.NamespacedName) (pods map[types.UID]podFa
 	pods = map[types.UID]podFacts{}
 	deleting = map[types.UID]bool{}
 	ended = map[types.UID]bool{}
-	for _, pod := range c.Pods.In(unit.Namespace) {
-		if owner, ours := fieldpod.UnitOf(pod); !ours || owner != unit.Name {
-			continue
-		}
+	for _, pod := range c.podsByUnit(unit) {
 		switch {
 		case pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed:
 			ended[pod.UID] = true

@@ -70,6 +70,7 @@ type Controller struct {
 	objects      hosted.Objects
 	events       *hosted.Events
 	certificates *certificates
+	podsByUnit   func(types.NamespacedName) []*corev1.Pod
 
 	facts   *facts
 	overdue overduePods
@@ -90,6 +91,7 @@ func New(o Options) *Controller {
 		},
 		events:       hosted.NewEvents(o.Recorder, o.Clock),
 		certificates: newCertificates(o.EnsureCertificate, o.Clock),
+		podsByUnit:   hosted.PodsByUnit(o.Pods),
 		facts:        newFacts(),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}

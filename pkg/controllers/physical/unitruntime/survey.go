@@ -13,7 +13,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
@@ -53,10 +52,7 @@ type survey struct {
 
 // podsOf returns the pods of a Unit's runtime, oldest first.
 func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
-	pods := slices.DeleteFunc(c.Pods.In(unit.Namespace), func(pod *corev1.Pod) bool {
-		owner, ours := fieldpod.UnitOf(pod)
-		return !ours || owner != unit.Name
-	})
+	pods := c.podsByUnit(unit)
 	slices.SortFunc(pods, func(a, b *corev1.Pod) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
 	})

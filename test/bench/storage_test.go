@@ -22,63 +22,66 @@ const (
 	// rounds is the number of turns of each server. Alternating turns spread other load on the machine over both.
 	rounds = 4
 	// turnModules is the number of IOModules that a server gets in one turn.
-	turnModules = 400
+	turnModules = 300
 	// lists is the number of lists per server.
 	lists = 5
 )
 
 // BenchmarkCreate creates IOModules until each has its status, and then lists and deletes them. Their Controller does not exist, so no
-// probe runs. The twin has no controller: its client writes the same status, which is the least that a controller would do.
+// probe runs. The twin has no controller. Its client writes the same status afterwards, and only the second row counts that time.
 func BenchmarkCreate(b *testing.B) {
 	site := namespace(b)
 	ours, twin := sides(b, site)
-	require.NoError(b, ours.create(b.Context(), site, "iomodules", ioModule(moduleName(0), 0), &v1alpha1.IOModule{}))
-	status := observed(b, ours, site, moduleName(0)).Status
-	require.NoError(b, twin.create(b.Context(), site, "iomodules", ioModule(moduleName(0), 0), &v1alpha1.IOModule{}))
-
 	pids := serverPIDs(b)
 	took := map[string]time.Duration{}
 	used := map[string]time.Duration{}
-	create := func(s side, from, to int) {
+	timed := func(what string, do func()) {
 		before := cpuOf(b, pids)
 		began := time.Now()
-		require.NoError(b, inParallel(b.Context(), from, to, func(ctx context.Context, i int) error {
-			created := &v1alpha1.IOModule{}
-			if err := s.create(ctx, site, "iomodules", ioModule(moduleName(i), i), created); err != nil || s.name == ours.name {
-				return err
-			}
-			created.Status = status
-			return s.updateStatus(ctx, site, "iomodules", created.Name, created, &v1alpha1.IOModule{})
-		}))
-		if s.name == ours.name {
-			// The controller keeps the order of the creations, so the last module of each writer is enough.
-			for i := to - writers; i < to; i++ {
-				observed(b, ours, site, moduleName(i))
-			}
+		do()
+		took[what] += time.Since(began)
+		used[what] += cpuOf(b, pids) - before
+	}
+	stored := 0
+	round := func(n int) {
+		var status v1alpha1.IOModuleStatus
+		created := make([]v1alpha1.IOModule, n)
+		create := func(s side) {
+			require.NoError(b, inParallel(b.Context(), 0, n, func(ctx context.Context, i int) error {
+				created[i] = v1alpha1.IOModule{}
+				return s.create(ctx, site, "iomodules", ioModule(moduleName(stored+i), stored+i), &created[i])
+			}))
 		}
-		took[s.name] += time.Since(began)
-		used[s.name] += cpuOf(b, pids) - before
+		timed("ours", func() {
+			create(ours)
+			// The controller keeps the order of the creations, so the last module of each writer is enough.
+			for i := n - writers; i < n; i++ {
+				status = observed(b, ours, site, created[i].Name).Status
+			}
+		})
+		timed("twin", func() { create(twin) })
+		timed("twin-status", func() {
+			require.NoError(b, inParallel(b.Context(), 0, n, func(ctx context.Context, i int) error {
+				created[i].Status = status
+				return twin.updateStatus(ctx, site, "iomodules", created[i].Name, &created[i], &v1alpha1.IOModule{})
+			}))
+		})
+		stored += n
 	}
 	// The first creations open connections and fill caches.
-	stored := 4 * writers
-	order := []side{ours, twin}
-	for _, s := range order {
-		create(s, 1, stored)
-	}
+	round(4 * writers)
 	clear(took)
 	clear(used)
 	for range rounds {
-		for _, s := range order {
-			create(s, stored, stored+turnModules)
-		}
-		stored += turnModules
-		order = []side{order[1], order[0]}
+		round(turnModules)
 	}
-	const created = rounds * turnModules
-	peerRow(b, "create with a controller's status", created/took[ours.name].Seconds(), "/s",
-		"CRD", created/took[twin.name].Seconds(), atLeast(1.2))
-	report(b, used[ours.name].Seconds()*1e3/created, "cpu-ms/create", "")
-	report(b, used[twin.name].Seconds()*1e3/created, "cpu-ms/create-twin", "")
+	rate := func(took time.Duration) float64 { return rounds * turnModules / took.Seconds() }
+	peerRow(b, "create with a controller's status", rate(took["ours"]), "/s", "CRD", rate(took["twin"]), atLeast(1.2))
+	peerRow(b, "the same, if the CRD gets a status too", rate(took["ours"]), "/s",
+		"CRD", rate(took["twin"]+took["twin-status"]), atLeast(1.2))
+	for what, cpu := range used {
+		report(b, 1e3/rate(cpu), "cpu-ms-"+what, "")
+	}
 
 	peerRow(b, fmt.Sprintf("list %d IOModules", stored), listTime(b, ours, site, stored), "ms",
 		"CRD", listTime(b, twin, site, stored), atMost(0.33))

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -23,9 +22,9 @@ const (
 	largeTurn = 2 * time.Second
 )
 
-// limitLargeBodies processes only one write with a large body at a time. To decode, validate and store an object of 500 kB takes a core for
-// 50 ms. A client that writes many of them at the same time would take all cores from the requests of other tenants. The server's own
-// writes do not wait: a fault must be stored at once.
+// limitLargeBodies processes only one write with a large body at a time. Then it pauses for as long as the write took. To decode,
+// validate and store an object of 500 kB takes a core for 100 ms. A client that writes many of them would take all cores from the requests
+// of other tenants. The server's own writes do not wait: a fault must be stored at once.
 func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer, maxBytes int64) http.Handler {
 	places := make(chan struct{}, maxLarge)
 	turn := make(chan struct{}, 1)
@@ -47,9 +46,14 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 			}
 			select {
 			case turn <- struct{}{}:
-				end := sync.OnceFunc(func() { <-turn })
-				defer end()
-				defer time.AfterFunc(largeTurn, end).Stop()
+				began := time.Now()
+				end := time.AfterFunc(largeTurn, func() { <-turn })
+				defer func() {
+					// Caches, controllers and the garbage collector work on the object afterwards, for about as long again.
+					if took := time.Since(began); end.Stop() {
+						end.Reset(min(took, largeTurn-took))
+					}
+				}()
 			case <-r.Context().Done(): // The handler reports it.
 			}
 		}

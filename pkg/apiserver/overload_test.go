@@ -52,8 +52,10 @@ func TestLargeBodiesTakeTurns(t *testing.T) {
 		synctest.Wait()
 		assert.Zero(t, send(largeBody-1))
 		assert.Zero(t, send(0))
+		began := time.Now()
 		clients.Wait()
 		assert.EqualValues(t, 1, most.Load())
+		assert.Equal(t, 9*time.Second, time.Since(began), "five writes and four pauses")
 
 		for range maxLarge {
 			clients.Go(func() { send(largeBody) })
@@ -67,5 +69,6 @@ func TestLargeBodiesTakeTurns(t *testing.T) {
 			assert.Equal(t, http.StatusOK, code, "%s by %s", verb, name)
 		}
 		clients.Wait()
+		time.Sleep(largeTurn)
 	})
 }

@@ -19,7 +19,7 @@ const (
 	// tenantPeriod is the time between two requests of the first tenant.
 	tenantPeriod = 20 * time.Millisecond
 	// tenantTime is the duration of the measurement without the second tenant.
-	tenantTime = 10 * time.Second
+	tenantTime = 8 * time.Second
 )
 
 // BenchmarkTenants measures how much one tenant slows down when another one stores and lists the largest objects that admission accepts.

@@ -3,6 +3,7 @@ package object
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -58,7 +59,10 @@ func (s Main[T, Spec, Status]) sizeWithoutStatus(obj T) (size, managed int) {
 	if err != nil {
 		return 0, 0
 	}
-	bare := obj.DeepCopyObject().(T)
+	// A shallow copy is enough, because only its own fields change.
+	shallow := reflect.New(reflect.TypeOf(obj).Elem())
+	shallow.Elem().Set(reflect.ValueOf(obj).Elem())
+	bare := shallow.Interface().(T)
 	var none Status
 	*s.Parts.Status(bare) = none
 	// Users do not write the generation, and its size grows.

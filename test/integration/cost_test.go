@@ -49,6 +49,8 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	assert.Zero(t, grown("etcd_requests_total", `resource="units"`, `operation="get"`), "reads from the store")
 	assert.Zero(t, grown("apiserver_request_total", `resource="units"`, `subresource="status"`), "requests over HTTP")
 	assert.Zero(t, grown("apiserver_request_total", `resource="controlmodules"`), "requests for ControlModules")
+	assert.LessOrEqual(t, grown("workqueue_adds_total", `name="unit"`), float64(3*units), "decisions")
+	assert.Less(t, grown("workqueue_adds_total", `name="unitruntime"`), float64(units), "checks of runtimes")
 
 	onHost := func(labels ...string) float64 {
 		return hostAfter.sum("apiserver_request_total", labels...) - hostBefore.sum("apiserver_request_total", labels...)

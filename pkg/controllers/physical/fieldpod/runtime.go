@@ -50,8 +50,11 @@ func successorBase(unit string) string {
 
 // isRuntimeName reports whether a name is that of a Unit's first runtime, or of a successor.
 func isRuntimeName(name, unit string) bool {
+	if name == RuntimeName(unit) {
+		return true
+	}
 	hash, successor := strings.CutPrefix(name, successorBase(unit))
-	return name == RuntimeName(unit) || successor && len(hash) == hashDigits
+	return successor && len(hash) == hashDigits
 }
 
 // UnitOf returns the name of the Unit that an object was created for, and false for other objects.

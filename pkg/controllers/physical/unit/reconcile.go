@@ -177,7 +177,7 @@ func patchOf(unit *v1alpha1.Unit, status v1alpha1.UnitStatus) ([]byte, error) {
 
 // store writes the status if it has changed. It returns a conflict if the Unit has changed since the decision.
 func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision) (*v1alpha1.Unit, error) {
-	if equality.Semantic.DeepEqual(d.status, unit.Status) {
+	if d.status.State == unit.Status.State && equality.Semantic.DeepEqual(d.status, unit.Status) {
 		return unit, nil
 	}
 	if next := d.status.State; next != unit.Status.State && (isa88.Holdable(isa88.State(next)) || next == v1alpha1.UnitResetting) {
@@ -186,9 +186,10 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 		ctx, cancel = context.WithTimeout(ctx, runTimeout)
 		defer cancel()
 	}
-	updated := unit.DeepCopy()
+	// The client does not change the maps and slices that this copy shares with the cache.
+	updated := *unit
 	updated.Status = d.status
-	stored, err := c.Client.Units(unit.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{})
+	stored, err := c.Client.Units(unit.Namespace).UpdateStatus(ctx, &updated, metav1.UpdateOptions{})
 	if err != nil {
 		return nil, err
 	}

@@ -71,8 +71,11 @@ func (c *Controller) findOverdue(listening bool) {
 	watched := make(map[types.UID]watchedPod, len(pods))
 	var changed []types.NamespacedName
 	for _, pod := range pods {
+		if pod.Spec.NodeName == "" || hasEnded(pod) {
+			continue
+		}
 		name, ours := fieldpod.UnitOf(pod)
-		if !ours || pod.Spec.NodeName == "" || hasEnded(pod) {
+		if !ours {
 			continue
 		}
 		unit := types.NamespacedName{Namespace: pod.Namespace, Name: name}

@@ -81,7 +81,8 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		urgent = urgent && (overdue || hasEnded(pod))
 		lost := isLost(pod, node, silent, i == 0, c.Clock.Now())
 		move := hasToMove(pod, want, node, silent)
-		if lost == "" && silent > quiet {
+		// Silence has no effect on a pod that waits for a node. Events report the end of the wait.
+		if lost == "" && silent > quiet && (pod.Spec.NodeName != "" || node.Lost) {
 			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
 		hasSuccessor := i < len(pods)-1

@@ -2,6 +2,7 @@ package modbus
 
 import (
 	"cmp"
+	"hash/maphash"
 	"slices"
 	"sync"
 
@@ -17,7 +18,16 @@ type Driver struct {
 	endpoints driver.Shared[peer, *endpoint]
 	opened    uint64
 	plans     *plans
+	// declared has the declared channels of open devices by their hash.
+	declared driver.Shared[uint64, channelList]
+	seed     maphash.Seed
 }
+
+// channelList is the declared channels of equal devices.
+type channelList []driver.Channel
+
+// Shutdown does nothing: a list only takes memory.
+func (channelList) Shutdown() {}
 
 // peer is a host:port with its framing.
 type peer struct {
@@ -27,7 +37,7 @@ type peer struct {
 
 // New returns a driver that connects with dial, within the limit of connects.
 func New(dial Dial, connects *driver.ConnectLimit) *Driver {
-	return &Driver{dial: dial, connects: connects, plans: &plans{plans: map[planKey]plan{}}}
+	return &Driver{dial: dial, connects: connects, plans: &plans{plans: map[planKey]plan{}}, seed: maphash.MakeSeed()}
 }
 
 // Open checks the configuration and returns the device without connecting. Errors have ReasonConfigurationError.
@@ -97,6 +107,8 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		},
 	})
 
+	var releaseChannels func()
+	c.Channels, releaseChannels = d.shareChannels(c.Channels)
 	e, release := d.endpoints.Acquire(at, func() *endpoint {
 		d.opened++
 		return newEndpoint(address, at.framing, d.opened, d.dial, d.connects)
@@ -107,8 +119,23 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	dev.release = sync.OnceFunc(func() {
 		e.detach(dev, dev.unit)
 		release()
+		releaseChannels()
 	})
 	return dev, nil
+}
+
+// shareChannels returns the equal list of another open device, if there is one. A hundred devices of one model then keep one list.
+func (d *Driver) shareChannels(channels []driver.Channel) (_ []driver.Channel, release func()) {
+	var hash maphash.Hash
+	hash.SetSeed(d.seed)
+	for _, channel := range channels {
+		maphash.WriteComparable(&hash, channel)
+	}
+	shared, release := d.declared.Acquire(hash.Sum64(), func() channelList { return channels })
+	if !slices.Equal(shared, channels) {
+		return channels, release
+	}
+	return shared, release
 }
 
 // otherFraming reports whether an older endpoint uses another framing for the same peer. A line has only one.

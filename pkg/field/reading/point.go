@@ -2,6 +2,7 @@ package reading
 
 import (
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"sync"
 
@@ -95,11 +96,12 @@ type Batch struct {
 // related has the indices in Channels of a point's Exponent and Whole, or 0.
 type related struct{ exponent, whole int32 }
 
-// Batches returns batches. Equal lists of points share one, which saves memory and lets drivers reuse their preparation.
+// Batches returns batches. Lists of points that are read alike share one, which saves memory and lets drivers reuse their preparation.
 type Batches struct {
 	mu sync.Mutex
-	// known has the batches by their first point.
-	known map[*Point][]Batch
+	// known has the batches by the hash of their channels.
+	known map[uint64][]Batch
+	hash  maphash.Hash
 }
 
 // Of returns the batch of some points.
@@ -109,17 +111,28 @@ func (b *Batches) Of(points []*Point) Batch {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, batch := range b.known[points[0]] {
-		if slices.Equal(batch.points, points) {
+	b.hash.Reset()
+	for _, p := range points {
+		maphash.WriteComparable(&b.hash, p.Channel)
+	}
+	key := b.hash.Sum64()
+	for _, batch := range b.known[key] {
+		if slices.EqualFunc(batch.points, points, readAlike) {
 			return batch
 		}
 	}
 	if b.known == nil {
-		b.known = map[*Point][]Batch{}
+		b.known = map[uint64][]Batch{}
 	}
 	batch := NewBatch(points)
-	b.known[points[0]] = append(b.known[points[0]], batch)
+	b.known[key] = append(b.known[key], batch)
 	return batch
+}
+
+// readAlike reports whether two points are equal in all that a Batch uses.
+func readAlike(a, b *Point) bool {
+	return a == b || a.Channel == b.Channel && a.Exponent == b.Exponent && a.Whole == b.Whole && slices.Equal(a.NoValue, b.NoValue) &&
+		slices.Equal(a.ExponentNoValue, b.ExponentNoValue) && slices.Equal(a.WholeNoValue, b.WholeNoValue)
 }
 
 // NewBatch returns the batch of some points.

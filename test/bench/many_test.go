@@ -53,7 +53,7 @@ func BenchmarkManyModules(b *testing.B) {
 		fillStore(b, modules)
 		// Until its probe has a pod, the controller iomodule would write the status of each module twice more.
 		startServer(b, "--controllers=networkprobe")
-		waitForProbes(b, size/siteModules+1)
+		waitForPods(b, fieldpod.KindLabel, size/siteModules+1)
 		env.Installation.Stop(b.Context())
 
 		began := time.Now()
@@ -67,6 +67,26 @@ func BenchmarkManyModules(b *testing.B) {
 	}
 	limitRow(b, "peak memory of a server with 100,000 IOModules", serverPeak(b), "MiB", atMost(1536))
 	peerRow(b, "its CPU time for a request", costs[len(costs)-1], "ms", "with 1,000", costs[0], atMost(1.2))
+}
+
+// BenchmarkLongManyUnits measures the server's memory with 100 to 1,000 Units. Each has a ControlModule, and the ConfigMap and the pod of a
+// runtime. No node takes these pods.
+func BenchmarkLongManyUnits(b *testing.B) {
+	useNewCluster(b)
+	site := keptNamespace(b, "units")
+	module := unscheduledModule(b, site)
+	client := env.Admin(b).PhysicalV1alpha1()
+	stored := 0
+	for _, size := range []int{100, 300, 1000} {
+		require.NoError(b, inParallel(b.Context(), stored, size, func(ctx context.Context, i int) error {
+			return createUnit(ctx, client, site, fmt.Sprintf("unit-%04d", i), module.Name)
+		}))
+		stored = size
+		waitForPods(b, fieldpod.RuntimeLabel, size)
+		waitUntilIdle(b)
+		report(b, serverPeak(b), fmt.Sprintf("MiB-with-%d", size), "")
+	}
+	hideTotalTime(b)
 }
 
 // unscheduledModule returns a stored module whose probe no node takes.
@@ -89,11 +109,11 @@ func startServer(b *testing.B, args ...string) {
 	require.NoError(b, env.Installation.WaitAvailable(b.Context()))
 }
 
-// waitForProbes waits until the scheduler has refused the pods of n probes.
-func waitForProbes(b *testing.B, n int) {
+// waitForPods waits until the scheduler has refused n pods with a label.
+func waitForPods(b *testing.B, label string, n int) {
 	b.Helper()
 	testkit.Within(5*time.Minute).Every(time.Second).Until(b, func() string {
-		pods, err := env.Host().CoreV1().Pods("").List(b.Context(), metav1.ListOptions{LabelSelector: fieldpod.KindLabel})
+		pods, err := env.Host().CoreV1().Pods("").List(b.Context(), metav1.ListOptions{LabelSelector: label})
 		require.NoError(b, err)
 		refused := 0
 		for i := range pods.Items {
@@ -101,7 +121,7 @@ func waitForProbes(b *testing.B, n int) {
 				refused++
 			}
 		}
-		return testkit.Unless(refused == n, "%d of %d probes have a pod that the scheduler has seen", refused, n)
+		return testkit.Unless(refused == n, "the scheduler has seen %d of %d pods", refused, n)
 	})
 }
 

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path"
 	"regexp"
@@ -17,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
@@ -67,6 +69,9 @@ func fillStore(b *testing.B, modules []*v1alpha1.IOModule) {
 	b.Helper()
 	// etcd accepts at most 128 operations in a transaction.
 	const batch = 128
+	// etcd would log the keys of each slow transaction.
+	klog.SetSlogLogger(slog.New(slog.DiscardHandler))
+	defer klog.ClearLogger()
 	store, err := etcd.Start(b.Context(), etcd.Options{DataDir: env.Installation.DataDir()})
 	require.NoError(b, err)
 	defer func() { require.NoError(b, store.Close(b.Context())) }()

@@ -58,8 +58,7 @@ func BenchmarkManyModules(b *testing.B) {
 
 		began := time.Now()
 		startServer(b)
-		// The controllers have read all objects when a new one gets its status.
-		requestCost(b, user, site, writers)
+		waitForControllers(b, user, site)
 		report(b, time.Since(began).Seconds(), fmt.Sprintf("s-to-start-%d", size), "")
 		waitUntilIdle(b)
 		costs = append(costs, requestCost(b, user, site, livesPerSize))
@@ -107,6 +106,17 @@ func startServer(b *testing.B, args ...string) {
 	b.Helper()
 	require.NoError(b, env.Installation.StartServer(b.Context(), args...))
 	require.NoError(b, env.Installation.WaitAvailable(b.Context()))
+}
+
+// waitForControllers waits until admission and controllers have read all objects. Then a new module gets its status.
+func waitForControllers(b *testing.B, user side, site string) {
+	b.Helper()
+	testkit.Within(5*time.Minute).Every(time.Second).Until(b, func() string {
+		err := user.create(b.Context(), site, "iomodules", ioModule("first", 0), &v1alpha1.IOModule{})
+		return testkit.Unless(err == nil, "%v", err)
+	})
+	observed(b, user, site, "first")
+	require.NoError(b, user.typed.Delete().Namespace(site).Resource("iomodules").Name("first").Do(b.Context()).Error())
 }
 
 // waitForPods waits until the scheduler has refused n pods with a label.

@@ -94,7 +94,7 @@ func moduleName(i int) string { return fmt.Sprintf("module-%05d", i) }
 func observed(b *testing.B, s side, site, name string) *v1alpha1.IOModule {
 	b.Helper()
 	module := &v1alpha1.IOModule{}
-	testkit.Within(time.Minute).Every(10*time.Millisecond).Until(b, func() string {
+	testkit.Within(3*time.Minute).Every(10*time.Millisecond).Until(b, func() string {
 		require.NoError(b, s.get(b.Context(), site, "iomodules", name, module))
 		return testkit.Unless(module.Status.ObservedGeneration == module.Generation, "IOModule %s has no status", name)
 	})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/admission"
@@ -26,6 +25,7 @@ import (
 	"k8s.io/component-base/compatibility"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
@@ -94,6 +94,7 @@ type Server struct {
 	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
+	caches      *watchCaches
 }
 
 // New builds a server from its settings.
@@ -153,9 +154,14 @@ func New(settings Settings) (*Server, error) {
 		Client: server.Client.TalosV1alpha1(), Bundles: server.bundles, Events: server.HostClient.CoreV1(), EventSource: EventSource,
 		Clock: settings.Clock,
 	}
-	err = InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, catalogue, configurations, runtimes, issuer)
+	stores, err := InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock,
+		catalogue, configurations, runtimes, issuer)
 	if err != nil {
 		return nil, err
+	}
+	if direct, ok := server.Client.(*directClient); ok {
+		direct.stores = stores[physical.GroupName]
+		direct.admission = config.AdmissionControl.(admission.ValidationInterface)
 	}
 	generic.AddPostStartHookOrDie("start-fieldplane-informers", func(hook genericapiserver.PostStartHookContext) error {
 		server.Informers.Start(hook.Done())
@@ -200,6 +206,8 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := etcd.ApplyWithStorageFactoryTo(factory, &config.Config); err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
+	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd, scheme)
+	config.RESTOptionsGetter = server.caches
 
 	reviewConfig := rest.CopyConfig(settings.Host)
 	reviewConfig.QPS = -1
@@ -233,7 +241,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.ExtraAdmissionInitializers = func(config *genericapiserver.RecommendedConfig) ([]admission.PluginInitializer, error) {
 		config.Authorization.Authorizer = authorizer
 		authorized = true
-		if err := server.connectLoopback(config.LoopbackClientConfig); err != nil {
+		if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
 			return nil, err
 		}
 		initializers := []admission.PluginInitializer{
@@ -259,7 +267,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	return nil
 }
 
-func (s *Server) connectLoopback(loopback *rest.Config) error {
+func (s *Server) connectLoopback(loopback *rest.Config, audited bool) error {
 	config := rest.CopyConfig(loopback)
 	config.ContentType = runtime.ContentTypeProtobuf
 	// API Priority and Fairness limits the requests, so the client need not.
@@ -280,14 +288,10 @@ func (s *Server) connectLoopback(loopback *rest.Config) error {
 		return fmt.Errorf("client for fieldplane kinds: %w", err)
 	}
 	s.Client = client
-	// No controller reads managedFields, which can take more memory than the rest of an object.
-	s.Informers = informers.NewSharedInformerFactoryWithOptions(client, 0, informers.WithTransform(withoutManagedFields))
-	return nil
-}
-
-func withoutManagedFields(object any) (any, error) {
-	if accessor, err := meta.Accessor(object); err == nil {
-		accessor.SetManagedFields(nil)
+	// Only requests over HTTP reach the audit log.
+	if !audited {
+		s.Client = &directClient{Interface: client}
 	}
-	return object, nil
+	s.Informers = informers.NewSharedInformerFactoryWithOptions(s.Client, 0, informers.WithTransform(s.caches.forInformer))
+	return nil
 }

@@ -82,7 +82,7 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		lost := isLost(pod, node, silent, i == 0, c.Clock.Now())
 		move := hasToMove(pod, want, node, silent)
 		// Silence has no effect on a pod that waits for a node. Events report the end of the wait.
-		if lost == "" && silent > quiet && (pod.Spec.NodeName != "" || node.Lost) {
+		if lost == "" && silent > quiet && pod.Spec.NodeName != "" {
 			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
 		hasSuccessor := i < len(pods)-1

@@ -27,8 +27,8 @@ const (
 )
 
 // BenchmarkFault measures how long it takes until a watch through the aggregator shows a lost module as Fault. The
-// time starts when the probe reports the loss, by its own timestamp, and includes storing the status. The budget
-// covers one more step: the Unit must be Holding.
+// time starts when the probe reports the loss, by its own timestamp, and includes storing the status.
+// It is the first of the two steps that BenchmarkHold measures.
 func BenchmarkFault(b *testing.B) {
 	devices := startDevices(b, faultyNet, faultyDevices)
 	site := namespace(b)
@@ -89,7 +89,7 @@ func BenchmarkFault(b *testing.B) {
 	hideTotalTime(b)
 	report(b, float64(len(delays)), "faults", "")
 	report(b, milliseconds(delays, 0.5), "ms-p50", "")
-	report(b, milliseconds(delays, 0.99), "ms-p99", "≤100-to-Holding")
+	report(b, milliseconds(delays, 0.99), "ms-p99", "")
 }
 
 // moments records when each of n modules or Units first reached a state.

@@ -10,9 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/client-go/tools/cache"
-	watchtools "k8s.io/client-go/tools/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
@@ -235,25 +232,28 @@ func followHolds(
 		for _, unit := range running.Items {
 			before[unit.Name] = unit.Status.State == v1alpha1.UnitRunning
 		}
-		// The server closes a watch that is too slow for a thousand changes. The retry watcher continues from the last
-		// event.
-		units, err := watchtools.NewRetryWatcherWithContext(ctx, running.ResourceVersion, &cache.ListWatch{
-			WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
-				return client.Units(site).Watch(ctx, options)
-			},
-		})
+		units, err := client.Units(site).Watch(ctx, metav1.ListOptions{ResourceVersion: running.ResourceVersion})
 		require.NoError(b, err)
 		following.Go(func() {
-			for event := range units.ResultChan() {
-				unit, ok := event.Object.(*v1alpha1.Unit)
-				if ok && event.Type == watch.Modified && unit.Status.State == v1alpha1.UnitHolding && before[unit.Name] {
-					holding.recordFirst(unit.Name, time.Now())
+			version := running.ResourceVersion
+			// The server closes a watch that is too slow for a thousand changes. An informer then continues at once, and so does this
+			// loop. The RetryWatcher of client-go would pause for up to a second.
+			for err == nil {
+				for event := range units.ResultChan() {
+					unit, ok := event.Object.(*v1alpha1.Unit)
+					if !ok {
+						continue
+					}
+					version = unit.ResourceVersion
+					if unit.Status.State == v1alpha1.UnitHolding && before[unit.Name] {
+						holding.recordFirst(unit.Name, time.Now())
+					}
 				}
+				units, err = client.Units(site).Watch(ctx, metav1.ListOptions{ResourceVersion: version})
 			}
 		})
 		return func() (_, _, _ map[string]time.Time) {
-			defer modules.Stop()
-			defer units.Stop()
+			defer cancel()
 			for _, wanted := range []*moments{verdicts, stored, holding} {
 				select {
 				case <-wanted.all:

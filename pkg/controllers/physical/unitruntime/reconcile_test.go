@@ -15,9 +15,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
@@ -527,6 +529,22 @@ func TestUnschedulableRuntimeIsReported(t *testing.T) {
 	got, message := p.deployed("mixer")
 	assert.Equal(t, "False RuntimeUnschedulable", got)
 	assert.Equal(t, "The runtime needs a node with zone=a: node edge-1 is not ready", message)
+}
+
+// Req: P-16 (a thousand Units without a node do not occupy the server)
+func TestOnlyPodsOnNodesArePolledForSilence(t *testing.T) {
+	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
+	p.put(unitNamed("mixer"))
+	p.settle("mixer")
+	for name, want := range map[string]time.Duration{"": hosted.ResyncAfter, "edge-1": silenceCheck} {
+		pod := p.pod("unit-runtime-mixer")
+		pod.Spec.NodeName = name
+		p.update(pod)
+		p.refresh()
+		again, err := p.c.reconcile(t.Context(), types.NamespacedName{Namespace: ns, Name: "mixer"})
+		require.NoError(t, err)
+		assert.Equal(t, work.After(want), again, "node %q", name)
+	}
 }
 
 // Req: P-11

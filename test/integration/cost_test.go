@@ -94,7 +94,8 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		_, err := client.Units(namespace).Create(t.Context(), &v1alpha1.Unit{
 			ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)},
 			Spec: v1alpha1.UnitSpec{
-				NodeSelector: map[string]string{"zone": "nowhere"}, HoldOn: []v1alpha1.ModuleState{v1alpha1.ModuleUnknown},
+				NodeSelector: map[string]string{"zone": "nowhere"},
+				HoldOn:       []v1alpha1.ModuleState{v1alpha1.ModuleFault, v1alpha1.ModuleUnknown},
 				// No timer may change the status during the test.
 				UnknownHoldAfter: &metav1.Duration{}, HoldTimeout: &metav1.Duration{Duration: 10 * time.Minute},
 			},

@@ -26,8 +26,8 @@ import (
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	const (
 		units = 40
-		// maxAllocations is the limit for one hold with its Event.
-		maxAllocations = 5000
+		// maxAllocations is the limit for one hold with its Event. An optimized server needs about 1,900.
+		maxAllocations = 3500
 	)
 	namespace := env.Namespace(t)
 	runUnitsWithoutRuntimes(t, namespace, units)
@@ -44,7 +44,9 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	after := readCounters(t, server)
 	hostAfter := readCounters(t, env.Host())
 
-	grown := func(name string, labels ...string) float64 { return after.sum(name, labels...) - before.sum(name, labels...) }
+	grown := func(name string, labels ...string) float64 {
+		return after.sum(name, labels...) - before.sum(name, labels...)
+	}
 	assert.EqualValues(t, units, grown("etcd_requests_total", `resource="units"`, `operation="update"`), "writes to the store")
 	assert.Zero(t, grown("etcd_requests_total", `resource="units"`, `operation="get"`), "reads from the store")
 	assert.Zero(t, grown("apiserver_request_total", `resource="units"`, `subresource="status"`), "requests over HTTP")

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/operation"
+	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -204,6 +205,10 @@ func fill(v reflect.Value, depth int) {
 		}
 		if when, ok := v.Addr().Interface().(*metav1.MicroTime); ok {
 			*when = metav1.NewMicroTime(now)
+			return
+		}
+		if quantity, ok := v.Addr().Interface().(*apiresource.Quantity); ok {
+			*quantity = apiresource.MustParse("7")
 			return
 		}
 		if v.Type() == reflect.TypeFor[metav1.FieldsV1]() {

@@ -106,7 +106,8 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		_, err = client.ControlModules(namespace).Create(t.Context(), &v1alpha1.ControlModule{
 			ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)},
 			Spec: v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: nameOf(i)}, Tags: []v1alpha1.Tag{{
-				Name: "level", IOModuleRef: v1alpha1.IOModuleReference{Name: "tank"}, Address: "holding:0", DataType: v1alpha1.DataTypeUint16,
+				Name: "level", IOModuleRef: v1alpha1.IOModuleReference{Name: "tank"},
+				Address: "holding:0", DataType: v1alpha1.DataTypeUint16,
 			}}},
 		}, metav1.CreateOptions{})
 		require.NoError(t, err)

@@ -26,8 +26,8 @@ import (
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	const (
 		units = 40
-		// maxAllocations is the limit for one hold with its Event.
-		maxAllocations = 5000
+		// maxAllocations is the limit for one hold with its Event. An optimized server needs about 1,900.
+		maxAllocations = 3500
 	)
 	namespace := env.Namespace(t)
 	runUnitsWithoutRuntimes(t, namespace, units)
@@ -44,7 +44,9 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	after := readCounters(t, server)
 	hostAfter := readCounters(t, env.Host())
 
-	grown := func(name string, labels ...string) float64 { return after.sum(name, labels...) - before.sum(name, labels...) }
+	grown := func(name string, labels ...string) float64 {
+		return after.sum(name, labels...) - before.sum(name, labels...)
+	}
 	assert.EqualValues(t, units, grown("etcd_requests_total", `resource="units"`, `operation="update"`), "writes to the store")
 	assert.Zero(t, grown("etcd_requests_total", `resource="units"`, `operation="get"`), "reads from the store")
 	assert.Zero(t, grown("apiserver_request_total", `resource="units"`, `subresource="status"`), "requests over HTTP")
@@ -94,7 +96,8 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		_, err := client.Units(namespace).Create(t.Context(), &v1alpha1.Unit{
 			ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)},
 			Spec: v1alpha1.UnitSpec{
-				NodeSelector: map[string]string{"zone": "nowhere"}, HoldOn: []v1alpha1.ModuleState{v1alpha1.ModuleUnknown},
+				NodeSelector: map[string]string{"zone": "nowhere"},
+				HoldOn:       []v1alpha1.ModuleState{v1alpha1.ModuleFault, v1alpha1.ModuleUnknown},
 				// No timer may change the status during the test.
 				UnknownHoldAfter: &metav1.Duration{}, HoldTimeout: &metav1.Duration{Duration: 10 * time.Minute},
 			},
@@ -103,7 +106,8 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		_, err = client.ControlModules(namespace).Create(t.Context(), &v1alpha1.ControlModule{
 			ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)},
 			Spec: v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: nameOf(i)}, Tags: []v1alpha1.Tag{{
-				Name: "level", IOModuleRef: v1alpha1.IOModuleReference{Name: "tank"}, Address: "holding:0", DataType: v1alpha1.DataTypeUint16,
+				Name: "level", IOModuleRef: v1alpha1.IOModuleReference{Name: "tank"},
+				Address: "holding:0", DataType: v1alpha1.DataTypeUint16,
 			}}},
 		}, metav1.CreateOptions{})
 		require.NoError(t, err)

@@ -135,12 +135,11 @@ type StatusOnly[T Object, Spec, Status any] struct {
 // PrepareForUpdate restores everything except the status.
 func (s StatusOnly[T, Spec, Status]) PrepareForUpdate(ctx context.Context, obj, old runtime.Object) {
 	updated := obj.(T)
-	stored := old.(T)
+	stored := old.DeepCopyObject().(T)
 	KeepMetadata(updated, stored)
-	// Validation compares the specs. It is quick if they share their lists, which may have thousands of entries.
 	*s.Parts.Spec(updated) = *s.Parts.Spec(stored)
 	if s.Prepare != nil {
-		s.Prepare(ctx, updated, stored.DeepCopyObject().(T))
+		s.Prepare(ctx, updated, stored)
 	}
 	s.Parts.setDerived(updated)
 }

@@ -47,7 +47,7 @@ func (r *Room) Create(
 	}
 	why = NoRoom(want)
 	if !r.lacks(program) {
-		if foreign, err = r.objects.CreatePod(ctx, want); !apierrors.IsForbidden(err) {
+		if foreign, err = r.objects.CreatePod(ctx, want); !IsRefusal(err) {
 			return foreign, "", err
 		}
 		why = Refused(want, err)
@@ -98,6 +98,12 @@ func LacksRoom(pod *corev1.Pod) bool {
 // NoRoom explains that no node takes the requests of a pod.
 func NoRoom(pod *corev1.Pod) string {
 	return "No node has room for " + fieldpod.DescribeSize(pod) + ": add a node, or remove other pods"
+}
+
+// IsRefusal reports whether the host cluster does not admit a pod. A quota returns Forbidden, and a webhook BadRequest. A policy returns
+// Invalid, and so does a request above the default limit of a LimitRange.
+func IsRefusal(err error) bool {
+	return apierrors.IsForbidden(err) || apierrors.IsBadRequest(err) || apierrors.IsInvalid(err)
 }
 
 // Refused explains that the host cluster forbids a pod, for example because of a quota.

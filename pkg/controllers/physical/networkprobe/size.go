@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
 // resize changes the requests of a running probe in place. A new pod would leave its devices without supervision for some seconds.
@@ -28,7 +29,7 @@ func (c *Controller) resize(ctx context.Context, have, want *corev1.Pod, load fi
 		return nil
 	}
 	err := c.objects.ResizePod(ctx, have, want)
-	if !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) {
+	if !apierrors.IsNotFound(err) && !hosted.IsRefusal(err) {
 		return err
 	}
 	if size < load.Size() {

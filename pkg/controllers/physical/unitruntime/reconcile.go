@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -197,7 +196,7 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		switch {
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
-		case apierrors.IsForbidden(err):
+		case hosted.IsRefusal(err):
 			p = problem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)

@@ -71,13 +71,13 @@ func (c *Controller) planResize(
 		}
 		return s, nil
 	}
-	// The cache may not know yet that the Unit runs.
+	// The cache may not know yet that the Unit runs, or is about to leave Idle.
 	stored, err := c.Client.Units(unit.Namespace).Get(ctx, unit.Name, metav1.GetOptions{})
 	if err != nil {
 		return s, fmt.Errorf("state of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
-	if !isIdle(stored) {
-		// If the Unit is Idle again at once, the cache may never show that it ran.
+	if last := stored.Status.LastCommand; !isIdle(stored) || last != nil && last.Outcome == v1alpha1.CommandAccepted {
+		// No event follows if the command is refused, or if the Unit is Idle again at once.
 		s.after = silenceCheck
 		return s, nil
 	}

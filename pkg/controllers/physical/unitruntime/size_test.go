@@ -13,6 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -49,11 +51,10 @@ func (c *cluster) writerSize() string {
 	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
 
-// limitByQuota refuses pods that are larger than the smallest size.
-func (c *cluster) limitByQuota() {
+// refuseLarge refuses pods that are larger than the smallest size.
+func (c *cluster) refuseLarge(refusal error) {
 	c.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
-		refusal := apierrors.NewForbidden(corev1.Resource("pods"), pod.Name, errors.New("exceeded quota"))
 		return fieldpod.SizeOf(pod) > fieldpod.Smallest, nil, refusal
 	})
 }
@@ -96,6 +97,22 @@ func TestStaleCacheDoesNotResizeRunningUnit(t *testing.T) {
 	c.run(handover)
 	c.wantOneRuntime()
 	assert.Equal(t, "xs", c.writerSize())
+}
+
+// Req: P-15
+func TestNoResizeBeginsWhileACommandWaits(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	c.edit(func(u *v1alpha1.Unit) {
+		u.Status.LastCommand = &v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStop, Outcome: v1alpha1.CommandAccepted}
+	})
+	c.queue(100)
+	c.run(handover)
+	c.wantOneRuntime()
+	assert.Equal(t, "xs", c.writerSize())
+
+	c.edit(func(u *v1alpha1.Unit) { u.Status.LastCommand.Outcome = v1alpha1.CommandRefused })
+	c.run(handover)
+	assert.Equal(t, "l", c.writerSize())
 }
 
 // Req: P-15, S-03
@@ -154,25 +171,36 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
 		assert.Equal(t, "s", c.writerSize())
 	})
-	t.Run("a quota refuses a resize", func(t *testing.T) {
-		c := newSizedCluster(t, v1alpha1.UnitIdle)
-		c.limitByQuota()
-		c.queue(100)
-		require.Error(t, c.once("mixer"))
-		c.wantOneRuntime()
-		got, message := c.deployed("mixer")
-		assert.Equal(t, "False RuntimeUnschedulable", got)
-		assert.Contains(t, message, "exceeded quota")
-	})
-	t.Run("a quota does not delay a hold", func(t *testing.T) {
-		c := newSizedCluster(t, v1alpha1.UnitHolding)
-		c.limitByQuota()
-		c.queue(100)
-		c.hang()
-		c.run(quiet + handover)
-		assert.True(t, c.writerAnswers())
-		assert.Contains(t, c.sent, "exceeded quota")
-	})
+}
+
+// Req: P-15, S-17
+func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
+	aboveLimit := field.Invalid(field.NewPath("requests"), "250m", "the limit is 200m")
+	for name, refusal := range map[string]error{
+		"quota":      apierrors.NewForbidden(corev1.Resource("pods"), "mixer", errors.New("exceeded quota")),
+		"LimitRange": apierrors.NewInvalid(schema.GroupKind{Kind: "Pod"}, "mixer", field.ErrorList{aboveLimit}),
+		"webhook":    apierrors.NewBadRequest("too much CPU"),
+	} {
+		t.Run(name+" refuses a resize", func(t *testing.T) {
+			c := newSizedCluster(t, v1alpha1.UnitIdle)
+			c.refuseLarge(refusal)
+			c.queue(100)
+			require.Error(t, c.once("mixer"))
+			c.wantOneRuntime()
+			got, message := c.deployed("mixer")
+			assert.Equal(t, "False RuntimeUnschedulable", got)
+			assert.Contains(t, message, refusal.Error())
+		})
+		t.Run(name+" does not delay a hold", func(t *testing.T) {
+			c := newSizedCluster(t, v1alpha1.UnitHolding)
+			c.refuseLarge(refusal)
+			c.queue(100)
+			c.hang()
+			c.run(quiet + handover)
+			assert.True(t, c.writerAnswers())
+			assert.Contains(t, c.sent, refusal.Error())
+		})
+	}
 }
 
 // Req: I-05

@@ -175,6 +175,9 @@ type fieldSets map[string]*metav1.FieldsV1
 func (sets fieldSets) share(entries []metav1.ManagedFieldsEntry) {
 	for i := range entries {
 		text := entries[i].FieldsV1.GetRawBytes()
+		if len(text) == 0 || len(text) > maxFieldSetBytes {
+			continue
+		}
 		if known, ok := sets[string(text)]; ok {
 			entries[i].FieldsV1 = known
 			continue
@@ -182,8 +185,6 @@ func (sets fieldSets) share(entries []metav1.ManagedFieldsEntry) {
 		if len(sets) == maxFieldSets {
 			clear(sets)
 		}
-		if len(text) > 0 && len(text) <= maxFieldSetBytes {
-			sets[string(text)] = entries[i].FieldsV1
-		}
+		sets[string(text)] = entries[i].FieldsV1
 	}
 }

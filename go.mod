@@ -9,6 +9,7 @@ require (
 	github.com/cosi-project/runtime v1.14.1
 	github.com/danomagnum/gologix v0.41.0-beta
 	github.com/dustin/go-humanize v1.0.1
+	github.com/eclipse/paho.golang v0.24.0
 	github.com/fsnotify/fsnotify v1.9.0
 	github.com/go-logr/logr v1.4.4
 	github.com/goburrow/modbus v0.1.0

@@ -13,7 +13,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
@@ -55,10 +54,7 @@ type survey struct {
 
 // podsOf returns the pods of a Unit's runtime, oldest first.
 func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
-	pods := slices.DeleteFunc(c.Pods.In(unit.Namespace), func(pod *corev1.Pod) bool {
-		owner, ours := fieldpod.UnitOf(pod)
-		return !ours || owner != unit.Name
-	})
+	pods := c.podsByUnit(unit)
 	slices.SortFunc(pods, func(a, b *corev1.Pod) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
 	})
@@ -87,7 +83,8 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		urgent = urgent && (overdue || hasEnded(pod))
 		lost := isLost(pod, node, silent, i == 0, c.Clock.Now())
 		move := hasToMove(pod, want, node, silent)
-		if lost == "" && silent > quiet {
+		// Silence has no effect on a pod that waits for a node. Events report the end of the wait.
+		if lost == "" && silent > quiet && pod.Spec.NodeName != "" {
 			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
 		hasSuccessor := i < len(pods)-1

@@ -94,7 +94,7 @@ func (l *link) run(ctx context.Context) {
 // Without the server, a runtime cannot know whether it has a successor. Both have the same client ID, so they would displace each other.
 func mayRetry(reason string, accepted, inContact bool, pause, waited time.Duration) bool {
 	switch {
-	case inContact || !accepted:
+	case inContact || !accepted || reason == v1alpha1.ReasonPrimaryHostOffline:
 		return waited >= min(pause, maxPause)
 	case reason == v1alpha1.ReasonSessionTakenOver:
 		return false

@@ -92,6 +92,8 @@ func (f *sparkplug) receive(m mqtt.Message) error {
 		}
 		f.hostOnline = *state.Online
 		if f.hostOnline {
+			// A new session of the host knows no birth. Its former will may come late, or never.
+			f.rebirth = f.rebirth || state.Timestamp > f.hostTimestamp
 			f.hostTimestamp = state.Timestamp
 		} else if f.born {
 			return errHostOffline

@@ -131,6 +131,37 @@ func TestValuesWaitForThePrimaryHost(t *testing.T) {
 	})
 }
 
+// Req: R-02 (eclipse-sparkplug/sparkplug#328: a host that is online again needs births)
+func TestNewSessionOfPrimaryHostGetsBirths(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		online := func(timestamp int) []string {
+			s.broker.Publish("spBv1.0/STATE/scada", fmt.Appendf(nil, `{"online":true,"timestamp":%d}`, timestamp), true)
+			after(2 * rebirthPause)
+			return s.consumer.TakeKinds()
+		}
+		s.settings.PrimaryHost = "scada"
+		s.start("pump/speed")
+		assert.Contains(t, online(100), "NBIRTH")
+		assert.Empty(t, online(100))
+		assert.Equal(t, []string{"NBIRTH", "DBIRTH/pump"}, online(200))
+	})
+}
+
+// Req: R-02
+func TestRestartsOfPrimaryHostCauseNoLongPause(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.settings.PrimaryHost = "scada"
+		s.start()
+		s.setUnit(func(u *Unit) { u.InContact = false })
+		for range 10 {
+			s.broker.Publish("spBv1.0/STATE/scada", []byte(`{"online":true}`), true)
+			after(maxPause + 2*time.Second)
+			require.Contains(t, s.consumer.TakeKinds(), "NBIRTH")
+			s.broker.Publish("spBv1.0/STATE/scada", []byte(`{"online":false}`), true)
+		}
+	})
+}
+
 // Req: R-02
 func TestLostDeviceDiesAndIsBornAgain(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

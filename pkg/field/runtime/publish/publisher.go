@@ -23,8 +23,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// checkPeriod is how often the publisher checks the Unit and its link.
-const checkPeriod = 250 * time.Millisecond
+const (
+	// checkPeriod is how often the publisher checks the Unit and its link.
+	checkPeriod = 250 * time.Millisecond
+	// maxContest is the longest wait for a former writer. If its node is lost, the contest can last until a user acts.
+	maxContest = 30 * time.Second
+)
 
 // Unit is what the runtime knows about its Unit.
 type Unit struct {
@@ -147,7 +151,7 @@ func (p *Publisher) Stop() {
 func (p *Publisher) supervise(ctx context.Context) {
 	changed, cancel := p.options.Changes.Subscribe()
 	defer cancel()
-	s := supervisor{Publisher: p}
+	s := supervisor{Publisher: p, uncontestedAt: p.options.Clock.Now()}
 	for running := true; running; running = notify.Wait(ctx, p.options.Clock, checkPeriod, changed) {
 		selection := p.selection.Load()
 		unit := p.Observe()
@@ -169,6 +173,8 @@ type supervisor struct {
 	// link may be nil. stopping is true after its stop.
 	link     *link
 	stopping bool
+	// uncontestedAt is the last time at which this runtime did not wait for a former writer.
+	uncontestedAt time.Time
 
 	target    target
 	damper    damper
@@ -188,7 +194,11 @@ func (s *supervisor) updateLink(wanted target, u Unit) {
 			s.discard()
 		}
 	}
-	if s.link == nil && wanted != (target{}) && u.Writer && !u.Contested {
+	if !u.Writer || !u.Contested {
+		s.uncontestedAt = s.options.Clock.Now()
+	}
+	waits := u.Contested && s.options.Clock.Since(s.uncontestedAt) < maxContest
+	if s.link == nil && wanted != (target{}) && u.Writer && !waits {
 		s.link = s.startLink(wanted, s.takeDelay())
 	}
 }

@@ -336,6 +336,23 @@ func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 	})
 }
 
+// Req: R-02
+func TestSuccessorOfLostRuntimeDoesNotWaitForever(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		s.setUnit(func(u *Unit) { u.InContact = false })
+		successor := s.newNode()
+		successor.settings = s.settings
+		successor.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, Writer: true, Contested: true} })
+		successor.apply()
+		after(maxContest - time.Second)
+		assert.Zero(t, successor.dials())
+		after(10 * time.Minute)
+		assert.Equal(t, "Held Good", s.history.Current("State"))
+		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), successor.dials()})
+	})
+}
+
 // Req: R-03
 func TestFlappingBrokerRarelyChangesTheStatus(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // publishingFailures returns the reasons for which Publishing is False.
@@ -30,7 +31,7 @@ func (d *draft) setPublishing() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
-	case reported == nil:
+	case reported == nil || reported.Broker != "" && !namesBroker(d.unit.Spec.Publish, reported.Broker):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
 	case reported.Reason == v1alpha1.ReasonBrokerConnected:
 		set(metav1.ConditionTrue, reported.Reason, reported.Message)
@@ -42,4 +43,10 @@ func (d *draft) setPublishing() {
 		// An invalid reason would make the store refuse the whole status.
 		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, reported.Message)
 	}
+}
+
+// namesBroker reports whether the settings name the broker that a runtime reports.
+func namesBroker(settings *v1alpha1.UnitPublish, reported string) bool {
+	broker, err := protocol.ParseBroker(settings.Broker)
+	return err == nil && broker.String() == reported
 }

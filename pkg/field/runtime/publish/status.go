@@ -28,7 +28,8 @@ func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publish
 	case s.target == target{}:
 		return runtimeapi.Publishing{}
 	}
-	status := runtimeapi.Publishing{Reason: state.Reason, Message: fmt.Sprintf("%s: %s", s.target.broker, state.Message)}
+	broker := s.target.broker.String()
+	status := runtimeapi.Publishing{Broker: broker, Reason: state.Reason, Message: broker + ": " + state.Message}
 	if state == connected {
 		status.Message += fmt.Sprintf(" its state and %d tags", len(s.tags))
 	}

@@ -203,6 +203,8 @@ type Report struct {
 
 // Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
 type Publishing struct {
+	// Broker is the URL in its usual notation. It is empty if the runtime cannot use the settings.
+	Broker  string `json:"broker,omitempty"`
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
 }

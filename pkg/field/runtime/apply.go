@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
@@ -14,6 +15,8 @@ type configs struct {
 	current *config.Config
 	// waiting takes effect when the Unit is Idle. It may be nil.
 	waiting *config.Config
+	// superseded was waiting when an unusable file arrived. It may be nil. Only its settings for publishing apply.
+	superseded *config.Config
 	// err is the error of the newest config file, or nil.
 	err error
 }
@@ -64,6 +67,8 @@ func (r *Runtime) applyWaiting() {
 }
 
 func (r *Runtime) keep(next configs) {
+	before := r.configs.Load()
+	next.superseded = cmp.Or(before.waiting, before.superseded)
 	r.metrics.configErrors.Inc()
 	r.options.Log.Error(next.err, "The config file cannot be used; the previous config stays active")
 	r.activate(next)

@@ -21,5 +21,5 @@ func (r *Runtime) newPublisher() *publish.Publisher {
 
 // selection returns what is published. The newest settings apply even while their config waits, so that users can always end publishing.
 func (c *configs) selection() *publish.Selection {
-	return publish.Select(cmp.Or(c.waiting, c.current).Unit, c.current.Tags)
+	return publish.Select(cmp.Or(c.waiting, c.superseded, c.current).Unit, c.current.Tags)
 }

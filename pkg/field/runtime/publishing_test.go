@@ -51,6 +51,7 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 		assert.Equal(t, "1.5 Good", history.Current("tank/level"))
 		assert.Equal(t, "Running Good", history.Current("State"))
 		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.Report().Publishing.Reason)
+		assert.Equal(t, "mqtt://127.0.0.1:1883", s.Report().Publishing.Broker)
 
 		consumer.TakeKinds()
 		s.apply(strings.Replace(publishingConfig(publishAll), `"generation":1`, `"generation":2`, 1))
@@ -119,5 +120,11 @@ func TestWaitingConfigStillEndsPublishing(t *testing.T) {
 		require.NotEmpty(t, s.Report().Runtime.ConfigError)
 		assert.Contains(t, consumer.TakeKinds(), "NDEATH")
 		assert.Nil(t, s.Report().Publishing)
+
+		for range 2 {
+			s.Refuse(assert.AnError)
+			after(5 * time.Second)
+			assert.Empty(t, consumer.TakeKinds(), "an unusable file must not restore the former settings")
+		}
 	})
 }

@@ -78,6 +78,29 @@ func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, former *
 	return result, err
 }
 
+// formerFile returns the file in use with the present spec.publish, so that users can always end publishing.
+func (c *Controller) formerFile(unit *v1alpha1.Unit, former *corev1.ConfigMap, second bool) []byte {
+	kept := contentIn(former)
+	if !untouched(former) || kept.Unit.UID != string(unit.UID) || bytes.Equal(kept.Unit.Publish, publishOf(unit)) {
+		return fileIn(former)
+	}
+	result, err := c.render(unit, kept, func() content { return kept }, second)
+	if err != nil || result.tooLarge() {
+		return fileIn(former)
+	}
+	return result.file
+}
+
+// publishOf returns spec.publish as JSON, or nil.
+func publishOf(unit *v1alpha1.Unit) []byte {
+	if unit.Spec.Publish == nil {
+		return nil
+	}
+	// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
+	encoded, _ := json.Marshal(unit.Spec.Publish)
+	return encoded
+}
+
 // contentOf returns the present tags and modules of a Unit, without the paths to their devices.
 func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects := c.objectsOf(unit)
@@ -100,13 +123,10 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 		Generation: unit.Generation,
 		Writer:     string(unit.Status.RuntimePodUID),
 		KeyValues:  unit.Spec.KeyValues,
+		Publish:    publishOf(unit),
 	}
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags
-	}
-	if unit.Spec.Publish != nil {
-		// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
-		identity.Publish, _ = json.Marshal(unit.Spec.Publish)
 	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {

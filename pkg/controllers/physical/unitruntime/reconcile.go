@@ -102,7 +102,7 @@ func (c *Controller) ensureRuntime(
 			return 0, &p, nil
 		}
 		// The runtime continues with its last configuration.
-		config.file = fileIn(configMap)
+		config.file = c.formerFile(unit, configMap, s.second)
 	}
 	configMap, foreign, err := c.objects.EnsureConfigMap(ctx, unit.Namespace, name, configMap, func(configMap *corev1.ConfigMap) {
 		describe(configMap, unit, config.file)

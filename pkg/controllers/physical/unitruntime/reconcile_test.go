@@ -226,20 +226,7 @@ func TestLostProbeDoesNotCauseDirectReads(t *testing.T) {
 func TestTooLargeConfigIsReported(t *testing.T) {
 	p := newPlant(t)
 	small := controlModule("inlet", "mixer", "flow")
-	huge := next(small, func(c *v1alpha1.ControlModule) {
-		random := rand.New(rand.NewPCG(1, 1))
-		for i := range 2000 {
-			// Random text has a low compression ratio.
-			address := make([]byte, 1000)
-			for j := range address {
-				address[j] = byte('!' + random.IntN(90))
-			}
-			tag := c.Spec.Tags[0]
-			tag.Name = fmt.Sprint("t", i)
-			tag.Address = string(address)
-			c.Spec.Tags = append(c.Spec.Tags, tag)
-		}
-	})
+	huge := withHugeTags(small)
 	p.put(unitNamed("mixer"), huge)
 	p.expect("config too large, no runtime yet", "mixer", "update unit mixer")
 	got, message := p.deployed("mixer")
@@ -258,6 +245,44 @@ func TestTooLargeConfigIsReported(t *testing.T) {
 	assert.Equal(t, "False ConfigTooLarge", got)
 	assert.Contains(t, message, "keeps its last configuration")
 	assert.Equal(t, before, p.config("mixer"))
+}
+
+// withHugeTags returns the next version of a ControlModule, which no config file can contain.
+func withHugeTags(small *v1alpha1.ControlModule) *v1alpha1.ControlModule {
+	return next(small, func(c *v1alpha1.ControlModule) {
+		random := rand.New(rand.NewPCG(1, 1))
+		for i := range 2000 {
+			// Random text has a low compression ratio.
+			address := make([]byte, 1000)
+			for j := range address {
+				address[j] = byte('!' + random.IntN(90))
+			}
+			tag := c.Spec.Tags[0]
+			tag.Name = fmt.Sprint("t", i)
+			tag.Address = string(address)
+			c.Spec.Tags = append(c.Spec.Tags, tag)
+		}
+	})
+}
+
+// Req: R-02
+func TestTooLargeConfigStillEndsPublishing(t *testing.T) {
+	p := newPlant(t)
+	unit := unitNamed("mixer")
+	unit.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://broker"}
+	small := controlModule("inlet", "mixer", "flow")
+	p.put(unit, small)
+	p.settle("mixer")
+	p.put(withHugeTags(small))
+	p.settle("mixer")
+	assert.Contains(t, p.config("mixer"), "mqtt://broker")
+
+	p.put(next(unit, func(u *v1alpha1.Unit) { u.Spec.Publish = nil }))
+	p.settle("mixer")
+	assert.NotContains(t, p.config("mixer"), "mqtt://broker")
+	assert.Contains(t, p.config("mixer"), `"flow"`)
+	got, _ := p.deployed("mixer")
+	assert.Equal(t, "False ConfigTooLarge", got)
 }
 
 // Req: P-15

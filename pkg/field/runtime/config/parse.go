@@ -206,8 +206,6 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective
 		from := origin{effective.ChannelsKeyOf(&module.Spec), entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
 		if shared[from] == nil {
 			shared[from] = newTag(&entry, channels).settings
-			// The name of one tag would not fit the others.
-			shared[from].Channel.Name = entry.Channel
 		}
 		c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
 	}

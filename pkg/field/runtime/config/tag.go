@@ -70,6 +70,8 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	}
 	resolved, problem := channels[t.IOModule].Resolve(entry)
 	t.Point = reading.PointOf(&resolved)
+	// Without the name of the ControlModule, equal devices have equal channels and can share them.
+	t.Channel.Name = cmp.Or(entry.Channel, entry.Name)
 	t.Address = resolved.Address
 	t.Unit = resolved.Unit
 	t.Access = t.Channel.Access

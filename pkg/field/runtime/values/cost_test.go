@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,9 +99,24 @@ func TestReadCostsEightRequestsAndFewAllocations(t *testing.T) {
 	before := m.simulator.Requests()
 	allocations := testing.AllocsPerRun(runs, m.changeAndRead)
 	assert.Equal(t, 8*(runs+1), m.simulator.Requests()-before)
-	t.Log(allocations, "allocations")
 	// One is for each raw value. The others are for the requests, also in the simulator.
 	assert.LessOrEqual(t, allocations, meterTags+400.0)
+}
+
+// Req: F-06
+func TestNoTagIsSearchedAfterNewConfig(t *testing.T) {
+	m := newMeters(t, 1)
+	r := &reader{Device: newDevice(&Options{Clock: clock.RealClock{}}, m.config.Modules["m0"], nil, rand.New(rand.NewPCG(1, 1)))}
+	for range 2 {
+		next, err := config.Parse(m.config.File)
+		require.NoError(t, err)
+		m.store.apply(next.Tags, map[string]*source{"m0": r.source})
+		r.configure(next.Modules["m0"], next.Tags, &reading.Batches{})
+		r.followSettings()
+		tags := r.schedule.groups[0].tags
+		require.Len(t, tags, meterTags)
+		assert.False(t, slices.ContainsFunc(tags, func(tag *config.Tag) bool { return !m.store.isCurrent(tag) }))
+	}
 }
 
 // Req: R-01
@@ -128,7 +145,6 @@ func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
 		m.changeAndRead()
 		send()
 	}) - reading
-	t.Log(watching, "allocations,", bytes, "bytes")
 	assert.Equal(t, meterTags, values)
 	assert.LessOrEqual(t, watching/meterTags, 1.2)
 	assert.LessOrEqual(t, bytes/meterTags, 14)

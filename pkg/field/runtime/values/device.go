@@ -53,6 +53,8 @@ type Device struct {
 type settings struct {
 	module config.Module
 	*tagList
+	// latest are the tags of the list in the latest config.
+	latest []*config.Tag
 }
 
 // tagList has the tags of a device. It is replaced when one of them changes.
@@ -87,7 +89,7 @@ func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading
 		list = &tagList{tags, batches}
 		defer d.wake.Notify()
 	}
-	d.settings.Store(&settings{m, list})
+	d.settings.Store(&settings{m, list, tags})
 }
 
 // Module returns the device's entry in the current config. The caller must not change it.

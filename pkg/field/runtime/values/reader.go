@@ -16,6 +16,8 @@ type reader struct {
 	schedule schedule
 	// scheduled are the tags in the schedule.
 	scheduled *tagList
+	// followed are the settings that the schedule is for.
+	followed *settings
 }
 
 // run reads tags until polling ends; ctx is the context of the exchanges.
@@ -24,10 +26,7 @@ func (r *reader) run(ctx, polling context.Context) {
 	defer cancel()
 	r.schedule.phase = min(max(0, r.Due().Sub(r.now())), time.Second)
 	for polling.Err() == nil {
-		if list := r.settings.Load().tagList; list != r.scheduled {
-			r.scheduled = list
-			r.schedule.set(list.tags, list.batches, r.now())
-		}
+		r.followSettings()
 		next := r.Due()
 		if due, ok := r.schedule.next(); ok && due.Before(next) && !r.State().Failing {
 			next = due
@@ -46,6 +45,18 @@ func (r *reader) run(ctx, polling context.Context) {
 			r.options.Changed()
 		}
 	}
+}
+
+// followSettings updates the schedule after a new config.
+func (r *reader) followSettings() {
+	next := r.settings.Load()
+	if next.tagList != r.scheduled {
+		r.scheduled = next.tagList
+		r.schedule.set(next.latest, next.batches, r.now())
+	} else if next != r.followed {
+		r.schedule.renew(next.latest)
+	}
+	r.followed = next
 }
 
 func (r *reader) now() time.Time { return r.options.Clock.Now() }

@@ -56,6 +56,19 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 	slices.SortFunc(s.groups, func(a, b *group) int { return int(a.period - b.period) })
 }
 
+// renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.
+func (s *schedule) renew(tags []*config.Tag) {
+	byPeriod := map[time.Duration][]*config.Tag{}
+	for _, t := range tags {
+		if t.Readable() {
+			byPeriod[t.Period] = append(byPeriod[t.Period], t)
+		}
+	}
+	for _, g := range s.groups {
+		g.tags = byPeriod[g.period]
+	}
+}
+
 // next returns when the first group is due, or false without groups.
 func (s *schedule) next() (time.Time, bool) {
 	var first time.Time

@@ -74,7 +74,6 @@ func TestDeliveredValueCostsFewBytesAndAllocations(t *testing.T) {
 		require.NoError(t, err)
 		bytes = len(encoded)
 	})
-	t.Log(allocations, "allocations,", bytes, "bytes")
 	assert.LessOrEqual(t, allocations/count, 2.2)
 	assert.LessOrEqual(t, bytes/count, 100)
 }

@@ -135,7 +135,7 @@ bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other prog
 bench-page: ## Write the results of the last complete make bench into docs/reference/performance.md.
 	@$(OPTIMIZED) go -C test run ./bench/cmd/bench -log $(LOCAL)/log/bench.log -page ../docs/reference/performance.md
 
-bench-long: ## Measure the discovery of machines and of OPC UA variables, and the console. Prints plain Go benchmarks.
+bench-long: ## Measure discovery, the console and a server with many Units. Prints plain Go benchmarks.
 	@hack/prerequisites.sh bench-long
 	@$(OPTIMIZED) test/build.sh && go -C test test -tags extended -run '^$$' -bench '^BenchmarkLong' -benchtime 1x -p 1 -timeout 90m \
 		./bench ./e2e/console ./interop/opcua

@@ -1,8 +1,6 @@
 package bench
 
 import (
-	"context"
-	"fmt"
 	"net"
 	"sync"
 	"testing"
@@ -10,87 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 )
 
-const (
-	faultyDevices = 100
-	// faultGap is the time between two faults: 10 faults per second.
-	faultGap  = 100 * time.Millisecond
-	faultyNet = 95
-)
-
-// BenchmarkFault measures how long it takes until a watch through the aggregator shows a lost module as Fault. The
-// time starts when the probe reports the loss, by its own timestamp, and includes storing the status. The budget
-// covers one more step: the Unit must be Holding.
-func BenchmarkFault(b *testing.B) {
-	devices := startDevices(b, faultyNet, faultyDevices)
-	site := namespace(b)
-	modules := env.Admin(b).PhysicalV1alpha1().IOModules(site)
-	nameOf := func(i int) string { return fmt.Sprintf("module-%03d", i) }
-	createModules(b, site, faultyDevices, func(i int) *v1alpha1.IOModule {
-		return &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)}, Spec: modbusSpec(devices[i])}
-	})
-	list, err := modules.List(b.Context(), metav1.ListOptions{})
-	require.NoError(b, err)
-	pod := list.Items[0].Status.ProbePodName
-
-	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
-	defer cancel()
-	var following sync.WaitGroup
-	defer following.Wait()
-	defer cancel()
-	verdicts := newMoments(faultyDevices)
-	stored := newMoments(faultyDevices)
-	probe := probeOf(b, site, pod)
-	following.Go(func() {
-		_ = probe.Watch(ctx, func(update probeclient.Update) {
-			for _, name := range update.Changed {
-				if module := update.Modules[name]; module.Found && !module.Connected {
-					verdicts.recordFirst(name, module.Since)
-				}
-			}
-		})
-	})
-	events, err := modules.Watch(ctx, metav1.ListOptions{})
-	require.NoError(b, err)
-	defer events.Stop()
-	following.Go(func() {
-		for event := range events.ResultChan() {
-			module, ok := event.Object.(*v1alpha1.IOModule)
-			if ok && event.Type != watch.Deleted && module.Status.State == v1alpha1.ModuleFault {
-				stored.recordFirst(module.Name, time.Now())
-			}
-		}
-	})
-
-	for _, device := range devices {
-		device.Stop()
-		time.Sleep(faultGap)
-	}
-	for _, wanted := range []*moments{verdicts, stored} {
-		select {
-		case <-wanted.all:
-		case <-ctx.Done():
-			b.Fatalf("%d verdicts and %d stored faults of %d", len(verdicts.copy()), len(stored.copy()), faultyDevices)
-		}
-	}
-	var delays []time.Duration
-	verdictTimes := verdicts.copy()
-	for name, at := range stored.copy() {
-		delays = append(delays, at.Sub(verdictTimes[name]))
-	}
-	hideTotalTime(b)
-	report(b, float64(len(delays)), "faults", "")
-	report(b, milliseconds(delays, 0.5), "ms-p50", "")
-	report(b, milliseconds(delays, 0.99), "ms-p99", "≤100-to-Holding")
-}
+// faultGap is the time between two faults: 10 faults per second.
+const faultGap = 100 * time.Millisecond
 
 // moments records when each of n modules or Units first reached a state.
 type moments struct {

@@ -88,11 +88,8 @@ func BenchmarkHoldBesideSilentDevices(b *testing.B) {
 		return ""
 	})
 
-	hideTotalTime(b)
-	report(b, silentDevices, "silent-devices", "")
-	report(b, milliseconds(alone, 0.99), "ms-p99-alone", "")
-	report(b, milliseconds(beside, 0.99), "ms-p99", "")
-	report(b, milliseconds(beside, 0.99)/milliseconds(alone, 0.99), "x-alone", "≤1.2")
+	peerRow(b, "lost device to Holding beside 1,500 silent devices, p99", milliseconds(beside, 0.99), "ms",
+		"without", milliseconds(alone, 0.99), atMost(1.2))
 	report(b, milliseconds(aloneOfVerdict, 0.99), "ms-p99-of-verdict-alone", "")
 	report(b, milliseconds(besideOfVerdict, 0.99), "ms-p99-of-verdict", "")
 }

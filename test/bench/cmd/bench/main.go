@@ -84,7 +84,7 @@ func benchmarks(program, pattern string) ([]string, error) {
 	}
 	all := slices.DeleteFunc(strings.Fields(string(list)), func(name string) bool { return strings.HasPrefix(name, "BenchmarkLong") })
 	// The table follows a value from the device to its consumer. Then come the holds, and the rest.
-	topics := []string{"BenchmarkRead", "BenchmarkPublish", "BenchmarkWatch", "BenchmarkHold", "BenchmarkProbe", "Benchmark"}
+	topics := []string{"BenchmarkRead", "BenchmarkMQTT", "BenchmarkWatch", "BenchmarkHold", "BenchmarkProbe", "Benchmark"}
 	topicOf := func(name string) int {
 		return slices.IndexFunc(topics, func(topic string) bool { return strings.HasPrefix(name, topic) })
 	}

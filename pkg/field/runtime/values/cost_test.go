@@ -171,6 +171,5 @@ func TestTagsOfEqualDevicesTakeLittleMemory(t *testing.T) {
 	}
 	ofFew := heapWith(few)
 	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
-	t.Log(perTag, "bytes")
 	assert.LessOrEqual(t, perTag, 340)
 }

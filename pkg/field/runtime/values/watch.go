@@ -28,15 +28,16 @@ type Watch struct {
 // Watch begins a watch of tags. It ends like a Subscription.
 func (s *Store) Watch(tags []*config.Tag) *Watch {
 	w := &Watch{unsent: make([]changeKind, len(tags))}
-	w.Subscription = s.Subscribe(tags, w.note)
+	w.Subscription = s.Subscribe(tags, func(changes []Change) { w.note(tags, changes) })
 	return w
 }
 
-func (w *Watch) note(changes []Change) {
+// note can run before Subscribe has returned, so it must not use w.Subscription.
+func (w *Watch) note(tags []*config.Tag, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
 		kind := detailsChanged
-		if _, isNumber := c.Value.Number(); isNumber && c.OnlyValue && valueStandsAlone(w.tags[c.Index]) {
+		if _, isNumber := c.Value.Number(); isNumber && c.OnlyValue && valueStandsAlone(tags[c.Index]) {
 			kind = valueChanged
 		}
 		w.unsent[c.Index] = max(w.unsent[c.Index], kind)

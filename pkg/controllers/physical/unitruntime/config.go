@@ -39,6 +39,8 @@ type config struct {
 	// text is the uncompressed size.
 	text          int
 	modules, tags int
+	// content is what the file was made of.
+	content content
 	// problem is set if the file has the former tags and modules.
 	problem problem
 }
@@ -104,6 +106,10 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags
 	}
+	if unit.Spec.Publish != nil {
+		// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
+		identity.Publish, _ = json.Marshal(unit.Spec.Publish)
+	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
 		modules[i] = c.withPaths(unit.Namespace, m.Module, formerly, second)
@@ -124,7 +130,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 		return config{}, fmt.Errorf("encode the configuration of Unit %s/%s: %w", unit.Namespace, unit.Name, err)
 	}
 	file.WriteString("}\n")
-	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags)}
+	result := config{file: file.Bytes(), text: file.Len(), modules: len(modules), tags: len(from.Tags), content: from}
 	if len(result.file) > MaxConfigBytes {
 		result.file, err = pack(result.file)
 	}

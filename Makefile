@@ -133,7 +133,6 @@ test-fresh: ## Run make run and make test on a fresh Debian. Needs root.
 	@hack/test-fresh.sh
 
 bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other programs: FORMER=COMMIT or FORMER=FOLDER
-	@hack/prerequisites.sh bench
 	@$(OPTIMIZED) hack/bench.sh "$(RUN)" "$(FORMER)"
 
 bench-page: ## Write the results of the last complete make bench into docs/reference/performance.md.

@@ -2,7 +2,7 @@
 # Installs the programs that tests and checks need and that are not Go modules.
 # That takes root and apt; otherwise it prints the packages that are missing.
 #
-#   hack/prerequisites.sh verify|race|bench|bench-long|extended|node|fresh
+#   hack/prerequisites.sh verify|race|bench-long|extended|node|fresh
 set -euo pipefail
 
 missing=()
@@ -21,7 +21,6 @@ verify)
 	need protobuf-compiler protoc --version
 	;;
 race) need_gcc ;;
-bench) ;;
 bench-long)
 	need_npm
 	need chromium chromium --version

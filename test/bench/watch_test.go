@@ -94,7 +94,7 @@ func BenchmarkWatchOneUnit(b *testing.B) {
 			patterns = append(patterns, fmt.Sprintf("module-%d/tag-%d", i%readDevices, i/readDevices*each+n))
 		}
 		err := consumer.watch(unit, patterns...)
-		if err != nil && os.Getenv(harness.ProgramsVariable) != "" {
+		if err != nil && measuresFormer() {
 			b.Log(err)
 			impossibleRow(b, small)
 			impossibleRow(b, whole)
@@ -301,26 +301,43 @@ func (c *consumer) counts() consumed {
 	return consumed{c.items, c.arrivals.arrived, c.arrivals.lost}
 }
 
-// watch opens a watch. The benchmark fails if it ends before stop.
+// watch opens a watch. The benchmark fails if it ends before stop. Former versions end watches under this load, so they get a new one.
 func (c *consumer) watch(unit string, patterns ...string) error {
-	events, err := c.units.WatchTags(c.ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true}, patterns...)
+	open := func() (watch.Interface, error) {
+		return c.units.WatchTags(c.ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true}, patterns...)
+	}
+	events, err := open()
 	if err != nil {
 		return err
 	}
 	c.watching.Go(func() {
-		defer events.Stop()
-		var last watch.Event
-		for last = range events.ResultChan() {
-			if tags, ok := last.Object.(*v1alpha1.UnitTags); ok {
-				c.add(tags.Items)
+		for last := c.read(events); c.ctx.Err() == nil; {
+			if !measuresFormer() {
+				c.b.Errorf("the watch of %s has ended with %.500s", unit, fmt.Sprint(last))
+				return
 			}
-		}
-		if c.ctx.Err() == nil {
-			c.b.Errorf("the watch of %s has ended with %.500s", unit, fmt.Sprint(last))
+			time.Sleep(100 * time.Millisecond)
+			if next, err := open(); err == nil {
+				c.read(next)
+			}
 		}
 	})
 	return nil
 }
+
+// read counts the tags of a watch until it ends, and returns its last event.
+func (c *consumer) read(events watch.Interface) (last watch.Event) {
+	defer events.Stop()
+	for last = range events.ResultChan() {
+		if tags, ok := last.Object.(*v1alpha1.UnitTags); ok {
+			c.add(tags.Items)
+		}
+	}
+	return last
+}
+
+// measuresFormer reports whether the programs are those of another version.
+func measuresFormer() bool { return os.Getenv(harness.ProgramsVariable) != "" }
 
 func (c *consumer) add(tags []v1alpha1.TagValue) {
 	c.mu.Lock()

@@ -114,7 +114,8 @@ func Open(flags *Flags, errOut io.Writer) (Target, error) {
 		ReadConfiguration: newConfigurationReader(client.TalosV1alpha1().RESTClient()),
 		ReadChannels:      newChannelsReader(client.PhysicalV1alpha1().RESTClient()),
 		WatchTags: func(ctx context.Context, namespace, unit string, patterns ...string) (watch.Interface, error) {
-			return client.PhysicalV1alpha1().Units(namespace).WatchTags(ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true}, patterns...)
+			options := metav1.ListOptions{AllowWatchBookmarks: true}
+			return client.PhysicalV1alpha1().Units(namespace).WatchTags(ctx, unit, options, patterns...)
 		},
 		Live:      live,
 		Namespace: namespace,

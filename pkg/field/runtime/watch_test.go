@@ -192,7 +192,11 @@ func TestWatchReportsAgeingInTime(t *testing.T) {
 		for _, c := range []struct {
 			age  time.Duration
 			want string
-		}{{2 * time.Second, "Good"}, {3400 * time.Millisecond, "Uncertain_LastUsableValue"}, {10400 * time.Millisecond, "Bad_NoCommunication"}} {
+		}{
+			{2 * time.Second, "Good"},
+			{3400 * time.Millisecond, "Uncertain_LastUsableValue"},
+			{10400 * time.Millisecond, "Bad_NoCommunication"},
+		} {
 			client.readFor(time.Until(readAt.Add(c.age)))
 			assert.Equal(t, c.want, client.tags[0].Status.String(), "at %s", c.age)
 		}

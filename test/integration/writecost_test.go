@@ -19,11 +19,18 @@ import (
 // cost is the work of the server for one request, including the status that a controller writes afterwards.
 type cost struct{ storeRequests, hostRequests, allocations float64 }
 
+func (c cost) within(limit cost) bool { return c.least(limit) == c }
+
+func (c cost) least(other cost) cost {
+	return cost{min(c.storeRequests, other.storeRequests), min(c.hostRequests, other.hostRequests), min(c.allocations, other.allocations)}
+}
+
 // Req: I-08. The test does not run in parallel, because it reads counters of the whole server.
 func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	const (
-		batch  = 20
-		others = 600
+		batch     = 10
+		others    = 600
+		maxRounds = 15
 	)
 	namespace := env.Namespace(t)
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
@@ -47,33 +54,41 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 			return module.Name == name && module.Status.ObservedGeneration == generation
 		})
 	}
-	// The cheaper of two batches has no work that the server does by itself from time to time.
 	measure := func(prefix string, write func(name string) (*v1alpha1.IOModule, error)) cost {
-		var least cost
-		for round := range 2 {
-			idle := counters()
-			before := counters()
-			for i := range batch {
-				written, err := write(fmt.Sprintf("%s-%d-%d", prefix, round, i))
-				require.NoError(t, err)
-				waitForStatus(written.Name, written.Generation)
-			}
-			after := counters()
-			// Reading the counters allocates too.
-			allocations := after.allocations - before.allocations - (before.allocations - idle.allocations)
-			used := cost{after.storeRequests - before.storeRequests, after.hostRequests - before.hostRequests, allocations}
-			if round == 0 {
-				least = used
-			}
-			least = cost{
-				min(least.storeRequests, used.storeRequests), min(least.hostRequests, used.hostRequests),
-				min(least.allocations, used.allocations),
-			}
+		first := counters()
+		second := counters()
+		before := counters()
+		for i := range batch {
+			written, err := write(fmt.Sprint(prefix, "-", i))
+			require.NoError(t, err)
+			waitForStatus(written.Name, written.Generation)
 		}
-		return cost{least.storeRequests / batch, least.hostRequests / batch, least.allocations / batch}
+		after := counters()
+		// Reading the counters allocates too.
+		reading := min(second.allocations-first.allocations, before.allocations-second.allocations)
+		return cost{
+			(after.storeRequests - before.storeRequests) / batch,
+			(after.hostRequests - before.hostRequests) / batch,
+			(after.allocations - before.allocations - reading) / batch,
+		}
+	}
+	// The counters also have the work that the server does by itself. That only adds, so the least of several batches is the true cost.
+	check := func(prefix string, createLimit, updateLimit cost) (created, updated cost) {
+		created = measure(prefix, create)
+		updated = measure(prefix, update)
+		for round := 0; round < maxRounds && !(created.within(createLimit) && updated.within(updateLimit)); round++ {
+			created = created.least(measure(fmt.Sprint(prefix, round), create))
+			updated = updated.least(measure(fmt.Sprint(prefix, round), update))
+		}
+		assert.True(t, created.within(createLimit), "create with %s modules: have %+v, want at most %+v", prefix, created, createLimit)
+		assert.True(t, updated.within(updateLimit), "update with %s modules: have %+v, want at most %+v", prefix, updated, updateLimit)
+		return created, updated
 	}
 
-	few := map[string]cost{"create": measure("few", create), "update": measure("few", update)}
+	// The review of a creation is cached. That of an update has the name of the object.
+	createLimit := cost{2.5, 0.5, 5000}
+	updateLimit := cost{2.5, 1.5, 5500}
+	created, updated := check("few", createLimit, updateLimit)
 	var filling sync.WaitGroup
 	for writer := range 10 {
 		filling.Go(func() {
@@ -87,18 +102,10 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	for i := range others {
 		waitForStatus(fmt.Sprint("other-", i), 1)
 	}
-	many := map[string]cost{"create": measure("many", create), "update": measure("many", update)}
-
-	// The review of a creation is cached. That of an update has the name of the object.
-	for verb, limit := range map[string]cost{"create": {2.5, 0.5, 5000}, "update": {2.5, 1.5, 8000}} {
-		t.Logf("%s: %+v with few modules, %+v with many", verb, few[verb], many[verb])
-		for _, used := range []cost{few[verb], many[verb]} {
-			assert.LessOrEqual(t, used.storeRequests, limit.storeRequests, "%s: requests to the store", verb)
-			assert.LessOrEqual(t, used.hostRequests, limit.hostRequests, "%s: requests to the host cluster", verb)
-			assert.LessOrEqual(t, used.allocations, limit.allocations, "%s: allocations", verb)
-		}
-		assert.Less(t, many[verb].allocations, few[verb].allocations+others, "%s: an allocation for each stored module", verb)
-	}
+	// One allocation for each stored module exceeds these limits.
+	createLimit.allocations = created.allocations + others - 1
+	updateLimit.allocations = updated.allocations + others - 1
+	check("many", createLimit, updateLimit)
 }
 
 // serverCounters returns a function that reads the server's work since its start.

@@ -108,7 +108,7 @@ const (
 	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
 
-// ReasonRuntimeTooSmall is the reason of an Event: the pod of a runtime requests less than its Unit needs.
+// ReasonRuntimeTooSmall is for Events of a Unit: the pod of its runtime requests less than it needs.
 const ReasonRuntimeTooSmall = "RuntimeTooSmall"
 
 // Reasons of RuntimeReady and RuntimeDevicesConnected of a Unit.

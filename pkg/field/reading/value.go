@@ -41,22 +41,28 @@ func (v Value) Parts() (kind Kind, bits uint64, text string) { return v.kind, v.
 
 // Text returns the value as text. Numbers have as many digits as necessary to distinguish them.
 func (v Value) Text() string {
-	switch v.kind {
-	case KindBool:
-		return strconv.FormatBool(v.bits != 0)
-	case KindInt:
-		return strconv.FormatInt(int64(v.bits), 10)
-	case KindUint:
-		return strconv.FormatUint(v.bits, 10)
-	case KindFloat32:
-		return FormatReal(float64(math.Float32frombits(uint32(v.bits))), 32)
-	case KindFloat64:
-		if v.str != "" {
-			return v.str
-		}
-		return FormatReal(math.Float64frombits(v.bits), 64)
-	default:
+	if v.str != "" {
 		return v.str
+	}
+	var buffer [32]byte
+	return string(v.Append(buffer[:0]))
+}
+
+// Append appends the Text of the value.
+func (v Value) Append(b []byte) []byte {
+	switch {
+	case v.kind == KindBool:
+		return strconv.AppendBool(b, v.bits != 0)
+	case v.kind == KindInt:
+		return strconv.AppendInt(b, int64(v.bits), 10)
+	case v.kind == KindUint:
+		return strconv.AppendUint(b, v.bits, 10)
+	case v.kind == KindFloat32:
+		return AppendReal(b, float64(math.Float32frombits(uint32(v.bits))), 32)
+	case v.kind == KindFloat64 && v.str == "":
+		return AppendReal(b, math.Float64frombits(v.bits), 64)
+	default:
+		return append(b, v.str...)
 	}
 }
 

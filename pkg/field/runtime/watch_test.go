@@ -62,9 +62,9 @@ func (c *tagClient) apply(event runtimeapi.TagEvent) {
 		}
 	}
 	for _, numbers := range event.Numbers {
-		c.received += len(numbers.Places)
-		for i, place := range numbers.Places {
-			c.tags[place].Value = &numbers.Values[i]
+		for place, value := range numbers.All() {
+			c.received++
+			c.tags[place].Value = &value
 		}
 	}
 }

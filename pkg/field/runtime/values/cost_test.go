@@ -135,7 +135,9 @@ func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
 			bytes += len(text)
 			values += len(event.Tags)
 			for _, numbers := range event.Numbers {
-				values += len(numbers.Values)
+				for range numbers.All() {
+					values++
+				}
 			}
 			complete = !event.ObservedAt.IsZero()
 		}
@@ -146,8 +148,8 @@ func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
 		send()
 	}) - reading
 	assert.Equal(t, meterTags, values)
-	assert.LessOrEqual(t, watching/meterTags, 1.2)
-	assert.LessOrEqual(t, bytes/meterTags, 14)
+	assert.LessOrEqual(t, watching/meterTags, 0.1)
+	assert.LessOrEqual(t, bytes/meterTags, 8)
 }
 
 // Req: F-05

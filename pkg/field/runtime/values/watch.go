@@ -23,6 +23,8 @@ type Watch struct {
 	passBegan time.Time
 	// begun is true after the first event.
 	begun bool
+	// buffer is the memory for the text of a numberList.
+	buffer []byte
 }
 
 // Watch begins a watch of tags. It ends like a Subscription.
@@ -66,18 +68,18 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 		event.Type = runtimeapi.TagSnapshot
 		w.begun = true
 	}
-	for numbers := 0; w.next < len(w.unsent); w.next++ {
+	numbers := numberList{text: w.buffer}
+	for ; w.next < len(w.unsent); w.next++ {
 		kind := w.unsent[w.next]
 		if kind == unchanged {
 			continue
 		}
-		if len(event.Tags) == tagsInEvent || numbers == numbersInEvent {
-			return event, true
+		if len(event.Tags) == tagsInEvent || numbers.count == numbersInEvent {
+			break
 		}
 		c := s.cells[w.tags[w.next].Index]
 		if kind == valueChanged {
-			addNumber(&event, w.next, c)
-			numbers++
+			numbers.add(w.next, c)
 		} else {
 			// The client must get the announced quality. Otherwise it would miss the change back.
 			s.announce(c, now, unchanged)
@@ -85,6 +87,12 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 			event.Tags = append(event.Tags, s.tagValue(c, c.quality(now)))
 		}
 		w.unsent[w.next] = unchanged
+	}
+	numbers.endGroup()
+	event.Numbers = numbers.groups
+	w.buffer = numbers.text
+	if w.next < len(w.unsent) {
+		return event, true
 	}
 	if event.Type == runtimeapi.TagChange && len(event.Tags)+len(event.Numbers) == 0 {
 		event.Type = runtimeapi.TagHeartbeat
@@ -94,11 +102,32 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 	return event, true
 }
 
-func addNumber(event *runtimeapi.TagEvent, place int, c *cell) {
-	if n := len(event.Numbers); n == 0 || !event.Numbers[n-1].SourceTime.Equal(c.sourceTime) {
-		event.Numbers = append(event.Numbers, runtimeapi.TagNumbers{SourceTime: c.sourceTime})
+// numberList collects the numbers of an event.
+type numberList struct {
+	groups []runtimeapi.TagNumbers
+	// text has the values of the last group until it ends. last is the place of the last value.
+	text        []byte
+	last, count int
+}
+
+func (l *numberList) add(place int, c *cell) {
+	// A new group takes about as many bytes.
+	const maxGap = 64
+	if n := len(l.groups); n == 0 || place-l.last > maxGap || !l.groups[n-1].SourceTime.Equal(c.sourceTime) {
+		l.endGroup()
+		l.groups = append(l.groups, runtimeapi.TagNumbers{SourceTime: c.sourceTime, First: place})
+		l.last = place
 	}
-	last := &event.Numbers[len(event.Numbers)-1]
-	last.Places = append(last.Places, place)
-	last.Values = append(last.Values, c.value.Text())
+	for ; l.last < place; l.last++ {
+		l.text = append(l.text, ',')
+	}
+	l.text = c.value.Append(l.text)
+	l.count++
+}
+
+func (l *numberList) endGroup() {
+	if len(l.text) > 0 {
+		l.groups[len(l.groups)-1].Values = string(l.text)
+		l.text = l.text[:0]
+	}
 }

@@ -5,6 +5,7 @@ package runtimeapi
 import (
 	"cmp"
 	"encoding/json"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -415,9 +416,24 @@ type TagEvent struct {
 // TagNumbers are new values with the same source time. They take a twentieth of the space of a TagValue.
 type TagNumbers struct {
 	SourceTime time.Time `json:"sourceTime"`
-	// Places has the place of each tag in the last snapshot, from 0. Values has its TagValue.Value.
-	Places []int    `json:"places"`
-	Values []string `json:"values"`
+	// First is the place of the first tag in the last snapshot, from 0.
+	First int `json:"first"`
+	// Values has the TagValue.Value of that tag and the next ones, separated by commas. An unchanged tag is empty: "1.5,,true".
+	// One text takes much less time to decode than a list.
+	Values string `json:"values"`
+}
+
+// All returns the place and the value of each changed tag.
+func (n TagNumbers) All() iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		place := n.First
+		for value := range strings.SplitSeq(n.Values, ",") {
+			if value != "" && !yield(place, value) {
+				return
+			}
+			place++
+		}
+	}
 }
 
 // TagKey identifies a tag of the Unit.

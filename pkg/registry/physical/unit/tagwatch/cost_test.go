@@ -48,8 +48,7 @@ func TestDeliveredValueCostsFewBytesAndAllocations(t *testing.T) {
 		snapshot.Tags = append(snapshot.Tags, runtimeapi.TagValue{
 			ControlModule: "module-10", Name: fmt.Sprintf("tag-%03d", i), IOModule: "module-10", Address: "holding:100", Access: "Read",
 		})
-		numbers.Places = append(numbers.Places, i)
-		numbers.Values = append(numbers.Values, fmt.Sprintf("%d.5", 1000+i))
+		numbers.Values += fmt.Sprintf("%d.5,", 1000+i)
 	}
 	first, err := json.Marshal(snapshot)
 	require.NoError(t, err)

@@ -108,13 +108,13 @@ func eventsFor(sent, values map[string]string) []runtimeapi.TagEvent {
 		last.Tags = tags[len(tags)/2:]
 		return []runtimeapi.TagEvent{{Type: runtimeapi.TagSnapshot, Tags: tags[:len(tags)/2]}, last}
 	}
-	last.Numbers = []runtimeapi.TagNumbers{{SourceTime: time.Now()}}
+	changed := make([]string, len(tags))
 	for i, tag := range tags {
 		if *tag.Value != sent[tag.Key().Path()] {
-			last.Numbers[0].Places = append(last.Numbers[0].Places, i)
-			last.Numbers[0].Values = append(last.Numbers[0].Values, *tag.Value)
+			changed[i] = *tag.Value
 		}
 	}
+	last.Numbers = []runtimeapi.TagNumbers{{SourceTime: time.Now(), Values: strings.Join(changed, ",")}}
 	return []runtimeapi.TagEvent{last}
 }
 
@@ -322,18 +322,18 @@ func (h hostile) FollowTags(_ context.Context, _ *physical.Unit, _ []string, han
 // Req: R-01, P-12
 func TestHostileRuntimeEndsOnlyItsWatches(t *testing.T) {
 	long := strings.Repeat("x", 1<<20)
-	numbers := func(places []int, values ...string) hostile {
+	numbers := func(first int, values string) hostile {
 		return func(int) runtimeapi.TagEvent {
-			return runtimeapi.TagEvent{Numbers: []runtimeapi.TagNumbers{{Places: places, Values: values}}}
+			return runtimeapi.TagEvent{Numbers: []runtimeapi.TagNumbers{{First: first, Values: values}}}
 		}
 	}
 	for name, test := range map[string]struct {
 		runtime hostile
 		want    string
 	}{
-		"place after the end": {numbers([]int{1}, "1"), "not in its snapshot"},
-		"negative place":      {numbers([]int{-1}, "1"), "not in its snapshot"},
-		"missing value":       {numbers([]int{0}), "not in its snapshot"},
+		"place after the end": {numbers(1, "1"), "not in its snapshot"},
+		"negative place":      {numbers(-1, "1"), "not in its snapshot"},
+		"too many values":     {numbers(0, "1,,2"), "not in its snapshot"},
 		"unknown tag": {func(int) runtimeapi.TagEvent {
 			return runtimeapi.TagEvent{Tags: []runtimeapi.TagValue{{Name: "b"}}}
 		}, "not in its snapshot"},

@@ -82,12 +82,13 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 	}
 	for _, numbers := range event.Numbers {
 		sourceTime := &metav1.MicroTime{Time: numbers.SourceTime}
-		for i, place := range numbers.Places {
-			if place < 0 || place >= len(t.tags) || i >= len(numbers.Values) {
+		for place, text := range numbers.All() {
+			if place < 0 || place >= len(t.tags) {
 				return errUnknownTag
 			}
 			tag := &t.tags[place]
-			value := cut(numbers.Values[i], maxText)
+			// A steady tag must not keep the text of the whole event in memory.
+			value := strings.Clone(cut(text, maxText))
 			t.size += len(value) - len(ptr.Deref(tag.Value, ""))
 			tag.Value = &value
 			tag.SourceTime = sourceTime

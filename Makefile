@@ -133,7 +133,7 @@ test-fresh: ## Run make run and make test on a fresh Debian. Needs root.
 	@hack/test-fresh.sh
 
 bench: ## Measure against the goals. Only some benchmarks: RUN=Watch. Other programs: FORMER=COMMIT or FORMER=FOLDER
-	@$(OPTIMIZED) hack/bench.sh "$(RUN)" "$(FORMER)"
+	@$(OPTIMIZED) hack/bench.sh '$(value RUN)' "$(FORMER)"
 
 bench-page: ## Write the results of the last complete make bench into docs/reference/performance.md.
 	@$(OPTIMIZED) go -C test run ./bench/cmd/bench -log $(LOCAL)/log/bench.log -page ../docs/reference/performance.md

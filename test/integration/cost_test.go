@@ -78,7 +78,7 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 }
 
 // runUnitsWithoutRuntimes starts Units that require one module of the Controller sim. No node accepts their pods.
-// It returns when the controllers have no more work.
+// It returns when all Units are Running and have their Events.
 func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 	t.Helper()
 	client := env.Admin(t).PhysicalV1alpha1()

@@ -407,7 +407,7 @@ type TagEvent struct {
 	Type    TagEventType `json:"type"`
 	Runtime RuntimeInfo  `json:"runtime"`
 	Tags    []TagValue   `json:"tags,omitempty"`
-	// Numbers has the tags of which only the value and the source time changed.
+	// Numbers has the tags that changed only their value and source time.
 	Numbers []TagNumbers `json:"numbers,omitempty"`
 	// ObservedAt is a time up to which the stream has now reported all changes. It is zero if more events follow at once.
 	ObservedAt time.Time `json:"observedAt,omitzero"`

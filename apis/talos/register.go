@@ -31,7 +31,7 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&TalosCluster{}, &TalosClusterList{},
 		&TalosMachine{}, &TalosMachineList{},
-		&AccessRequest{}, &DiscoveryRequest{}, &RebootRequest{},
+		&AccessRequest{}, &ConsentRequest{}, &DiscoveryRequest{}, &RebootRequest{}, &RemovalRequest{}, &UpgradePlan{},
 	)
 	return nil
 }

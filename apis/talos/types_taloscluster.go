@@ -55,6 +55,10 @@ type TalosClusterSpec struct {
 	Discovery TalosDiscovery
 	// Stops discovery, configuration and all other work on the machines.
 	Paused bool
+	// Talos version of the machines, and the times at which upgrades may run.
+	Upgrade ClusterUpgrade
+	// Backups of the cluster's etcd. Default none.
+	Backup *ClusterBackup
 }
 
 // ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
@@ -110,6 +114,10 @@ type TalosClusterStatus struct {
 	// SHA-256 of the last complete secrets bundle that the server read. It changes when
 	// the Secret is rotated.
 	BundleHash string
+	// Progress of upgrades.
+	Upgrade *ClusterUpgradeStatus
+	// Backups of the cluster's etcd.
+	Backup *BackupStatus
 }
 
 // ClusterBootstrap is the bootstrap of a cluster's etcd. It happens once.

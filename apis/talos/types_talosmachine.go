@@ -265,6 +265,13 @@ type TalosMachineStatus struct {
 	ClusterNetwork *ClusterNetwork
 	// Keys of the taints that the server manages on the Node of a worker.
 	ManagedTaints []string
+	// An upgrade, reboot, reset or replacement that waits, runs or has failed.
+	Operation *MachineOperation
+	// Versions of the components that the machine was last seen to run.
+	Components *KubernetesComponents
+	// Identifies the objects and Secrets from which configHash was rendered. While they are
+	// unchanged, a new version of fieldplane sends nothing, even if it renders differently.
+	SourceHash string
 }
 
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.

@@ -144,14 +144,24 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.WriteStepApplyConfiguration{}
 
 		// Group=talos.fieldplane.dev, Version=v1alpha1
+	case talosv1alpha1.SchemeGroupVersion.WithKind("BackupStatus"):
+		return &applyconfigurationtalosv1alpha1.BackupStatusApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBackup"):
+		return &applyconfigurationtalosv1alpha1.ClusterBackupApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBootstrap"):
 		return &applyconfigurationtalosv1alpha1.ClusterBootstrapApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterNetwork"):
 		return &applyconfigurationtalosv1alpha1.ClusterNetworkApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterReference"):
 		return &applyconfigurationtalosv1alpha1.ClusterReferenceApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterUpgrade"):
+		return &applyconfigurationtalosv1alpha1.ClusterUpgradeApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterUpgradeStatus"):
+		return &applyconfigurationtalosv1alpha1.ClusterUpgradeStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ConfigPatch"):
 		return &applyconfigurationtalosv1alpha1.ConfigPatchApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("Consent"):
+		return &applyconfigurationtalosv1alpha1.ConsentApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("DiscoveryStatus"):
 		return &applyconfigurationtalosv1alpha1.DiscoveryStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("DiskRole"):
@@ -160,6 +170,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.DiskSelectorApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("IdentityCollision"):
 		return &applyconfigurationtalosv1alpha1.IdentityCollisionApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("KubernetesComponents"):
+		return &applyconfigurationtalosv1alpha1.KubernetesComponentsApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineApproval"):
 		return &applyconfigurationtalosv1alpha1.MachineApprovalApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineConfiguration"):
@@ -180,14 +192,22 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MachineLinkConfigApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineNetwork"):
 		return &applyconfigurationtalosv1alpha1.MachineNetworkApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineOperation"):
+		return &applyconfigurationtalosv1alpha1.MachineOperationApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineRebootStatus"):
 		return &applyconfigurationtalosv1alpha1.MachineRebootStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineRejection"):
 		return &applyconfigurationtalosv1alpha1.MachineRejectionApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpdate"):
 		return &applyconfigurationtalosv1alpha1.MachineUpdateApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpgrade"):
+		return &applyconfigurationtalosv1alpha1.MachineUpgradeApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MaintenanceWindow"):
+		return &applyconfigurationtalosv1alpha1.MaintenanceWindowApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("NodeTaint"):
 		return &applyconfigurationtalosv1alpha1.NodeTaintApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("RebootImpact"):
+		return &applyconfigurationtalosv1alpha1.RebootImpactApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretKeyReference"):
 		return &applyconfigurationtalosv1alpha1.SecretKeyReferenceApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretReference"):
@@ -206,6 +226,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.TalosMachineSpecApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("TalosMachineStatus"):
 		return &applyconfigurationtalosv1alpha1.TalosMachineStatusApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("UpgradeProgress"):
+		return &applyconfigurationtalosv1alpha1.UpgradeProgressApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("WeakCandidate"):
 		return &applyconfigurationtalosv1alpha1.WeakCandidateApplyConfiguration{}
 

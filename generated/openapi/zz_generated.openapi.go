@@ -102,16 +102,25 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.AccessRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref),
 		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
 		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
+		talosv1alpha1.BackupStatus{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref),
+		talosv1alpha1.ClusterBackup{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref),
 		talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref),
 		talosv1alpha1.ClusterNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref),
 		talosv1alpha1.ClusterReference{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref),
+		talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref),
+		talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_ClusterUpgradeStatus(ref),
 		talosv1alpha1.ConfigPatch{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref),
+		talosv1alpha1.Consent{}.OpenAPIModelName():                schema_fieldplane_apis_talos_v1alpha1_Consent(ref),
+		talosv1alpha1.ConsentRequest{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ConsentRequest(ref),
+		talosv1alpha1.ConsentRequestSpec{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_ConsentRequestSpec(ref),
 		talosv1alpha1.DiscoveryRequest{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_DiscoveryRequest(ref),
 		talosv1alpha1.DiscoveryRequestStatus{}.OpenAPIModelName(): schema_fieldplane_apis_talos_v1alpha1_DiscoveryRequestStatus(ref),
 		talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_DiscoveryStatus(ref),
 		talosv1alpha1.DiskRole{}.OpenAPIModelName():               schema_fieldplane_apis_talos_v1alpha1_DiskRole(ref),
 		talosv1alpha1.DiskSelector{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_DiskSelector(ref),
 		talosv1alpha1.IdentityCollision{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_IdentityCollision(ref),
+		talosv1alpha1.KubernetesComponents{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_KubernetesComponents(ref),
+		talosv1alpha1.KubernetesPlan{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref),
 		talosv1alpha1.MachineApproval{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref),
 		talosv1alpha1.MachineConfiguration{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref),
 		talosv1alpha1.MachineCounts{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineCounts(ref),
@@ -122,13 +131,21 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.MachineLink{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_MachineLink(ref),
 		talosv1alpha1.MachineLinkConfig{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MachineLinkConfig(ref),
 		talosv1alpha1.MachineNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineNetwork(ref),
+		talosv1alpha1.MachineOperation{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref),
 		talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref),
 		talosv1alpha1.MachineRejection{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineRejection(ref),
 		talosv1alpha1.MachineUpdate{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref),
+		talosv1alpha1.MachineUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref),
+		talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref),
 		talosv1alpha1.NodeTaint{}.OpenAPIModelName():              schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref),
+		talosv1alpha1.PlannedMachine{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref),
+		talosv1alpha1.RebootImpact{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_RebootImpact(ref),
 		talosv1alpha1.RebootRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref),
 		talosv1alpha1.RebootRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref),
 		talosv1alpha1.RebootRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref),
+		talosv1alpha1.RemovalRequest{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_RemovalRequest(ref),
+		talosv1alpha1.RemovalRequestSpec{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_RemovalRequestSpec(ref),
+		talosv1alpha1.RemovalRequestStatus{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref),
 		talosv1alpha1.SecretKeyReference{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_SecretKeyReference(ref),
 		talosv1alpha1.SecretReference{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_SecretReference(ref),
 		talosv1alpha1.TalosCluster{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_TalosCluster(ref),
@@ -140,6 +157,10 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.TalosMachineList{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_TalosMachineList(ref),
 		talosv1alpha1.TalosMachineSpec{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref),
 		talosv1alpha1.TalosMachineStatus{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref),
+		talosv1alpha1.UpgradePlan{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_UpgradePlan(ref),
+		talosv1alpha1.UpgradePlanSpec{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_UpgradePlanSpec(ref),
+		talosv1alpha1.UpgradePlanStatus{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref),
+		talosv1alpha1.UpgradeProgress{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref),
 		talosv1alpha1.WeakCandidate{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_WeakCandidate(ref),
 		resource.Quantity{}.OpenAPIModelName():                    schema_apimachinery_pkg_api_resource_Quantity(ref),
 		v1.APIGroup{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_APIGroup(ref),
@@ -5399,6 +5420,93 @@ func schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref common.Refere
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "BackupStatus shows the backups of a cluster's etcd.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"attemptedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the last attempt began.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"succeededAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the newest complete backup was taken.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of that backup in the target.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sizeBytes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Size of its encrypted file in bytes.",
+							Type:        []string{"integer"},
+							Format:      "int64",
+						},
+					},
+					"checksum": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of its encrypted file.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ClusterBackup defines regular, encrypted snapshots of a cluster's etcd.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"secretRef": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Secret with the target and the age recipients. Like the secrets bundle, it is in the namespace of the fieldplane server and has the label talos.fieldplane.dev/cluster.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.SecretReference{}.OpenAPIModelName()),
+						},
+					},
+					"schedule": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Times of backups in cron format, in UTC, for example \"17 * * * *\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"keep": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of backups to keep, from 1 to 1000.",
+							Default:     0,
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"secretRef", "schedule", "keep"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.SecretReference{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -5520,6 +5628,93 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref common.Reference
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ClusterUpgrade defines the Talos version of a cluster, and when the server may upgrade Talos and Kubernetes.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"talosVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Talos version of all machines, for example v1.13.9. The server upgrades machines that run another version, and new machines install it. Each machine keeps its schematic. Default: the server does not upgrade Talos.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"paused": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Stops upgrades before the next machine. A machine that has begun finishes.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"windows": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Times at which a machine may begin, at most 16. Default: at any time.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"attempt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Increase this number to repeat a step that has failed.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgradeStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ClusterUpgradeStatus shows the progress of upgrades.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"talos": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The last upgrade of Talos.",
+							Ref:         ref(talosv1alpha1.UpgradeProgress{}.OpenAPIModelName()),
+						},
+					},
+					"kubernetes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The last upgrade of Kubernetes.",
+							Ref:         ref(talosv1alpha1.UpgradeProgress{}.OpenAPIModelName()),
+						},
+					},
+					"components": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Versions that the configurations of the machines have during an upgrade of Kubernetes. Absent if all components have spec.kubernetesVersion.",
+							Ref:         ref(talosv1alpha1.KubernetesComponents{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.UpgradeProgress{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -5559,6 +5754,138 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallb
 		},
 		Dependencies: []string{
 			talosv1alpha1.SecretKeyReference{}.OpenAPIModelName(), v1.LabelSelector{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_Consent(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Consent has the effects that a user accepts for one operation.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"namespaces": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user needs the verb override on units/command in each. At most 256.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"acceptQuorumLoss": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Accepts that etcd loses its quorum, so that the Kubernetes API is down.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"skipDrain": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Accepts a reboot without a drain if the Kubernetes API does not answer.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the user gives consent. It is recorded in an Event.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"user": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Authenticated user who gave consent. The server sets it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ConsentRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ConsentRequest accepts the effects of a machine's operation. POST it to talosmachines/consent. It replaces status.operation.consent, so an empty consent withdraws an earlier one.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the machine.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The request.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.ConsentRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.ConsentRequestSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ConsentRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ConsentRequestSpec names an operation and the accepted effects.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"operationCreatedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of status.operation.createdAt. The request is refused if the machine has another operation.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"consent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Accepted effects.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"operationCreatedAt"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.Consent{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -5880,6 +6207,143 @@ func schema_fieldplane_apis_talos_v1alpha1_IdentityCollision(ref common.Referenc
 		},
 		Dependencies: []string{
 			talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_KubernetesComponents(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "KubernetesComponents has the version of each component of Kubernetes, for example v1.36.2.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"apiServer": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of kube-apiserver.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"controllerManager": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of kube-controller-manager.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"scheduler": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of kube-scheduler.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"proxy": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of kube-proxy.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"kubelet": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of the kubelet.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "KubernetesPlan is the plan of an upgrade of Kubernetes.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"steps": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Steps in their order, each as one sentence.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"problems": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Findings that stop the upgrade, such as a removed flag, feature gate or API.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"pinnedImages": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Images that patches set. The upgrade does not change them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"manifests": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Objects of Talos's manifests that the last step would change. Their pods may restart.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
 	}
 }
 
@@ -6459,6 +6923,91 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineNetwork(ref common.ReferenceCa
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MachineOperation is work that takes a running machine out of service.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Upgrade, Reboot, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Reboot", "Replace", "Reset", "Upgrade"},
+						},
+					},
+					"step": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Draining\"` : the pods leave the Node.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes. A reset also erases it.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Draining", "Failed", "Installing", "Rebooting", "Removing", "Waiting"},
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the operation does or waits for. After a failure: what to do.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"createdAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the operation was requested or planned. It identifies the operation in a ConsentRequest.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"stepStartedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the current step began.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"requestedBy": {
+						SchemaProps: spec.SchemaProps{
+							Description: "User who requested a reboot, reset or replacement.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"upgrade": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Details of an upgrade.",
+							Ref:         ref(talosv1alpha1.MachineUpgrade{}.OpenAPIModelName()),
+						},
+					},
+					"bootID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Boot id of the machine's kernel before the reboot.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"impact": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects of the operation on Units and the cluster.",
+							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
+						},
+					},
+					"consent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that a user has accepted.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"type", "step", "createdAt"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -6582,6 +7131,111 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref common.ReferenceCal
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MachineUpgrade is an upgrade of Talos on one machine.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"talosVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Target version.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"formerVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version before the upgrade.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"image": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Installer image.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"schematic": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Schematic that the machine ran before the upgrade, and must run after it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"attempt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of the cluster's spec.upgrade.attempt at which the upgrade began.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MaintenanceWindow is a time of the week at which upgrades may run.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"days": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Days on which the window opens. Default: every day.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+										Enum:   []interface{}{"Friday", "Monday", "Saturday", "Sunday", "Thursday", "Tuesday", "Wednesday"},
+									},
+								},
+							},
+						},
+					},
+					"start": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time of day at which the window opens, as HH:MM.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"duration": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Length of the window, from 10m to 168h.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"timeZone": {
+						SchemaProps: spec.SchemaProps{
+							Description: "IANA name of the time zone, for example Europe/Berlin. Default: UTC.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"start", "duration"},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -6615,6 +7269,164 @@ func schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref common.ReferenceCallbac
 					},
 				},
 				Required: []string{"key", "effect"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "PlannedMachine is the upgrade of Talos on one machine.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the TalosMachine.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"role": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Role of the machine.\n\nPossible enum values:\n - `\"controlplane\"` runs etcd and the Kubernetes control plane.\n - `\"worker\"` runs workloads.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"controlplane", "worker"},
+						},
+					},
+					"talosVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Talos version that the machine runs.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"image": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Installer image of the upgrade.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"problem": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the machine cannot be upgraded now.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"impact": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects of the reboot.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"name"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_RebootImpact(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RebootImpact shows what happens while a machine is away.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"nodeName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the machine's Node.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"movingUnits": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Active Units whose runtimes or probes move to other nodes without a hold, as NAMESPACE/NAME. At most 64 are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"blockingUnits": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Active Units that need this machine, as NAMESPACE/NAME with the reason. At most 64 are listed. The operation waits until they are at rest. With consent, the server holds them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"outage": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why no HOLD can be sent meanwhile, if there are active Units. The operation waits until all Units are at rest. With consent, they keep running under their runtimes only.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"namespaces": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Namespaces of the Units that blockingUnits and outage concern. Consent must name them all.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"quorumLoss": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether etcd loses its quorum, so that the Kubernetes API is down.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"drainProblem": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the server cannot drain the Node.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
 			},
 		},
 	}
@@ -6722,6 +7534,155 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_RemovalRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RemovalRequest takes a machine out of its cluster. POST it to talosmachines/reset to erase a running machine, or to talosmachines/replace to remove a dead one. With dryRun, the response only shows the effects. status.operation of the machine shows the progress.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the machine.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The request.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.RemovalRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The response.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.RemovalRequestStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.RemovalRequestSpec{}.OpenAPIModelName(), talosv1alpha1.RemovalRequestStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_RemovalRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RemovalRequestSpec confirms the removal.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"confirm": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the machine, as a confirmation. A dry run does not need it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RemovalRequestStatus shows the effects of a removal.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"erased": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "What is erased or deleted.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"kept": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "What stays on the machine.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"refusals": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the removal is refused. Only a dry run returns refusals; a request gets an error.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"impact": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects on Units.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
 	}
 }
 
@@ -6955,12 +7916,25 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 							Format:      "",
 						},
 					},
+					"upgrade": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Talos version of the machines, and the times at which upgrades may run.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName()),
+						},
+					},
+					"backup": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Backups of the cluster's etcd. Default none.",
+							Ref:         ref(talosv1alpha1.ClusterBackup{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"controlPlaneEndpoint", "secretsRef", "talosVersion", "kubernetesVersion"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.SecretReference{}.OpenAPIModelName(), talosv1alpha1.TalosDiscovery{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterBackup{}.OpenAPIModelName(), talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName(), talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.SecretReference{}.OpenAPIModelName(), talosv1alpha1.TalosDiscovery{}.OpenAPIModelName()},
 	}
 }
 
@@ -7027,11 +8001,23 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 							Format:      "",
 						},
 					},
+					"upgrade": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Progress of upgrades.",
+							Ref:         ref(talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName()),
+						},
+					},
+					"backup": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Backups of the cluster's etcd.",
+							Ref:         ref(talosv1alpha1.BackupStatus{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName(), talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName(), talosv1alpha1.MachineCounts{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.BackupStatus{}.OpenAPIModelName(), talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName(), talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName(), talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName(), talosv1alpha1.MachineCounts{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -7501,11 +8487,236 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							},
 						},
 					},
+					"operation": {
+						SchemaProps: spec.SchemaProps{
+							Description: "An upgrade, reboot, reset or replacement that waits, runs or has failed.",
+							Ref:         ref(talosv1alpha1.MachineOperation{}.OpenAPIModelName()),
+						},
+					},
+					"components": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Versions of the components that the machine was last seen to run.",
+							Ref:         ref(talosv1alpha1.KubernetesComponents{}.OpenAPIModelName()),
+						},
+					},
+					"sourceHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identifies the objects and Secrets from which configHash was rendered. While they are unchanged, a new version of fieldplane sends nothing, even if it renders differently.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_UpgradePlan(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UpgradePlan asks what an upgrade of a TalosCluster would do now. POST it to talosclusters/upgradeplan. It is not stored and changes nothing.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the cluster.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The request.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.UpgradePlanSpec{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The response.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.UpgradePlanStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.UpgradePlanSpec{}.OpenAPIModelName(), talosv1alpha1.UpgradePlanStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UpgradePlanSpec has the target versions. Set at least one.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"talosVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Talos version, for example v1.13.9.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"kubernetesVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kubernetes version, for example v1.36.2.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UpgradePlanStatus is the plan of an upgrade.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"machines": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Machines that get the Talos version, in their order.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.PlannedMachine{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"kubernetes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Upgrade of Kubernetes. It reboots no machine and moves no Unit.",
+							Ref:         ref(talosv1alpha1.KubernetesPlan{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.KubernetesPlan{}.OpenAPIModelName(), talosv1alpha1.PlannedMachine{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UpgradeProgress is the progress of one upgrade.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"version": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Target version.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"phase": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Running, Waiting, Paused, Failed or Complete.\n\nPossible enum values:\n - `\"Complete\"` : all machines run the version.\n - `\"Failed\"` : a step has failed, and the upgrade has stopped.\n - `\"Paused\"` : a user has paused the upgrade.\n - `\"Running\"` : the server works on a step.\n - `\"Waiting\"` : the next step waits, for example for a window, a Unit or consent.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Complete", "Failed", "Paused", "Running", "Waiting"},
+						},
+					},
+					"step": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Current step. For Talos it is the step of the machine's operation. For Kubernetes it is Checks, Images, APIServers, ControllerManagers, Schedulers, Proxy, Kubelets or Manifests.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"machineName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Machine that the step works on or waits for.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"done": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of machines (Talos) or steps (Kubernetes) that are done.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"total": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of all machines or steps.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the upgrade does or waits for. After a failure: what to do.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"attempt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of spec.upgrade.attempt at which the step began.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"startedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the upgrade began.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"stepStartedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the current step began.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"completedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When all machines ran the version.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 

@@ -125,6 +125,14 @@ const (
 	ReasonTaintConflict = "TaintConflict"
 )
 
+// Reasons of Events of a TalosMachine about its operation.
+const (
+	ReasonOperationWaiting   = "OperationWaiting"
+	ReasonOperationStep      = "OperationStep"
+	ReasonOperationFailed    = "OperationFailed"
+	ReasonOperationCompleted = "OperationCompleted"
+)
+
 // Reasons of BackInMaintenance, NodeAmbiguous and ApprovalLapsed of a TalosMachine.
 const (
 	ReasonAnswersInMaintenance = "AnswersInMaintenance"

@@ -34,7 +34,7 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&TalosCluster{}, &TalosClusterList{},
 		&TalosMachine{}, &TalosMachineList{},
-		&AccessRequest{}, &DiscoveryRequest{}, &RebootRequest{},
+		&AccessRequest{}, &ConsentRequest{}, &DiscoveryRequest{}, &RebootRequest{}, &RemovalRequest{}, &UpgradePlan{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)
 	return nil

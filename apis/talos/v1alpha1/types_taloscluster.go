@@ -8,6 +8,7 @@ import (
 // +genclient:method=RequestDiscovery,verb=create,subresource=discover,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest
 // +genclient:method=RequestKubeconfig,verb=create,subresource=kubeconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
 // +genclient:method=RequestTalosconfig,verb=create,subresource=talosconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
+// +genclient:method=PlanUpgrade,verb=create,subresource=upgradeplan,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.UpgradePlan,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.UpgradePlan
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
@@ -78,6 +79,13 @@ type TalosClusterSpec struct {
 	// +optional
 	// +k8s:optional
 	Paused bool `json:"paused,omitempty" protobuf:"varint,8,opt,name=paused"`
+	// Talos version of the machines, and the times at which upgrades may run.
+	// +optional
+	Upgrade ClusterUpgrade `json:"upgrade,omitempty" protobuf:"bytes,9,opt,name=upgrade"`
+	// Backups of the cluster's etcd. Default none.
+	// +optional
+	// +k8s:optional
+	Backup *ClusterBackup `json:"backup,omitempty" protobuf:"bytes,10,opt,name=backup"`
 }
 
 // ConfigPatch is a part of a Talos configuration: YAML documents for a strategic merge.
@@ -171,6 +179,14 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	BundleHash string `json:"bundleHash,omitempty" protobuf:"bytes,6,opt,name=bundleHash"`
+	// Progress of upgrades.
+	// +optional
+	// +k8s:optional
+	Upgrade *ClusterUpgradeStatus `json:"upgrade,omitempty" protobuf:"bytes,7,opt,name=upgrade"`
+	// Backups of the cluster's etcd.
+	// +optional
+	// +k8s:optional
+	Backup *BackupStatus `json:"backup,omitempty" protobuf:"bytes,8,opt,name=backup"`
 }
 
 // ClusterBootstrap is the bootstrap of a cluster's etcd. It happens once.

@@ -8,6 +8,9 @@ import (
 // +genclient:method=UpdateApproval,verb=update,subresource=approval,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.TalosMachine,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.TalosMachine
 // +genclient:method=UpdateEndpoint,verb=update,subresource=endpoint,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.TalosMachine,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.TalosMachine
 // +genclient:method=RequestReboot,verb=create,subresource=reboot,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RebootRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RebootRequest
+// +genclient:method=GiveConsent,verb=create,subresource=consent,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.ConsentRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.ConsentRequest
+// +genclient:method=RequestReset,verb=create,subresource=reset,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RemovalRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RemovalRequest
+// +genclient:method=RequestReplace,verb=create,subresource=replace,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RemovalRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.RemovalRequest
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 // +k8s:supportsSubresource="/approval"
@@ -449,6 +452,19 @@ type TalosMachineStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	ManagedTaints []string `json:"managedTaints,omitempty" protobuf:"bytes,16,rep,name=managedTaints"`
+	// An upgrade, reboot, reset or replacement that waits, runs or has failed.
+	// +optional
+	// +k8s:optional
+	Operation *MachineOperation `json:"operation,omitempty" protobuf:"bytes,17,opt,name=operation"`
+	// Versions of the components that the machine was last seen to run.
+	// +optional
+	// +k8s:optional
+	Components *KubernetesComponents `json:"components,omitempty" protobuf:"bytes,18,opt,name=components"`
+	// Identifies the objects and Secrets from which configHash was rendered. While they are
+	// unchanged, a new version of fieldplane sends nothing, even if it renders differently.
+	// +optional
+	// +k8s:optional
+	SourceHash string `json:"sourceHash,omitempty" protobuf:"bytes,19,opt,name=sourceHash"`
 }
 
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.

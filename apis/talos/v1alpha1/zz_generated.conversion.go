@@ -50,6 +50,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*BackupStatus)(nil), (*talos.BackupStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_BackupStatus_To_talos_BackupStatus(a.(*BackupStatus), b.(*talos.BackupStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.BackupStatus)(nil), (*BackupStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_BackupStatus_To_v1alpha1_BackupStatus(a.(*talos.BackupStatus), b.(*BackupStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*ClusterBackup)(nil), (*talos.ClusterBackup)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ClusterBackup_To_talos_ClusterBackup(a.(*ClusterBackup), b.(*talos.ClusterBackup), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ClusterBackup)(nil), (*ClusterBackup)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ClusterBackup_To_v1alpha1_ClusterBackup(a.(*talos.ClusterBackup), b.(*ClusterBackup), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ClusterBootstrap)(nil), (*talos.ClusterBootstrap)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ClusterBootstrap_To_talos_ClusterBootstrap(a.(*ClusterBootstrap), b.(*talos.ClusterBootstrap), scope)
 	}); err != nil {
@@ -80,6 +100,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*ClusterUpgrade)(nil), (*talos.ClusterUpgrade)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ClusterUpgrade_To_talos_ClusterUpgrade(a.(*ClusterUpgrade), b.(*talos.ClusterUpgrade), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ClusterUpgrade)(nil), (*ClusterUpgrade)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ClusterUpgrade_To_v1alpha1_ClusterUpgrade(a.(*talos.ClusterUpgrade), b.(*ClusterUpgrade), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*ClusterUpgradeStatus)(nil), (*talos.ClusterUpgradeStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ClusterUpgradeStatus_To_talos_ClusterUpgradeStatus(a.(*ClusterUpgradeStatus), b.(*talos.ClusterUpgradeStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ClusterUpgradeStatus)(nil), (*ClusterUpgradeStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ClusterUpgradeStatus_To_v1alpha1_ClusterUpgradeStatus(a.(*talos.ClusterUpgradeStatus), b.(*ClusterUpgradeStatus), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*ConfigPatch)(nil), (*talos.ConfigPatch)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(a.(*ConfigPatch), b.(*talos.ConfigPatch), scope)
 	}); err != nil {
@@ -87,6 +127,36 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*talos.ConfigPatch)(nil), (*ConfigPatch)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(a.(*talos.ConfigPatch), b.(*ConfigPatch), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*Consent)(nil), (*talos.Consent)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_Consent_To_talos_Consent(a.(*Consent), b.(*talos.Consent), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.Consent)(nil), (*Consent)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_Consent_To_v1alpha1_Consent(a.(*talos.Consent), b.(*Consent), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*ConsentRequest)(nil), (*talos.ConsentRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ConsentRequest_To_talos_ConsentRequest(a.(*ConsentRequest), b.(*talos.ConsentRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ConsentRequest)(nil), (*ConsentRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ConsentRequest_To_v1alpha1_ConsentRequest(a.(*talos.ConsentRequest), b.(*ConsentRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*ConsentRequestSpec)(nil), (*talos.ConsentRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec(a.(*ConsentRequestSpec), b.(*talos.ConsentRequestSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.ConsentRequestSpec)(nil), (*ConsentRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec(a.(*talos.ConsentRequestSpec), b.(*ConsentRequestSpec), scope)
 	}); err != nil {
 		return err
 	}
@@ -147,6 +217,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*talos.IdentityCollision)(nil), (*IdentityCollision)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_talos_IdentityCollision_To_v1alpha1_IdentityCollision(a.(*talos.IdentityCollision), b.(*IdentityCollision), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*KubernetesComponents)(nil), (*talos.KubernetesComponents)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_KubernetesComponents_To_talos_KubernetesComponents(a.(*KubernetesComponents), b.(*talos.KubernetesComponents), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.KubernetesComponents)(nil), (*KubernetesComponents)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_KubernetesComponents_To_v1alpha1_KubernetesComponents(a.(*talos.KubernetesComponents), b.(*KubernetesComponents), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*KubernetesPlan)(nil), (*talos.KubernetesPlan)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_KubernetesPlan_To_talos_KubernetesPlan(a.(*KubernetesPlan), b.(*talos.KubernetesPlan), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.KubernetesPlan)(nil), (*KubernetesPlan)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_KubernetesPlan_To_v1alpha1_KubernetesPlan(a.(*talos.KubernetesPlan), b.(*KubernetesPlan), scope)
 	}); err != nil {
 		return err
 	}
@@ -250,6 +340,16 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*MachineOperation)(nil), (*talos.MachineOperation)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_MachineOperation_To_talos_MachineOperation(a.(*MachineOperation), b.(*talos.MachineOperation), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.MachineOperation)(nil), (*MachineOperation)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_MachineOperation_To_v1alpha1_MachineOperation(a.(*talos.MachineOperation), b.(*MachineOperation), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*MachineRebootStatus)(nil), (*talos.MachineRebootStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_MachineRebootStatus_To_talos_MachineRebootStatus(a.(*MachineRebootStatus), b.(*talos.MachineRebootStatus), scope)
 	}); err != nil {
@@ -280,6 +380,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*MachineUpgrade)(nil), (*talos.MachineUpgrade)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_MachineUpgrade_To_talos_MachineUpgrade(a.(*MachineUpgrade), b.(*talos.MachineUpgrade), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.MachineUpgrade)(nil), (*MachineUpgrade)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_MachineUpgrade_To_v1alpha1_MachineUpgrade(a.(*talos.MachineUpgrade), b.(*MachineUpgrade), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*MaintenanceWindow)(nil), (*talos.MaintenanceWindow)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_MaintenanceWindow_To_talos_MaintenanceWindow(a.(*MaintenanceWindow), b.(*talos.MaintenanceWindow), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.MaintenanceWindow)(nil), (*MaintenanceWindow)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_MaintenanceWindow_To_v1alpha1_MaintenanceWindow(a.(*talos.MaintenanceWindow), b.(*MaintenanceWindow), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*NodeTaint)(nil), (*talos.NodeTaint)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_NodeTaint_To_talos_NodeTaint(a.(*NodeTaint), b.(*talos.NodeTaint), scope)
 	}); err != nil {
@@ -287,6 +407,26 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*talos.NodeTaint)(nil), (*NodeTaint)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_talos_NodeTaint_To_v1alpha1_NodeTaint(a.(*talos.NodeTaint), b.(*NodeTaint), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*PlannedMachine)(nil), (*talos.PlannedMachine)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_PlannedMachine_To_talos_PlannedMachine(a.(*PlannedMachine), b.(*talos.PlannedMachine), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.PlannedMachine)(nil), (*PlannedMachine)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_PlannedMachine_To_v1alpha1_PlannedMachine(a.(*talos.PlannedMachine), b.(*PlannedMachine), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*RebootImpact)(nil), (*talos.RebootImpact)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_RebootImpact_To_talos_RebootImpact(a.(*RebootImpact), b.(*talos.RebootImpact), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.RebootImpact)(nil), (*RebootImpact)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_RebootImpact_To_v1alpha1_RebootImpact(a.(*talos.RebootImpact), b.(*RebootImpact), scope)
 	}); err != nil {
 		return err
 	}
@@ -317,6 +457,36 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}
 	if err := s.AddGeneratedConversionFunc((*talos.RebootRequestStatus)(nil), (*RebootRequestStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(a.(*talos.RebootRequestStatus), b.(*RebootRequestStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*RemovalRequest)(nil), (*talos.RemovalRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_RemovalRequest_To_talos_RemovalRequest(a.(*RemovalRequest), b.(*talos.RemovalRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.RemovalRequest)(nil), (*RemovalRequest)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_RemovalRequest_To_v1alpha1_RemovalRequest(a.(*talos.RemovalRequest), b.(*RemovalRequest), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*RemovalRequestSpec)(nil), (*talos.RemovalRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec(a.(*RemovalRequestSpec), b.(*talos.RemovalRequestSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.RemovalRequestSpec)(nil), (*RemovalRequestSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec(a.(*talos.RemovalRequestSpec), b.(*RemovalRequestSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*RemovalRequestStatus)(nil), (*talos.RemovalRequestStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(a.(*RemovalRequestStatus), b.(*talos.RemovalRequestStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.RemovalRequestStatus)(nil), (*RemovalRequestStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus(a.(*talos.RemovalRequestStatus), b.(*RemovalRequestStatus), scope)
 	}); err != nil {
 		return err
 	}
@@ -430,6 +600,46 @@ func RegisterConversions(s *runtime.Scheme) error {
 	}); err != nil {
 		return err
 	}
+	if err := s.AddGeneratedConversionFunc((*UpgradePlan)(nil), (*talos.UpgradePlan)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_UpgradePlan_To_talos_UpgradePlan(a.(*UpgradePlan), b.(*talos.UpgradePlan), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.UpgradePlan)(nil), (*UpgradePlan)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_UpgradePlan_To_v1alpha1_UpgradePlan(a.(*talos.UpgradePlan), b.(*UpgradePlan), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*UpgradePlanSpec)(nil), (*talos.UpgradePlanSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec(a.(*UpgradePlanSpec), b.(*talos.UpgradePlanSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.UpgradePlanSpec)(nil), (*UpgradePlanSpec)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec(a.(*talos.UpgradePlanSpec), b.(*UpgradePlanSpec), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*UpgradePlanStatus)(nil), (*talos.UpgradePlanStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(a.(*UpgradePlanStatus), b.(*talos.UpgradePlanStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.UpgradePlanStatus)(nil), (*UpgradePlanStatus)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus(a.(*talos.UpgradePlanStatus), b.(*UpgradePlanStatus), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*UpgradeProgress)(nil), (*talos.UpgradeProgress)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_v1alpha1_UpgradeProgress_To_talos_UpgradeProgress(a.(*UpgradeProgress), b.(*talos.UpgradeProgress), scope)
+	}); err != nil {
+		return err
+	}
+	if err := s.AddGeneratedConversionFunc((*talos.UpgradeProgress)(nil), (*UpgradeProgress)(nil), func(a, b interface{}, scope conversion.Scope) error {
+		return Convert_talos_UpgradeProgress_To_v1alpha1_UpgradeProgress(a.(*talos.UpgradeProgress), b.(*UpgradeProgress), scope)
+	}); err != nil {
+		return err
+	}
 	if err := s.AddGeneratedConversionFunc((*WeakCandidate)(nil), (*talos.WeakCandidate)(nil), func(a, b interface{}, scope conversion.Scope) error {
 		return Convert_v1alpha1_WeakCandidate_To_talos_WeakCandidate(a.(*WeakCandidate), b.(*talos.WeakCandidate), scope)
 	}); err != nil {
@@ -515,6 +725,46 @@ func Convert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(in *talos
 	return autoConvert_talos_AccessRequestStatus_To_v1alpha1_AccessRequestStatus(in, out, s)
 }
 
+func autoConvert_v1alpha1_BackupStatus_To_talos_BackupStatus(in *BackupStatus, out *talos.BackupStatus, s conversion.Scope) error {
+	*out = *(*talos.BackupStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_BackupStatus_To_talos_BackupStatus is an autogenerated conversion function.
+func Convert_v1alpha1_BackupStatus_To_talos_BackupStatus(in *BackupStatus, out *talos.BackupStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_BackupStatus_To_talos_BackupStatus(in, out, s)
+}
+
+func autoConvert_talos_BackupStatus_To_v1alpha1_BackupStatus(in *talos.BackupStatus, out *BackupStatus, s conversion.Scope) error {
+	*out = *(*BackupStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_BackupStatus_To_v1alpha1_BackupStatus is an autogenerated conversion function.
+func Convert_talos_BackupStatus_To_v1alpha1_BackupStatus(in *talos.BackupStatus, out *BackupStatus, s conversion.Scope) error {
+	return autoConvert_talos_BackupStatus_To_v1alpha1_BackupStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_ClusterBackup_To_talos_ClusterBackup(in *ClusterBackup, out *talos.ClusterBackup, s conversion.Scope) error {
+	*out = *(*talos.ClusterBackup)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ClusterBackup_To_talos_ClusterBackup is an autogenerated conversion function.
+func Convert_v1alpha1_ClusterBackup_To_talos_ClusterBackup(in *ClusterBackup, out *talos.ClusterBackup, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ClusterBackup_To_talos_ClusterBackup(in, out, s)
+}
+
+func autoConvert_talos_ClusterBackup_To_v1alpha1_ClusterBackup(in *talos.ClusterBackup, out *ClusterBackup, s conversion.Scope) error {
+	*out = *(*ClusterBackup)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ClusterBackup_To_v1alpha1_ClusterBackup is an autogenerated conversion function.
+func Convert_talos_ClusterBackup_To_v1alpha1_ClusterBackup(in *talos.ClusterBackup, out *ClusterBackup, s conversion.Scope) error {
+	return autoConvert_talos_ClusterBackup_To_v1alpha1_ClusterBackup(in, out, s)
+}
+
 func autoConvert_v1alpha1_ClusterBootstrap_To_talos_ClusterBootstrap(in *ClusterBootstrap, out *talos.ClusterBootstrap, s conversion.Scope) error {
 	*out = *(*talos.ClusterBootstrap)(unsafe.Pointer(in))
 	return nil
@@ -575,6 +825,46 @@ func Convert_talos_ClusterReference_To_v1alpha1_ClusterReference(in *talos.Clust
 	return autoConvert_talos_ClusterReference_To_v1alpha1_ClusterReference(in, out, s)
 }
 
+func autoConvert_v1alpha1_ClusterUpgrade_To_talos_ClusterUpgrade(in *ClusterUpgrade, out *talos.ClusterUpgrade, s conversion.Scope) error {
+	*out = *(*talos.ClusterUpgrade)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ClusterUpgrade_To_talos_ClusterUpgrade is an autogenerated conversion function.
+func Convert_v1alpha1_ClusterUpgrade_To_talos_ClusterUpgrade(in *ClusterUpgrade, out *talos.ClusterUpgrade, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ClusterUpgrade_To_talos_ClusterUpgrade(in, out, s)
+}
+
+func autoConvert_talos_ClusterUpgrade_To_v1alpha1_ClusterUpgrade(in *talos.ClusterUpgrade, out *ClusterUpgrade, s conversion.Scope) error {
+	*out = *(*ClusterUpgrade)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ClusterUpgrade_To_v1alpha1_ClusterUpgrade is an autogenerated conversion function.
+func Convert_talos_ClusterUpgrade_To_v1alpha1_ClusterUpgrade(in *talos.ClusterUpgrade, out *ClusterUpgrade, s conversion.Scope) error {
+	return autoConvert_talos_ClusterUpgrade_To_v1alpha1_ClusterUpgrade(in, out, s)
+}
+
+func autoConvert_v1alpha1_ClusterUpgradeStatus_To_talos_ClusterUpgradeStatus(in *ClusterUpgradeStatus, out *talos.ClusterUpgradeStatus, s conversion.Scope) error {
+	*out = *(*talos.ClusterUpgradeStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ClusterUpgradeStatus_To_talos_ClusterUpgradeStatus is an autogenerated conversion function.
+func Convert_v1alpha1_ClusterUpgradeStatus_To_talos_ClusterUpgradeStatus(in *ClusterUpgradeStatus, out *talos.ClusterUpgradeStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ClusterUpgradeStatus_To_talos_ClusterUpgradeStatus(in, out, s)
+}
+
+func autoConvert_talos_ClusterUpgradeStatus_To_v1alpha1_ClusterUpgradeStatus(in *talos.ClusterUpgradeStatus, out *ClusterUpgradeStatus, s conversion.Scope) error {
+	*out = *(*ClusterUpgradeStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ClusterUpgradeStatus_To_v1alpha1_ClusterUpgradeStatus is an autogenerated conversion function.
+func Convert_talos_ClusterUpgradeStatus_To_v1alpha1_ClusterUpgradeStatus(in *talos.ClusterUpgradeStatus, out *ClusterUpgradeStatus, s conversion.Scope) error {
+	return autoConvert_talos_ClusterUpgradeStatus_To_v1alpha1_ClusterUpgradeStatus(in, out, s)
+}
+
 func autoConvert_v1alpha1_ConfigPatch_To_talos_ConfigPatch(in *ConfigPatch, out *talos.ConfigPatch, s conversion.Scope) error {
 	*out = *(*talos.ConfigPatch)(unsafe.Pointer(in))
 	return nil
@@ -593,6 +883,72 @@ func autoConvert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in *talos.ConfigPatch
 // Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch is an autogenerated conversion function.
 func Convert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in *talos.ConfigPatch, out *ConfigPatch, s conversion.Scope) error {
 	return autoConvert_talos_ConfigPatch_To_v1alpha1_ConfigPatch(in, out, s)
+}
+
+func autoConvert_v1alpha1_Consent_To_talos_Consent(in *Consent, out *talos.Consent, s conversion.Scope) error {
+	*out = *(*talos.Consent)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_Consent_To_talos_Consent is an autogenerated conversion function.
+func Convert_v1alpha1_Consent_To_talos_Consent(in *Consent, out *talos.Consent, s conversion.Scope) error {
+	return autoConvert_v1alpha1_Consent_To_talos_Consent(in, out, s)
+}
+
+func autoConvert_talos_Consent_To_v1alpha1_Consent(in *talos.Consent, out *Consent, s conversion.Scope) error {
+	*out = *(*Consent)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_Consent_To_v1alpha1_Consent is an autogenerated conversion function.
+func Convert_talos_Consent_To_v1alpha1_Consent(in *talos.Consent, out *Consent, s conversion.Scope) error {
+	return autoConvert_talos_Consent_To_v1alpha1_Consent(in, out, s)
+}
+
+func autoConvert_v1alpha1_ConsentRequest_To_talos_ConsentRequest(in *ConsentRequest, out *talos.ConsentRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_v1alpha1_ConsentRequest_To_talos_ConsentRequest is an autogenerated conversion function.
+func Convert_v1alpha1_ConsentRequest_To_talos_ConsentRequest(in *ConsentRequest, out *talos.ConsentRequest, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ConsentRequest_To_talos_ConsentRequest(in, out, s)
+}
+
+func autoConvert_talos_ConsentRequest_To_v1alpha1_ConsentRequest(in *talos.ConsentRequest, out *ConsentRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_talos_ConsentRequest_To_v1alpha1_ConsentRequest is an autogenerated conversion function.
+func Convert_talos_ConsentRequest_To_v1alpha1_ConsentRequest(in *talos.ConsentRequest, out *ConsentRequest, s conversion.Scope) error {
+	return autoConvert_talos_ConsentRequest_To_v1alpha1_ConsentRequest(in, out, s)
+}
+
+func autoConvert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec(in *ConsentRequestSpec, out *talos.ConsentRequestSpec, s conversion.Scope) error {
+	*out = *(*talos.ConsentRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec is an autogenerated conversion function.
+func Convert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec(in *ConsentRequestSpec, out *talos.ConsentRequestSpec, s conversion.Scope) error {
+	return autoConvert_v1alpha1_ConsentRequestSpec_To_talos_ConsentRequestSpec(in, out, s)
+}
+
+func autoConvert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec(in *talos.ConsentRequestSpec, out *ConsentRequestSpec, s conversion.Scope) error {
+	*out = *(*ConsentRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec is an autogenerated conversion function.
+func Convert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec(in *talos.ConsentRequestSpec, out *ConsentRequestSpec, s conversion.Scope) error {
+	return autoConvert_talos_ConsentRequestSpec_To_v1alpha1_ConsentRequestSpec(in, out, s)
 }
 
 func autoConvert_v1alpha1_DiscoveryRequest_To_talos_DiscoveryRequest(in *DiscoveryRequest, out *talos.DiscoveryRequest, s conversion.Scope) error {
@@ -719,6 +1075,46 @@ func autoConvert_talos_IdentityCollision_To_v1alpha1_IdentityCollision(in *talos
 // Convert_talos_IdentityCollision_To_v1alpha1_IdentityCollision is an autogenerated conversion function.
 func Convert_talos_IdentityCollision_To_v1alpha1_IdentityCollision(in *talos.IdentityCollision, out *IdentityCollision, s conversion.Scope) error {
 	return autoConvert_talos_IdentityCollision_To_v1alpha1_IdentityCollision(in, out, s)
+}
+
+func autoConvert_v1alpha1_KubernetesComponents_To_talos_KubernetesComponents(in *KubernetesComponents, out *talos.KubernetesComponents, s conversion.Scope) error {
+	*out = *(*talos.KubernetesComponents)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_KubernetesComponents_To_talos_KubernetesComponents is an autogenerated conversion function.
+func Convert_v1alpha1_KubernetesComponents_To_talos_KubernetesComponents(in *KubernetesComponents, out *talos.KubernetesComponents, s conversion.Scope) error {
+	return autoConvert_v1alpha1_KubernetesComponents_To_talos_KubernetesComponents(in, out, s)
+}
+
+func autoConvert_talos_KubernetesComponents_To_v1alpha1_KubernetesComponents(in *talos.KubernetesComponents, out *KubernetesComponents, s conversion.Scope) error {
+	*out = *(*KubernetesComponents)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_KubernetesComponents_To_v1alpha1_KubernetesComponents is an autogenerated conversion function.
+func Convert_talos_KubernetesComponents_To_v1alpha1_KubernetesComponents(in *talos.KubernetesComponents, out *KubernetesComponents, s conversion.Scope) error {
+	return autoConvert_talos_KubernetesComponents_To_v1alpha1_KubernetesComponents(in, out, s)
+}
+
+func autoConvert_v1alpha1_KubernetesPlan_To_talos_KubernetesPlan(in *KubernetesPlan, out *talos.KubernetesPlan, s conversion.Scope) error {
+	*out = *(*talos.KubernetesPlan)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_KubernetesPlan_To_talos_KubernetesPlan is an autogenerated conversion function.
+func Convert_v1alpha1_KubernetesPlan_To_talos_KubernetesPlan(in *KubernetesPlan, out *talos.KubernetesPlan, s conversion.Scope) error {
+	return autoConvert_v1alpha1_KubernetesPlan_To_talos_KubernetesPlan(in, out, s)
+}
+
+func autoConvert_talos_KubernetesPlan_To_v1alpha1_KubernetesPlan(in *talos.KubernetesPlan, out *KubernetesPlan, s conversion.Scope) error {
+	*out = *(*KubernetesPlan)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_KubernetesPlan_To_v1alpha1_KubernetesPlan is an autogenerated conversion function.
+func Convert_talos_KubernetesPlan_To_v1alpha1_KubernetesPlan(in *talos.KubernetesPlan, out *KubernetesPlan, s conversion.Scope) error {
+	return autoConvert_talos_KubernetesPlan_To_v1alpha1_KubernetesPlan(in, out, s)
 }
 
 func autoConvert_v1alpha1_MachineApproval_To_talos_MachineApproval(in *MachineApproval, out *talos.MachineApproval, s conversion.Scope) error {
@@ -921,6 +1317,26 @@ func Convert_talos_MachineNetwork_To_v1alpha1_MachineNetwork(in *talos.MachineNe
 	return autoConvert_talos_MachineNetwork_To_v1alpha1_MachineNetwork(in, out, s)
 }
 
+func autoConvert_v1alpha1_MachineOperation_To_talos_MachineOperation(in *MachineOperation, out *talos.MachineOperation, s conversion.Scope) error {
+	*out = *(*talos.MachineOperation)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_MachineOperation_To_talos_MachineOperation is an autogenerated conversion function.
+func Convert_v1alpha1_MachineOperation_To_talos_MachineOperation(in *MachineOperation, out *talos.MachineOperation, s conversion.Scope) error {
+	return autoConvert_v1alpha1_MachineOperation_To_talos_MachineOperation(in, out, s)
+}
+
+func autoConvert_talos_MachineOperation_To_v1alpha1_MachineOperation(in *talos.MachineOperation, out *MachineOperation, s conversion.Scope) error {
+	*out = *(*MachineOperation)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_MachineOperation_To_v1alpha1_MachineOperation is an autogenerated conversion function.
+func Convert_talos_MachineOperation_To_v1alpha1_MachineOperation(in *talos.MachineOperation, out *MachineOperation, s conversion.Scope) error {
+	return autoConvert_talos_MachineOperation_To_v1alpha1_MachineOperation(in, out, s)
+}
+
 func autoConvert_v1alpha1_MachineRebootStatus_To_talos_MachineRebootStatus(in *MachineRebootStatus, out *talos.MachineRebootStatus, s conversion.Scope) error {
 	*out = *(*talos.MachineRebootStatus)(unsafe.Pointer(in))
 	return nil
@@ -981,6 +1397,46 @@ func Convert_talos_MachineUpdate_To_v1alpha1_MachineUpdate(in *talos.MachineUpda
 	return autoConvert_talos_MachineUpdate_To_v1alpha1_MachineUpdate(in, out, s)
 }
 
+func autoConvert_v1alpha1_MachineUpgrade_To_talos_MachineUpgrade(in *MachineUpgrade, out *talos.MachineUpgrade, s conversion.Scope) error {
+	*out = *(*talos.MachineUpgrade)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_MachineUpgrade_To_talos_MachineUpgrade is an autogenerated conversion function.
+func Convert_v1alpha1_MachineUpgrade_To_talos_MachineUpgrade(in *MachineUpgrade, out *talos.MachineUpgrade, s conversion.Scope) error {
+	return autoConvert_v1alpha1_MachineUpgrade_To_talos_MachineUpgrade(in, out, s)
+}
+
+func autoConvert_talos_MachineUpgrade_To_v1alpha1_MachineUpgrade(in *talos.MachineUpgrade, out *MachineUpgrade, s conversion.Scope) error {
+	*out = *(*MachineUpgrade)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_MachineUpgrade_To_v1alpha1_MachineUpgrade is an autogenerated conversion function.
+func Convert_talos_MachineUpgrade_To_v1alpha1_MachineUpgrade(in *talos.MachineUpgrade, out *MachineUpgrade, s conversion.Scope) error {
+	return autoConvert_talos_MachineUpgrade_To_v1alpha1_MachineUpgrade(in, out, s)
+}
+
+func autoConvert_v1alpha1_MaintenanceWindow_To_talos_MaintenanceWindow(in *MaintenanceWindow, out *talos.MaintenanceWindow, s conversion.Scope) error {
+	*out = *(*talos.MaintenanceWindow)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_MaintenanceWindow_To_talos_MaintenanceWindow is an autogenerated conversion function.
+func Convert_v1alpha1_MaintenanceWindow_To_talos_MaintenanceWindow(in *MaintenanceWindow, out *talos.MaintenanceWindow, s conversion.Scope) error {
+	return autoConvert_v1alpha1_MaintenanceWindow_To_talos_MaintenanceWindow(in, out, s)
+}
+
+func autoConvert_talos_MaintenanceWindow_To_v1alpha1_MaintenanceWindow(in *talos.MaintenanceWindow, out *MaintenanceWindow, s conversion.Scope) error {
+	*out = *(*MaintenanceWindow)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_MaintenanceWindow_To_v1alpha1_MaintenanceWindow is an autogenerated conversion function.
+func Convert_talos_MaintenanceWindow_To_v1alpha1_MaintenanceWindow(in *talos.MaintenanceWindow, out *MaintenanceWindow, s conversion.Scope) error {
+	return autoConvert_talos_MaintenanceWindow_To_v1alpha1_MaintenanceWindow(in, out, s)
+}
+
 func autoConvert_v1alpha1_NodeTaint_To_talos_NodeTaint(in *NodeTaint, out *talos.NodeTaint, s conversion.Scope) error {
 	*out = *(*talos.NodeTaint)(unsafe.Pointer(in))
 	return nil
@@ -999,6 +1455,46 @@ func autoConvert_talos_NodeTaint_To_v1alpha1_NodeTaint(in *talos.NodeTaint, out 
 // Convert_talos_NodeTaint_To_v1alpha1_NodeTaint is an autogenerated conversion function.
 func Convert_talos_NodeTaint_To_v1alpha1_NodeTaint(in *talos.NodeTaint, out *NodeTaint, s conversion.Scope) error {
 	return autoConvert_talos_NodeTaint_To_v1alpha1_NodeTaint(in, out, s)
+}
+
+func autoConvert_v1alpha1_PlannedMachine_To_talos_PlannedMachine(in *PlannedMachine, out *talos.PlannedMachine, s conversion.Scope) error {
+	*out = *(*talos.PlannedMachine)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_PlannedMachine_To_talos_PlannedMachine is an autogenerated conversion function.
+func Convert_v1alpha1_PlannedMachine_To_talos_PlannedMachine(in *PlannedMachine, out *talos.PlannedMachine, s conversion.Scope) error {
+	return autoConvert_v1alpha1_PlannedMachine_To_talos_PlannedMachine(in, out, s)
+}
+
+func autoConvert_talos_PlannedMachine_To_v1alpha1_PlannedMachine(in *talos.PlannedMachine, out *PlannedMachine, s conversion.Scope) error {
+	*out = *(*PlannedMachine)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_PlannedMachine_To_v1alpha1_PlannedMachine is an autogenerated conversion function.
+func Convert_talos_PlannedMachine_To_v1alpha1_PlannedMachine(in *talos.PlannedMachine, out *PlannedMachine, s conversion.Scope) error {
+	return autoConvert_talos_PlannedMachine_To_v1alpha1_PlannedMachine(in, out, s)
+}
+
+func autoConvert_v1alpha1_RebootImpact_To_talos_RebootImpact(in *RebootImpact, out *talos.RebootImpact, s conversion.Scope) error {
+	*out = *(*talos.RebootImpact)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_RebootImpact_To_talos_RebootImpact is an autogenerated conversion function.
+func Convert_v1alpha1_RebootImpact_To_talos_RebootImpact(in *RebootImpact, out *talos.RebootImpact, s conversion.Scope) error {
+	return autoConvert_v1alpha1_RebootImpact_To_talos_RebootImpact(in, out, s)
+}
+
+func autoConvert_talos_RebootImpact_To_v1alpha1_RebootImpact(in *talos.RebootImpact, out *RebootImpact, s conversion.Scope) error {
+	*out = *(*RebootImpact)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_RebootImpact_To_v1alpha1_RebootImpact is an autogenerated conversion function.
+func Convert_talos_RebootImpact_To_v1alpha1_RebootImpact(in *talos.RebootImpact, out *RebootImpact, s conversion.Scope) error {
+	return autoConvert_talos_RebootImpact_To_v1alpha1_RebootImpact(in, out, s)
 }
 
 func autoConvert_v1alpha1_RebootRequest_To_talos_RebootRequest(in *RebootRequest, out *talos.RebootRequest, s conversion.Scope) error {
@@ -1071,6 +1567,78 @@ func autoConvert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in *t
 // Convert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus is an autogenerated conversion function.
 func Convert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in *talos.RebootRequestStatus, out *RebootRequestStatus, s conversion.Scope) error {
 	return autoConvert_talos_RebootRequestStatus_To_v1alpha1_RebootRequestStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_RemovalRequest_To_talos_RemovalRequest(in *RemovalRequest, out *talos.RemovalRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_v1alpha1_RemovalRequest_To_talos_RemovalRequest is an autogenerated conversion function.
+func Convert_v1alpha1_RemovalRequest_To_talos_RemovalRequest(in *RemovalRequest, out *talos.RemovalRequest, s conversion.Scope) error {
+	return autoConvert_v1alpha1_RemovalRequest_To_talos_RemovalRequest(in, out, s)
+}
+
+func autoConvert_talos_RemovalRequest_To_v1alpha1_RemovalRequest(in *talos.RemovalRequest, out *RemovalRequest, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_talos_RemovalRequest_To_v1alpha1_RemovalRequest is an autogenerated conversion function.
+func Convert_talos_RemovalRequest_To_v1alpha1_RemovalRequest(in *talos.RemovalRequest, out *RemovalRequest, s conversion.Scope) error {
+	return autoConvert_talos_RemovalRequest_To_v1alpha1_RemovalRequest(in, out, s)
+}
+
+func autoConvert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec(in *RemovalRequestSpec, out *talos.RemovalRequestSpec, s conversion.Scope) error {
+	*out = *(*talos.RemovalRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec is an autogenerated conversion function.
+func Convert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec(in *RemovalRequestSpec, out *talos.RemovalRequestSpec, s conversion.Scope) error {
+	return autoConvert_v1alpha1_RemovalRequestSpec_To_talos_RemovalRequestSpec(in, out, s)
+}
+
+func autoConvert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec(in *talos.RemovalRequestSpec, out *RemovalRequestSpec, s conversion.Scope) error {
+	*out = *(*RemovalRequestSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec is an autogenerated conversion function.
+func Convert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec(in *talos.RemovalRequestSpec, out *RemovalRequestSpec, s conversion.Scope) error {
+	return autoConvert_talos_RemovalRequestSpec_To_v1alpha1_RemovalRequestSpec(in, out, s)
+}
+
+func autoConvert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(in *RemovalRequestStatus, out *talos.RemovalRequestStatus, s conversion.Scope) error {
+	*out = *(*talos.RemovalRequestStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus is an autogenerated conversion function.
+func Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(in *RemovalRequestStatus, out *talos.RemovalRequestStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(in, out, s)
+}
+
+func autoConvert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus(in *talos.RemovalRequestStatus, out *RemovalRequestStatus, s conversion.Scope) error {
+	*out = *(*RemovalRequestStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus is an autogenerated conversion function.
+func Convert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus(in *talos.RemovalRequestStatus, out *RemovalRequestStatus, s conversion.Scope) error {
+	return autoConvert_talos_RemovalRequestStatus_To_v1alpha1_RemovalRequestStatus(in, out, s)
 }
 
 func autoConvert_v1alpha1_SecretKeyReference_To_talos_SecretKeyReference(in *SecretKeyReference, out *talos.SecretKeyReference, s conversion.Scope) error {
@@ -1319,6 +1887,98 @@ func autoConvert_talos_TalosMachineStatus_To_v1alpha1_TalosMachineStatus(in *tal
 // Convert_talos_TalosMachineStatus_To_v1alpha1_TalosMachineStatus is an autogenerated conversion function.
 func Convert_talos_TalosMachineStatus_To_v1alpha1_TalosMachineStatus(in *talos.TalosMachineStatus, out *TalosMachineStatus, s conversion.Scope) error {
 	return autoConvert_talos_TalosMachineStatus_To_v1alpha1_TalosMachineStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_UpgradePlan_To_talos_UpgradePlan(in *UpgradePlan, out *talos.UpgradePlan, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_v1alpha1_UpgradePlan_To_talos_UpgradePlan is an autogenerated conversion function.
+func Convert_v1alpha1_UpgradePlan_To_talos_UpgradePlan(in *UpgradePlan, out *talos.UpgradePlan, s conversion.Scope) error {
+	return autoConvert_v1alpha1_UpgradePlan_To_talos_UpgradePlan(in, out, s)
+}
+
+func autoConvert_talos_UpgradePlan_To_v1alpha1_UpgradePlan(in *talos.UpgradePlan, out *UpgradePlan, s conversion.Scope) error {
+	out.ObjectMeta = in.ObjectMeta
+	if err := Convert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec(&in.Spec, &out.Spec, s); err != nil {
+		return err
+	}
+	if err := Convert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus(&in.Status, &out.Status, s); err != nil {
+		return err
+	}
+	return nil
+}
+
+// Convert_talos_UpgradePlan_To_v1alpha1_UpgradePlan is an autogenerated conversion function.
+func Convert_talos_UpgradePlan_To_v1alpha1_UpgradePlan(in *talos.UpgradePlan, out *UpgradePlan, s conversion.Scope) error {
+	return autoConvert_talos_UpgradePlan_To_v1alpha1_UpgradePlan(in, out, s)
+}
+
+func autoConvert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec(in *UpgradePlanSpec, out *talos.UpgradePlanSpec, s conversion.Scope) error {
+	*out = *(*talos.UpgradePlanSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec is an autogenerated conversion function.
+func Convert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec(in *UpgradePlanSpec, out *talos.UpgradePlanSpec, s conversion.Scope) error {
+	return autoConvert_v1alpha1_UpgradePlanSpec_To_talos_UpgradePlanSpec(in, out, s)
+}
+
+func autoConvert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec(in *talos.UpgradePlanSpec, out *UpgradePlanSpec, s conversion.Scope) error {
+	*out = *(*UpgradePlanSpec)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec is an autogenerated conversion function.
+func Convert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec(in *talos.UpgradePlanSpec, out *UpgradePlanSpec, s conversion.Scope) error {
+	return autoConvert_talos_UpgradePlanSpec_To_v1alpha1_UpgradePlanSpec(in, out, s)
+}
+
+func autoConvert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(in *UpgradePlanStatus, out *talos.UpgradePlanStatus, s conversion.Scope) error {
+	*out = *(*talos.UpgradePlanStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus is an autogenerated conversion function.
+func Convert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(in *UpgradePlanStatus, out *talos.UpgradePlanStatus, s conversion.Scope) error {
+	return autoConvert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(in, out, s)
+}
+
+func autoConvert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus(in *talos.UpgradePlanStatus, out *UpgradePlanStatus, s conversion.Scope) error {
+	*out = *(*UpgradePlanStatus)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus is an autogenerated conversion function.
+func Convert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus(in *talos.UpgradePlanStatus, out *UpgradePlanStatus, s conversion.Scope) error {
+	return autoConvert_talos_UpgradePlanStatus_To_v1alpha1_UpgradePlanStatus(in, out, s)
+}
+
+func autoConvert_v1alpha1_UpgradeProgress_To_talos_UpgradeProgress(in *UpgradeProgress, out *talos.UpgradeProgress, s conversion.Scope) error {
+	*out = *(*talos.UpgradeProgress)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_v1alpha1_UpgradeProgress_To_talos_UpgradeProgress is an autogenerated conversion function.
+func Convert_v1alpha1_UpgradeProgress_To_talos_UpgradeProgress(in *UpgradeProgress, out *talos.UpgradeProgress, s conversion.Scope) error {
+	return autoConvert_v1alpha1_UpgradeProgress_To_talos_UpgradeProgress(in, out, s)
+}
+
+func autoConvert_talos_UpgradeProgress_To_v1alpha1_UpgradeProgress(in *talos.UpgradeProgress, out *UpgradeProgress, s conversion.Scope) error {
+	*out = *(*UpgradeProgress)(unsafe.Pointer(in))
+	return nil
+}
+
+// Convert_talos_UpgradeProgress_To_v1alpha1_UpgradeProgress is an autogenerated conversion function.
+func Convert_talos_UpgradeProgress_To_v1alpha1_UpgradeProgress(in *talos.UpgradeProgress, out *UpgradeProgress, s conversion.Scope) error {
+	return autoConvert_talos_UpgradeProgress_To_v1alpha1_UpgradeProgress(in, out, s)
 }
 
 func autoConvert_v1alpha1_WeakCandidate_To_talos_WeakCandidate(in *WeakCandidate, out *talos.WeakCandidate, s conversion.Scope) error {

@@ -21,6 +21,16 @@ func (in AccessRequestStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in BackupStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ClusterBackup) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBackup"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ClusterBootstrap) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBootstrap"
 }
@@ -36,8 +46,33 @@ func (in ClusterReference) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ClusterUpgrade) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgrade"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ClusterUpgradeStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgradeStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ConfigPatch) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Consent) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ConsentRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConsentRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ConsentRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConsentRequestSpec"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -68,6 +103,16 @@ func (in DiskSelector) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in IdentityCollision) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.IdentityCollision"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in KubernetesComponents) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.KubernetesComponents"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in KubernetesPlan) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.KubernetesPlan"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -121,6 +166,11 @@ func (in MachineNetwork) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MachineOperation) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineOperation"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineRebootStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus"
 }
@@ -136,8 +186,28 @@ func (in MachineUpdate) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MachineUpgrade) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MaintenanceWindow) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MaintenanceWindow"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in NodeTaint) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.NodeTaint"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in PlannedMachine) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.PlannedMachine"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RebootImpact) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -153,6 +223,21 @@ func (in RebootRequestSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RebootRequestStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RemovalRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RemovalRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RemovalRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RemovalRequestSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RemovalRequestStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RemovalRequestStatus"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -208,6 +293,26 @@ func (in TalosMachineSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TalosMachineStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosMachineStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UpgradePlan) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradePlan"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UpgradePlanSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradePlanSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UpgradePlanStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradePlanStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UpgradeProgress) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradeProgress"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

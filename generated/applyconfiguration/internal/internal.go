@@ -1449,6 +1449,39 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus
+  map:
+    fields:
+    - name: attemptedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: checksum
+      type:
+        scalar: string
+    - name: name
+      type:
+        scalar: string
+    - name: sizeBytes
+      type:
+        scalar: numeric
+    - name: succeededAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBackup
+  map:
+    fields:
+    - name: keep
+      type:
+        scalar: numeric
+      default: 0
+    - name: schedule
+      type:
+        scalar: string
+      default: ""
+    - name: secretRef
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretReference
+      default: {}
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBootstrap
   map:
     fields:
@@ -1489,6 +1522,36 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgrade
+  map:
+    fields:
+    - name: attempt
+      type:
+        scalar: numeric
+    - name: paused
+      type:
+        scalar: boolean
+    - name: talosVersion
+      type:
+        scalar: string
+    - name: windows
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MaintenanceWindow
+          elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgradeStatus
+  map:
+    fields:
+    - name: components
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.KubernetesComponents
+    - name: kubernetes
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradeProgress
+    - name: talos
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradeProgress
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ConfigPatch
   map:
     fields:
@@ -1504,6 +1567,27 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: secretRef
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent
+  map:
+    fields:
+    - name: acceptQuorumLoss
+      type:
+        scalar: boolean
+    - name: namespaces
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: reason
+      type:
+        scalar: string
+    - name: skipDrain
+      type:
+        scalar: boolean
+    - name: user
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.DiscoveryStatus
   map:
     fields:
@@ -1601,6 +1685,24 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: seenAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.KubernetesComponents
+  map:
+    fields:
+    - name: apiServer
+      type:
+        scalar: string
+    - name: controllerManager
+      type:
+        scalar: string
+    - name: kubelet
+      type:
+        scalar: string
+    - name: proxy
+      type:
+        scalar: string
+    - name: scheduler
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineApproval
   map:
     fields:
@@ -1807,6 +1909,41 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineOperation
+  map:
+    fields:
+    - name: bootID
+      type:
+        scalar: string
+    - name: consent
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent
+    - name: createdAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: impact
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact
+    - name: message
+      type:
+        scalar: string
+    - name: requestedBy
+      type:
+        scalar: string
+    - name: step
+      type:
+        scalar: string
+      default: ""
+    - name: stepStartedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: type
+      type:
+        scalar: string
+      default: ""
+    - name: upgrade
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
   map:
     fields:
@@ -1853,6 +1990,43 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: since
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
+  map:
+    fields:
+    - name: attempt
+      type:
+        scalar: numeric
+    - name: formerVersion
+      type:
+        scalar: string
+    - name: image
+      type:
+        scalar: string
+    - name: schematic
+      type:
+        scalar: string
+    - name: talosVersion
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MaintenanceWindow
+  map:
+    fields:
+    - name: days
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: duration
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: start
+      type:
+        scalar: string
+      default: ""
+    - name: timeZone
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.NodeTaint
   map:
     fields:
@@ -1867,6 +2041,39 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: value
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact
+  map:
+    fields:
+    - name: blockingUnits
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: drainProblem
+      type:
+        scalar: string
+    - name: movingUnits
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: namespaces
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: nodeName
+      type:
+        scalar: string
+    - name: outage
+      type:
+        scalar: string
+    - name: quorumLoss
+      type:
+        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
   map:
     fields:
@@ -1909,6 +2116,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosClusterSpec
   map:
     fields:
+    - name: backup
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBackup
     - name: configPatches
       type:
         list:
@@ -1941,9 +2151,16 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: upgrade
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgrade
+      default: {}
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosClusterStatus
   map:
     fields:
+    - name: backup
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus
     - name: bootstrap
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBootstrap
@@ -1968,6 +2185,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: observedGeneration
       type:
         scalar: numeric
+    - name: upgrade
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgradeStatus
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosDiscovery
   map:
     fields:
@@ -2079,6 +2299,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: clusterNetwork
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork
+    - name: components
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.KubernetesComponents
     - name: conditions
       type:
         list:
@@ -2117,18 +2340,60 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: observedGeneration
       type:
         scalar: numeric
+    - name: operation
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineOperation
     - name: phase
       type:
         scalar: string
     - name: reboot
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
+    - name: sourceHash
+      type:
+        scalar: string
     - name: talosVersion
       type:
         scalar: string
     - name: update
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradeProgress
+  map:
+    fields:
+    - name: attempt
+      type:
+        scalar: numeric
+    - name: completedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: done
+      type:
+        scalar: numeric
+    - name: machineName
+      type:
+        scalar: string
+    - name: message
+      type:
+        scalar: string
+    - name: phase
+      type:
+        scalar: string
+    - name: startedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: step
+      type:
+        scalar: string
+    - name: stepStartedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: total
+      type:
+        scalar: numeric
+    - name: version
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.WeakCandidate
   map:
     fields:

@@ -31,15 +31,18 @@ func (s *session) PullImage(ctx context.Context, image Image) error {
 	if err == nil {
 		return nil
 	}
+	return s.pullError(ctx, image.Name, err)
+}
 
-	// Do not keep the cause, because the URLs in a node's message may contain credentials.
+// pullError explains a failed pull. It does not keep the cause, because the URLs in a node's message may contain credentials.
+func (s *session) pullError(ctx context.Context, image string, err error) error {
 	failure := &nodeerror.Error{
 		Class:   s.class(ctx, err, errorRules{}),
 		Address: s.address,
 		Op:      string(OpPull),
 		Cause:   nodeerror.CauseOf(ctx, nil),
 	}
-	name := remark.Clean(image.Name)
+	name := remark.Clean(image)
 	code := client.StatusCode(err)
 	switch {
 	case code == codes.NotFound:

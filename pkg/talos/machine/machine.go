@@ -4,6 +4,7 @@ package machine
 
 import (
 	"context"
+	"net/netip"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/role"
@@ -60,7 +61,8 @@ const (
 // Role returns the lowest role that an operation needs.
 func (o Op) Role() Role {
 	switch o {
-	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap:
+	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap,
+		OpBootID, OpInstall, OpUpgrade, OpPowerCycle, OpReset, OpForfeitLeadership, OpRemoveEtcdMember:
 		return RoleAdmin
 	case OpReboot, OpPull:
 		return RoleOperator
@@ -86,6 +88,7 @@ type Factory func(ctx context.Context, address string, access Access) (Client, e
 // Always check the identity, because all nodes of the cluster have valid certificates, and addresses can change. Errors and
 // results contain no secrets, except the configurations.
 type Client interface {
+	Lifecycle
 	// Identity reads SMBIOS data, links and disks. With an error of nodeerror.IdentityAbsent, it returns the data that it could
 	// read. Needs RoleReader.
 	Identity(ctx context.Context) (maintenance.Hardware, error)
@@ -130,6 +133,10 @@ type Status struct {
 	Hostname string
 	// Schematic is the id of the image factory's schematic that runs, or "" if unknown.
 	Schematic string
+	// Extensions are the names of the system extensions that run, without the schematic.
+	Extensions []string
+	// SecureBoot is true if the node has booted with Secure Boot.
+	SecureBoot bool
 	// APIServerImage is the image of the kube-apiserver container that runs on the node and is ready, or "" if there is none.
 	// The node updates it every 15 seconds. An image that is configured with a digest may appear without its tag.
 	APIServerImage string
@@ -165,6 +172,8 @@ const (
 type EtcdMember struct {
 	ID       uint64
 	Hostname string
+	// Addresses are those of the member's peer URLs.
+	Addresses []netip.Addr
 	// Learner is true if the member has no vote yet.
 	Learner bool
 }

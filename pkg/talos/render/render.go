@@ -3,7 +3,6 @@
 package render
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -242,7 +241,7 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 	input, err := generate.NewInput(in.Cluster.Name, cluster.ControlPlaneEndpoint, kubernetes,
 		generate.WithVersionContract(contract),
 		generate.WithSecretsBundle(in.Bundle),
-		generate.WithInstallImage(cmp.Or(cluster.InstallImage, DefaultInstaller(cluster.TalosVersion))),
+		generate.WithInstallImage(InstallerOf(cluster)),
 	)
 	if err != nil {
 		return nil, err

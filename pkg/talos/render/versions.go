@@ -102,7 +102,7 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	if machine.Status.TalosVersion != "" && configured(machine) {
 		return machine.Status.TalosVersion
 	}
-	if installed := ImageVersion(cluster.InstallImage); installed != "" {
+	if installed := cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage)); installed != "" {
 		return installed
 	}
 	return cluster.TalosVersion

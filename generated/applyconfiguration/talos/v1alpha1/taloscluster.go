@@ -96,6 +96,12 @@ func ExtractTalosClusterTalosconfig(talosCluster *talosv1alpha1.TalosCluster, fi
 	return ExtractTalosClusterFrom(talosCluster, fieldManager, "talosconfig")
 }
 
+// ExtractTalosClusterUpgradeplan extracts the applied configuration owned by fieldManager from
+// talosCluster for the upgradeplan subresource.
+func ExtractTalosClusterUpgradeplan(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {
+	return ExtractTalosClusterFrom(talosCluster, fieldManager, "upgradeplan")
+}
+
 func (b TalosClusterApplyConfiguration) IsApplyConfiguration() {}
 
 // WithKind sets the Kind field in the declarative configuration to the given value

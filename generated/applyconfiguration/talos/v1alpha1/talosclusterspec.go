@@ -29,6 +29,10 @@ type TalosClusterSpecApplyConfiguration struct {
 	Discovery *TalosDiscoveryApplyConfiguration `json:"discovery,omitempty"`
 	// Stops discovery, configuration and all other work on the machines.
 	Paused *bool `json:"paused,omitempty"`
+	// Talos version of the machines, and the times at which upgrades may run.
+	Upgrade *ClusterUpgradeApplyConfiguration `json:"upgrade,omitempty"`
+	// Backups of the cluster's etcd. Default none.
+	Backup *ClusterBackupApplyConfiguration `json:"backup,omitempty"`
 }
 
 // TalosClusterSpecApplyConfiguration constructs a declarative configuration of the TalosClusterSpec type for use with
@@ -103,5 +107,21 @@ func (b *TalosClusterSpecApplyConfiguration) WithDiscovery(value *TalosDiscovery
 // If called multiple times, the Paused field is set to the value of the last call.
 func (b *TalosClusterSpecApplyConfiguration) WithPaused(value bool) *TalosClusterSpecApplyConfiguration {
 	b.Paused = &value
+	return b
+}
+
+// WithUpgrade sets the Upgrade field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Upgrade field is set to the value of the last call.
+func (b *TalosClusterSpecApplyConfiguration) WithUpgrade(value *ClusterUpgradeApplyConfiguration) *TalosClusterSpecApplyConfiguration {
+	b.Upgrade = value
+	return b
+}
+
+// WithBackup sets the Backup field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Backup field is set to the value of the last call.
+func (b *TalosClusterSpecApplyConfiguration) WithBackup(value *ClusterBackupApplyConfiguration) *TalosClusterSpecApplyConfiguration {
+	b.Backup = value
 	return b
 }

@@ -24,6 +24,10 @@ type TalosClusterStatusApplyConfiguration struct {
 	// SHA-256 of the last complete secrets bundle that the server read. It changes when
 	// the Secret is rotated.
 	BundleHash *string `json:"bundleHash,omitempty"`
+	// Progress of upgrades.
+	Upgrade *ClusterUpgradeStatusApplyConfiguration `json:"upgrade,omitempty"`
+	// Backups of the cluster's etcd.
+	Backup *BackupStatusApplyConfiguration `json:"backup,omitempty"`
 }
 
 // TalosClusterStatusApplyConfiguration constructs a declarative configuration of the TalosClusterStatus type for use with
@@ -82,5 +86,21 @@ func (b *TalosClusterStatusApplyConfiguration) WithBootstrap(value *ClusterBoots
 // If called multiple times, the BundleHash field is set to the value of the last call.
 func (b *TalosClusterStatusApplyConfiguration) WithBundleHash(value string) *TalosClusterStatusApplyConfiguration {
 	b.BundleHash = &value
+	return b
+}
+
+// WithUpgrade sets the Upgrade field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Upgrade field is set to the value of the last call.
+func (b *TalosClusterStatusApplyConfiguration) WithUpgrade(value *ClusterUpgradeStatusApplyConfiguration) *TalosClusterStatusApplyConfiguration {
+	b.Upgrade = value
+	return b
+}
+
+// WithBackup sets the Backup field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Backup field is set to the value of the last call.
+func (b *TalosClusterStatusApplyConfiguration) WithBackup(value *BackupStatusApplyConfiguration) *TalosClusterStatusApplyConfiguration {
+	b.Backup = value
 	return b
 }

@@ -78,6 +78,12 @@ func ExtractTalosMachineApproval(talosMachine *talosv1alpha1.TalosMachine, field
 	return ExtractTalosMachineFrom(talosMachine, fieldManager, "approval")
 }
 
+// ExtractTalosMachineConsent extracts the applied configuration owned by fieldManager from
+// talosMachine for the consent subresource.
+func ExtractTalosMachineConsent(talosMachine *talosv1alpha1.TalosMachine, fieldManager string) (*TalosMachineApplyConfiguration, error) {
+	return ExtractTalosMachineFrom(talosMachine, fieldManager, "consent")
+}
+
 // ExtractTalosMachineEndpoint extracts the applied configuration owned by fieldManager from
 // talosMachine for the endpoint subresource.
 func ExtractTalosMachineEndpoint(talosMachine *talosv1alpha1.TalosMachine, fieldManager string) (*TalosMachineApplyConfiguration, error) {
@@ -88,6 +94,18 @@ func ExtractTalosMachineEndpoint(talosMachine *talosv1alpha1.TalosMachine, field
 // talosMachine for the reboot subresource.
 func ExtractTalosMachineReboot(talosMachine *talosv1alpha1.TalosMachine, fieldManager string) (*TalosMachineApplyConfiguration, error) {
 	return ExtractTalosMachineFrom(talosMachine, fieldManager, "reboot")
+}
+
+// ExtractTalosMachineReplace extracts the applied configuration owned by fieldManager from
+// talosMachine for the replace subresource.
+func ExtractTalosMachineReplace(talosMachine *talosv1alpha1.TalosMachine, fieldManager string) (*TalosMachineApplyConfiguration, error) {
+	return ExtractTalosMachineFrom(talosMachine, fieldManager, "replace")
+}
+
+// ExtractTalosMachineReset extracts the applied configuration owned by fieldManager from
+// talosMachine for the reset subresource.
+func ExtractTalosMachineReset(talosMachine *talosv1alpha1.TalosMachine, fieldManager string) (*TalosMachineApplyConfiguration, error) {
+	return ExtractTalosMachineFrom(talosMachine, fieldManager, "reset")
 }
 
 // ExtractTalosMachineStatus extracts the applied configuration owned by fieldManager from

@@ -49,6 +49,13 @@ type TalosMachineStatusApplyConfiguration struct {
 	ClusterNetwork *ClusterNetworkApplyConfiguration `json:"clusterNetwork,omitempty"`
 	// Keys of the taints that the server manages on the Node of a worker.
 	ManagedTaints []string `json:"managedTaints,omitempty"`
+	// An upgrade, reboot, reset or replacement that waits, runs or has failed.
+	Operation *MachineOperationApplyConfiguration `json:"operation,omitempty"`
+	// Versions of the components that the machine was last seen to run.
+	Components *KubernetesComponentsApplyConfiguration `json:"components,omitempty"`
+	// Identifies the objects and Secrets from which configHash was rendered. While they are
+	// unchanged, a new version of fieldplane sends nothing, even if it renders differently.
+	SourceHash *string `json:"sourceHash,omitempty"`
 }
 
 // TalosMachineStatusApplyConfiguration constructs a declarative configuration of the TalosMachineStatus type for use with
@@ -189,5 +196,29 @@ func (b *TalosMachineStatusApplyConfiguration) WithManagedTaints(values ...strin
 	for i := range values {
 		b.ManagedTaints = append(b.ManagedTaints, values[i])
 	}
+	return b
+}
+
+// WithOperation sets the Operation field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Operation field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithOperation(value *MachineOperationApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.Operation = value
+	return b
+}
+
+// WithComponents sets the Components field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Components field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithComponents(value *KubernetesComponentsApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.Components = value
+	return b
+}
+
+// WithSourceHash sets the SourceHash field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the SourceHash field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithSourceHash(value string) *TalosMachineStatusApplyConfiguration {
+	b.SourceHash = &value
 	return b
 }

@@ -78,6 +78,9 @@ func (n *Network) Dial(ctx context.Context, address string, access machine.Acces
 	}
 	s := &session{node: node, address: address, role: access.Role}
 	err := s.do(ctx, Call{Op: machine.OpDial}, func() error {
+		if node.erased {
+			return s.fail(machine.OpDial, nodeerror.InMaintenance, "the node was reset")
+		}
 		if !node.trusts(access.Bundle) {
 			return s.fail(machine.OpDial, nodeerror.Untrusted, "a certificate of another cluster")
 		}
@@ -98,8 +101,10 @@ type Call struct {
 	// Mode and Config are the arguments of OpTry and OpApply.
 	Mode   machine.Mode
 	Config []byte
-	// Image is the argument of OpPull.
+	// Image is the argument of OpPull, OpInstall and OpUpgrade.
 	Image machine.Image
+	// Member is the argument of OpRemoveEtcdMember.
+	Member uint64
 }
 
 // Node is a simulated node. It is safe for concurrent use. Its methods return the node, so that calls can be chained.
@@ -114,6 +119,10 @@ type Node struct {
 	hasData  bool
 	warnings []string
 	missing  []string
+	// installed is the installer image of the next boot, or "".
+	installed string
+	// erased is true after a reset.
+	erased bool
 
 	needsReboot func(running, next []byte) bool
 	before      map[machine.Op]func(context.Context, Call) error
@@ -244,6 +253,7 @@ func (n *Node) rebootLocked() {
 		n.config = n.staged
 		n.staged = nil
 	}
+	n.bootInstalled()
 	n.boot++
 }
 

@@ -38,6 +38,7 @@ type TalosClusterInterface interface {
 	RequestDiscovery(ctx context.Context, talosClusterName string, discoveryRequest *talosv1alpha1.DiscoveryRequest, opts v1.CreateOptions) (*talosv1alpha1.DiscoveryRequest, error)
 	RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
 	RequestTalosconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
+	PlanUpgrade(ctx context.Context, talosClusterName string, upgradePlan *talosv1alpha1.UpgradePlan, opts v1.CreateOptions) (*talosv1alpha1.UpgradePlan, error)
 
 	TalosClusterExpansion
 }
@@ -105,6 +106,22 @@ func (c *talosClusters) RequestTalosconfig(ctx context.Context, talosClusterName
 		SubResource("talosconfig").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		Body(accessRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// PlanUpgrade takes the representation of a upgradePlan and creates it.  Returns the server's representation of the upgradePlan, and an error, if there is any.
+func (c *talosClusters) PlanUpgrade(ctx context.Context, talosClusterName string, upgradePlan *talosv1alpha1.UpgradePlan, opts v1.CreateOptions) (result *talosv1alpha1.UpgradePlan, err error) {
+	result = &talosv1alpha1.UpgradePlan{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosclusters").
+		Name(talosClusterName).
+		SubResource("upgradeplan").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(upgradePlan).
 		Do(ctx).
 		Into(result)
 	return

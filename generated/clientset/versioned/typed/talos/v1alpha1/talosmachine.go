@@ -38,6 +38,9 @@ type TalosMachineInterface interface {
 	UpdateApproval(ctx context.Context, talosMachineName string, talosMachine *talosv1alpha1.TalosMachine, opts v1.UpdateOptions) (*talosv1alpha1.TalosMachine, error)
 	UpdateEndpoint(ctx context.Context, talosMachineName string, talosMachine *talosv1alpha1.TalosMachine, opts v1.UpdateOptions) (*talosv1alpha1.TalosMachine, error)
 	RequestReboot(ctx context.Context, talosMachineName string, rebootRequest *talosv1alpha1.RebootRequest, opts v1.CreateOptions) (*talosv1alpha1.RebootRequest, error)
+	GiveConsent(ctx context.Context, talosMachineName string, consentRequest *talosv1alpha1.ConsentRequest, opts v1.CreateOptions) (*talosv1alpha1.ConsentRequest, error)
+	RequestReset(ctx context.Context, talosMachineName string, removalRequest *talosv1alpha1.RemovalRequest, opts v1.CreateOptions) (*talosv1alpha1.RemovalRequest, error)
+	RequestReplace(ctx context.Context, talosMachineName string, removalRequest *talosv1alpha1.RemovalRequest, opts v1.CreateOptions) (*talosv1alpha1.RemovalRequest, error)
 
 	TalosMachineExpansion
 }
@@ -105,6 +108,54 @@ func (c *talosMachines) RequestReboot(ctx context.Context, talosMachineName stri
 		SubResource("reboot").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		Body(rebootRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// GiveConsent takes the representation of a consentRequest and creates it.  Returns the server's representation of the consentRequest, and an error, if there is any.
+func (c *talosMachines) GiveConsent(ctx context.Context, talosMachineName string, consentRequest *talosv1alpha1.ConsentRequest, opts v1.CreateOptions) (result *talosv1alpha1.ConsentRequest, err error) {
+	result = &talosv1alpha1.ConsentRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosmachines").
+		Name(talosMachineName).
+		SubResource("consent").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(consentRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// RequestReset takes the representation of a removalRequest and creates it.  Returns the server's representation of the removalRequest, and an error, if there is any.
+func (c *talosMachines) RequestReset(ctx context.Context, talosMachineName string, removalRequest *talosv1alpha1.RemovalRequest, opts v1.CreateOptions) (result *talosv1alpha1.RemovalRequest, err error) {
+	result = &talosv1alpha1.RemovalRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosmachines").
+		Name(talosMachineName).
+		SubResource("reset").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(removalRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// RequestReplace takes the representation of a removalRequest and creates it.  Returns the server's representation of the removalRequest, and an error, if there is any.
+func (c *talosMachines) RequestReplace(ctx context.Context, talosMachineName string, removalRequest *talosv1alpha1.RemovalRequest, opts v1.CreateOptions) (result *talosv1alpha1.RemovalRequest, err error) {
+	result = &talosv1alpha1.RemovalRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosmachines").
+		Name(talosMachineName).
+		SubResource("replace").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(removalRequest).
 		Do(ctx).
 		Into(result)
 	return

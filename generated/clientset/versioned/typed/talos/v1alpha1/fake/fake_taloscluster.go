@@ -75,3 +75,15 @@ func (c *fakeTalosClusters) RequestTalosconfig(ctx context.Context, talosCluster
 	}
 	return obj.(*v1alpha1.AccessRequest), err
 }
+
+// PlanUpgrade takes the representation of a upgradePlan and creates it.  Returns the server's representation of the upgradePlan, and an error, if there is any.
+func (c *fakeTalosClusters) PlanUpgrade(ctx context.Context, talosClusterName string, upgradePlan *v1alpha1.UpgradePlan, opts v1.CreateOptions) (result *v1alpha1.UpgradePlan, err error) {
+	emptyResult := &v1alpha1.UpgradePlan{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosClusterName, "upgradeplan", c.Namespace(), upgradePlan, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.UpgradePlan), err
+}

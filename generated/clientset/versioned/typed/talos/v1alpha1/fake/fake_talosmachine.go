@@ -75,3 +75,39 @@ func (c *fakeTalosMachines) RequestReboot(ctx context.Context, talosMachineName 
 	}
 	return obj.(*v1alpha1.RebootRequest), err
 }
+
+// GiveConsent takes the representation of a consentRequest and creates it.  Returns the server's representation of the consentRequest, and an error, if there is any.
+func (c *fakeTalosMachines) GiveConsent(ctx context.Context, talosMachineName string, consentRequest *v1alpha1.ConsentRequest, opts v1.CreateOptions) (result *v1alpha1.ConsentRequest, err error) {
+	emptyResult := &v1alpha1.ConsentRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosMachineName, "consent", c.Namespace(), consentRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.ConsentRequest), err
+}
+
+// RequestReset takes the representation of a removalRequest and creates it.  Returns the server's representation of the removalRequest, and an error, if there is any.
+func (c *fakeTalosMachines) RequestReset(ctx context.Context, talosMachineName string, removalRequest *v1alpha1.RemovalRequest, opts v1.CreateOptions) (result *v1alpha1.RemovalRequest, err error) {
+	emptyResult := &v1alpha1.RemovalRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosMachineName, "reset", c.Namespace(), removalRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.RemovalRequest), err
+}
+
+// RequestReplace takes the representation of a removalRequest and creates it.  Returns the server's representation of the removalRequest, and an error, if there is any.
+func (c *fakeTalosMachines) RequestReplace(ctx context.Context, talosMachineName string, removalRequest *v1alpha1.RemovalRequest, opts v1.CreateOptions) (result *v1alpha1.RemovalRequest, err error) {
+	emptyResult := &v1alpha1.RemovalRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosMachineName, "replace", c.Namespace(), removalRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.RemovalRequest), err
+}

@@ -1,0 +1,241 @@
+package v1alpha1
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// OperationType is the kind of an operation.
+// +enum
+// +k8s:enum
+type OperationType string
+
+const (
+	// OperationUpgrade installs another version of Talos and reboots.
+	OperationUpgrade OperationType = "Upgrade"
+	// OperationReboot reboots into a waiting configuration.
+	OperationReboot OperationType = "Reboot"
+	// OperationReset removes the machine from its cluster and erases its configuration and data.
+	OperationReset OperationType = "Reset"
+	// OperationReplace removes a dead machine from its cluster.
+	OperationReplace OperationType = "Replace"
+)
+
+// OperationStep is the progress of an operation.
+// +enum
+// +k8s:enum
+type OperationStep string
+
+const (
+	// StepWaiting: the operation has not begun. The message shows what it waits for.
+	StepWaiting OperationStep = "Waiting"
+	// StepInstalling: the machine pulls and installs Talos. Its pods keep running.
+	StepInstalling OperationStep = "Installing"
+	// StepDraining: the pods leave the Node.
+	StepDraining OperationStep = "Draining"
+	// StepRebooting: the machine reboots, or has rebooted and is not ready yet.
+	StepRebooting OperationStep = "Rebooting"
+	// StepRemoving: the machine leaves etcd and Kubernetes. A reset also erases it.
+	StepRemoving OperationStep = "Removing"
+	// StepFailed: the operation has stopped. The message shows what to do.
+	StepFailed OperationStep = "Failed"
+)
+
+// MachineOperation is work that takes a running machine out of service.
+type MachineOperation struct {
+	// Upgrade, Reboot, Reset or Replace.
+	// +k8s:required
+	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
+	// Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.
+	// +k8s:required
+	Step OperationStep `json:"step" protobuf:"bytes,2,opt,name=step,casttype=OperationStep"`
+	// What the operation does or waits for. After a failure: what to do.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
+	// When the operation was requested or planned. It identifies the operation in a ConsentRequest.
+	CreatedAt metav1.Time `json:"createdAt" protobuf:"bytes,4,opt,name=createdAt"`
+	// When the current step began.
+	// +optional
+	// +k8s:optional
+	StepStartedAt *metav1.Time `json:"stepStartedAt,omitempty" protobuf:"bytes,5,opt,name=stepStartedAt"`
+	// User who requested a reboot, reset or replacement.
+	// +optional
+	// +k8s:optional
+	RequestedBy string `json:"requestedBy,omitempty" protobuf:"bytes,6,opt,name=requestedBy"`
+	// Details of an upgrade.
+	// +optional
+	// +k8s:optional
+	Upgrade *MachineUpgrade `json:"upgrade,omitempty" protobuf:"bytes,7,opt,name=upgrade"`
+	// Boot id of the machine's kernel before the reboot.
+	// +optional
+	// +k8s:optional
+	BootID string `json:"bootID,omitempty" protobuf:"bytes,8,opt,name=bootID"`
+	// Effects of the operation on Units and the cluster.
+	// +optional
+	// +k8s:optional
+	Impact *RebootImpact `json:"impact,omitempty" protobuf:"bytes,9,opt,name=impact"`
+	// Effects that a user has accepted.
+	// +optional
+	// +k8s:optional
+	Consent *Consent `json:"consent,omitempty" protobuf:"bytes,10,opt,name=consent"`
+}
+
+// MachineUpgrade is an upgrade of Talos on one machine.
+type MachineUpgrade struct {
+	// Target version.
+	// +optional
+	// +k8s:optional
+	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
+	// Version before the upgrade.
+	// +optional
+	// +k8s:optional
+	FormerVersion string `json:"formerVersion,omitempty" protobuf:"bytes,2,opt,name=formerVersion"`
+	// Installer image.
+	// +optional
+	// +k8s:optional
+	Image string `json:"image,omitempty" protobuf:"bytes,3,opt,name=image"`
+	// Schematic that the machine ran before the upgrade, and must run after it.
+	// +optional
+	// +k8s:optional
+	Schematic string `json:"schematic,omitempty" protobuf:"bytes,4,opt,name=schematic"`
+	// Value of the cluster's spec.upgrade.attempt at which the upgrade began.
+	// +optional
+	// +k8s:optional
+	Attempt int32 `json:"attempt,omitempty" protobuf:"varint,5,opt,name=attempt"`
+}
+
+// RebootImpact shows what happens while a machine is away.
+type RebootImpact struct {
+	// Name of the machine's Node.
+	// +optional
+	// +k8s:optional
+	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
+	// Active Units whose runtimes or probes move to other nodes without a hold, as
+	// NAMESPACE/NAME. At most 64 are listed.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	MovingUnits []string `json:"movingUnits,omitempty" protobuf:"bytes,2,rep,name=movingUnits"`
+	// Active Units that need this machine, as NAMESPACE/NAME with the reason. At most 64
+	// are listed. The operation waits until they are at rest. With consent, the server holds them.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	BlockingUnits []string `json:"blockingUnits,omitempty" protobuf:"bytes,3,rep,name=blockingUnits"`
+	// Why no HOLD can be sent meanwhile, if there are active Units. The operation waits until
+	// all Units are at rest. With consent, they keep running under their runtimes only.
+	// +optional
+	// +k8s:optional
+	Outage string `json:"outage,omitempty" protobuf:"bytes,4,opt,name=outage"`
+	// Namespaces of the Units that blockingUnits and outage concern. Consent must name them all.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Namespaces []string `json:"namespaces,omitempty" protobuf:"bytes,5,rep,name=namespaces"`
+	// Whether etcd loses its quorum, so that the Kubernetes API is down.
+	// +optional
+	// +k8s:optional
+	QuorumLoss bool `json:"quorumLoss,omitempty" protobuf:"varint,6,opt,name=quorumLoss"`
+	// Why the server cannot drain the Node.
+	// +optional
+	// +k8s:optional
+	DrainProblem string `json:"drainProblem,omitempty" protobuf:"bytes,7,opt,name=drainProblem"`
+}
+
+// Consent has the effects that a user accepts for one operation.
+type Consent struct {
+	// Namespaces whose active Units may be held, or may run while no HOLD can be sent. The user
+	// needs the verb override on units/command in each. At most 256.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	// +k8s:maxItems=256
+	Namespaces []string `json:"namespaces,omitempty" protobuf:"bytes,1,rep,name=namespaces"`
+	// Accepts that etcd loses its quorum, so that the Kubernetes API is down.
+	// +optional
+	// +k8s:optional
+	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,2,opt,name=acceptQuorumLoss"`
+	// Accepts a reboot without a drain if the Kubernetes API does not answer.
+	// +optional
+	// +k8s:optional
+	SkipDrain bool `json:"skipDrain,omitempty" protobuf:"varint,3,opt,name=skipDrain"`
+	// Why the user gives consent. It is recorded in an Event.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Reason string `json:"reason,omitempty" protobuf:"bytes,4,opt,name=reason"`
+	// Authenticated user who gave consent. The server sets it.
+	// +optional
+	// +k8s:optional
+	User string `json:"user,omitempty" protobuf:"bytes,5,opt,name=user"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// ConsentRequest accepts the effects of a machine's operation. POST it to
+// talosmachines/consent. It replaces status.operation.consent, so an empty consent
+// withdraws an earlier one.
+type ConsentRequest struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. If you set a name, it must be the name of the machine.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The request.
+	Spec ConsentRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
+}
+
+// ConsentRequestSpec names an operation and the accepted effects.
+type ConsentRequestSpec struct {
+	// Value of status.operation.createdAt. The request is refused if the machine has another operation.
+	OperationCreatedAt metav1.Time `json:"operationCreatedAt" protobuf:"bytes,1,opt,name=operationCreatedAt"`
+	// Accepted effects.
+	// +optional
+	Consent Consent `json:"consent,omitempty" protobuf:"bytes,2,opt,name=consent"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// RemovalRequest takes a machine out of its cluster. POST it to talosmachines/reset to erase
+// a running machine, or to talosmachines/replace to remove a dead one. With dryRun, the
+// response only shows the effects. status.operation of the machine shows the progress.
+type RemovalRequest struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. If you set a name, it must be the name of the machine.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The request.
+	Spec RemovalRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
+	// The response.
+	Status RemovalRequestStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
+}
+
+// RemovalRequestSpec confirms the removal.
+type RemovalRequestSpec struct {
+	// Name of the machine, as a confirmation. A dry run does not need it.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=253
+	Confirm string `json:"confirm,omitempty" protobuf:"bytes,1,opt,name=confirm"`
+}
+
+// RemovalRequestStatus shows the effects of a removal.
+type RemovalRequestStatus struct {
+	// What is erased or deleted.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Erased []string `json:"erased,omitempty" protobuf:"bytes,1,rep,name=erased"`
+	// What stays on the machine.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Kept []string `json:"kept,omitempty" protobuf:"bytes,2,rep,name=kept"`
+	// Why the removal is refused. Only a dry run returns refusals; a request gets an error.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Refusals []string `json:"refusals,omitempty" protobuf:"bytes,3,rep,name=refusals"`
+	// Effects on Units.
+	// +optional
+	Impact RebootImpact `json:"impact,omitempty" protobuf:"bytes,4,opt,name=impact"`
+}

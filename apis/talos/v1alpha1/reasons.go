@@ -111,6 +111,19 @@ const (
 	ReasonTalosDiffers     = "TalosDiffers"
 )
 
+// Reasons of UpToDate of a TalosMachine whose change the server holds back.
+const (
+	ReasonWaitingForUpgrade = "WaitingForUpgrade"
+	ReasonRenderingChanged  = "RenderingChanged"
+)
+
+// Reasons of the Events of an upgrade of Kubernetes.
+const (
+	ReasonKubernetesUpgradeStarted  = "KubernetesUpgradeStarted"
+	ReasonKubernetesUpgradeFailed   = "KubernetesUpgradeFailed"
+	ReasonKubernetesUpgradeComplete = "KubernetesUpgradeComplete"
+)
+
 // Reasons of Drifted and RebootRequired of a TalosMachine.
 const (
 	ReasonAsSent              = "AsSent"

@@ -144,6 +144,8 @@ const (
 	ReasonOperationStep      = "OperationStep"
 	ReasonOperationFailed    = "OperationFailed"
 	ReasonOperationCompleted = "OperationCompleted"
+	ReasonRemovalRequested   = "RemovalRequested"
+	ReasonConsentChanged     = "ConsentChanged"
 )
 
 // Reasons of BackInMaintenance, NodeAmbiguous and ApprovalLapsed of a TalosMachine.

@@ -1,0 +1,17 @@
+package v1alpha1
+
+// UpgradeUnfinished reports whether the spec has a version of Talos or Kubernetes whose upgrade is not known to be complete.
+func (c *TalosCluster) UpgradeUnfinished() bool {
+	var status ClusterUpgradeStatus
+	if c.Status.Upgrade != nil {
+		status = *c.Status.Upgrade
+	}
+	if target := c.Spec.Upgrade.TalosVersion; target != "" && !status.Talos.reached(target) {
+		return true
+	}
+	return status.Components != nil || status.Kubernetes != nil && !status.Kubernetes.reached(c.Spec.KubernetesVersion)
+}
+
+func (p *UpgradeProgress) reached(version string) bool {
+	return p != nil && p.Phase == UpgradeComplete && p.Version == version
+}

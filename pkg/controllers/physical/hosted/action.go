@@ -60,8 +60,8 @@ type NodeHealth struct {
 	Lost   bool
 	Since  time.Time
 	Reason string
-	// Cordoned is true if the node takes no new pods.
-	Cordoned bool
+	// Drain is why runtimes and probes must leave the node, or "".
+	Drain string
 }
 
 // Silence returns the time since a pod last answered this server, or since the server started to listen.
@@ -128,6 +128,8 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 		return Decision{Action: Recreate, Reason: "the pod has another owner"}
 	case !SameSpec(have, want):
 		return Decision{Action: Recreate, Reason: "the pod's spec changed"}
+	case AvoidsOtherNodes(have, want):
+		return Decision{Action: Recreate, Reason: "other nodes are in maintenance now"}
 	case have.Annotations[fieldpod.ConfigHashAnnotation] != want.Annotations[fieldpod.ConfigHashAnnotation]:
 		return Decision{Action: Patch, Reason: "the configuration changed"}
 	default:

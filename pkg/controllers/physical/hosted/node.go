@@ -40,7 +40,7 @@ func NodeOf(ctx context.Context, host kubernetes.Interface, nodes caches.Nodes, 
 
 // HealthOf returns the health of a node, from its Ready condition.
 func HealthOf(node *corev1.Node) NodeHealth {
-	health := NodeHealth{Cordoned: node.Spec.Unschedulable}
+	health := NodeHealth{Drain: drainOf(node)}
 	i := slices.IndexFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool { return c.Type == corev1.NodeReady })
 	if i < 0 {
 		health.Lost = true
@@ -98,8 +98,8 @@ func Places(cached caches.Nodes, selector map[string]string, pinned string) stri
 		switch health := HealthOf(node); {
 		case health.Lost:
 			reasons = append(reasons, health.Reason)
-		case health.Cordoned:
-			reasons = append(reasons, fmt.Sprintf("node %s is cordoned", node.Name))
+		case health.Drain != "":
+			reasons = append(reasons, health.Drain)
 		default:
 			reasons = append(reasons, fmt.Sprintf("node %s does not take it", node.Name))
 		}

@@ -20,8 +20,8 @@ const (
 	TurnCheck = 2 * time.Second
 )
 
-// Rollout decides when running pods are replaced after a change of their spec, for example of the image. Only a few are replaced at the
-// same time, and never a probe and a runtime of the same namespace: while one is away, the other supervises the devices.
+// Rollout decides when running pods are replaced after a change of their spec, or because their node is drained. Only a few are replaced
+// at the same time, and never a probe and a runtime of the same namespace: while one is away, the other supervises the devices.
 type Rollout struct {
 	clock clock.PassiveClock
 

@@ -54,7 +54,9 @@ type Options struct {
 	// Problems takes the reasons why probes have no pod.
 	Problems *Problems
 	// Rollout contains the turns in which probes and runtimes are replaced.
-	Rollout  *hosted.Rollout
+	Rollout *hosted.Rollout
+	// MayMove reports whether the Units can do without a shared probe while it moves to another node.
+	MayMove  func(probe *corev1.Pod) bool
 	Recorder record.EventRecorder
 }
 

@@ -255,6 +255,7 @@ func (c *Controller) ensure(
 	}
 	want := fieldpod.Build(probe)
 	turn, replaceErr := c.replace(ctx, configMap, pod, want)
+	hosted.AvoidMaintenance(c.Nodes, want, false)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
 	after = hosted.Earliest(after, turn)
 	if err := errors.Join(replaceErr, err); err != nil {

@@ -56,6 +56,8 @@ type plant struct {
 	made         int
 	// silent is the time since a probe last responded.
 	silent time.Duration
+	// needed is true while the Units cannot do without their probes.
+	needed bool
 }
 
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
@@ -91,6 +93,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		CertificateErrors: &watch.Topic[string]{},
 		Problems:          &Problems{},
 		Rollout:           hosted.NewRollout(p.clock),
+		MayMove:           func(*corev1.Pod) bool { return !p.needed },
 		Recorder:          p.recorder,
 	})
 	t.Cleanup(p.c.queue.ShutDown)

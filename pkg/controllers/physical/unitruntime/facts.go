@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -220,6 +221,26 @@ func (f *facts) shared(module types.NamespacedName, second bool) bool {
 		clients++
 	}
 	return clients > limit
+}
+
+// SharedConnections returns a function that reports whether runtimes use the probe's connection for a module, even if none of them moves.
+// The arguments are all objects of a namespace. The modules include their profiles.
+func SharedConnections(
+	namespace string, units []*v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, modules map[string]*v1alpha1.IOModule,
+) func(module string) bool {
+	f := newFacts()
+	for _, unit := range units {
+		f.setUnit(work.Key(unit), true)
+	}
+	for _, controlModule := range controlModules {
+		f.setControlModule(work.Key(controlModule), controlModule)
+	}
+	for _, module := range modules {
+		f.setModule(work.Key(module), module)
+	}
+	return func(module string) bool {
+		return f.shared(types.NamespacedName{Namespace: namespace, Name: module}, false)
+	}
 }
 
 // controlModulesOf returns the names of a Unit's ControlModules, sorted.

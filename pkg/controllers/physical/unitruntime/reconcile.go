@@ -163,6 +163,7 @@ func (c *Controller) ensurePods(
 		want.Name = fieldpod.SuccessorName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
 	}
+	hosted.AvoidMaintenance(c.Nodes, want, s.leaves)
 	if s.resized != nil {
 		metav1.SetMetaDataAnnotation(&want.ObjectMeta, resizesAnnotation, string(s.resized.UID))
 	}
@@ -175,6 +176,9 @@ func (c *Controller) ensurePods(
 	after, p, err := c.ensurePod(ctx, unit, s, want)
 	if p.reason == "" && s.moves {
 		p = s.moving()
+	}
+	if p.reason == "" && s.stays {
+		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
 	}
 	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }

@@ -477,6 +477,7 @@ func TestMovingRuntimeRunsUntilSuccessorTakesOver(t *testing.T) {
 			cordoned.Spec.Unschedulable = true
 			_, err := p.host.CoreV1().Nodes().Update(context.Background(), cordoned, metav1.UpdateOptions{})
 			require.NoError(p.t, err)
+			require.NoError(p.t, p.host.Tracker().Add(node("edge-2", nil, corev1.ConditionTrue, begin())))
 		}, "Node edge-1 is cordoned"},
 		{"pod deleted by a user", func(p *plant, _ *v1alpha1.Unit, pod *corev1.Pod) {
 			pod.DeletionTimestamp = &metav1.Time{Time: p.clock.Now()}

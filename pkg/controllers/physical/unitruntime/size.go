@@ -92,7 +92,7 @@ func isIdle(unit *v1alpha1.Unit) bool {
 
 // settled reports whether the Unit has only one runtime, which answers and does not wait for a replacement.
 func (s survey) settled(unit *v1alpha1.Unit) bool {
-	return !s.second && !s.waits && s.have != nil && s.have.UID == unit.Status.RuntimePodUID &&
+	return !s.second && !s.waits && s.node.Drain == "" && s.have != nil && s.have.UID == unit.Status.RuntimePodUID &&
 		s.have.Status.Phase == corev1.PodRunning && s.silent <= quiet
 }
 

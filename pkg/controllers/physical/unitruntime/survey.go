@@ -36,6 +36,8 @@ type survey struct {
 	nodeLost bool
 	// moves is true if the former runtime answers. It runs until its successor takes over.
 	moves bool
+	// leaves is true if it moves only because its node is drained. stays is true if no other node would take it.
+	leaves, stays bool
 	// resized is the runtime that moves only because of its size, or nil.
 	resized *corev1.Pod
 	// early is true if a pod is replaced because it is overdue.
@@ -83,6 +85,9 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		urgent = urgent && (overdue || hasEnded(pod))
 		lost := isLost(pod, node, silent, i == 0, c.Clock.Now())
 		move := hasToMove(pod, want, node, silent)
+		if lost == "" && move != "" && move == node.Drain && !c.mayLeave(&s, unit, pod, pods[i+1:]) {
+			move = ""
+		}
 		// Silence has no effect on a pod that waits for a node. Events report the end of the wait.
 		if lost == "" && silent > quiet && pod.Spec.NodeName != "" {
 			s.after = hosted.Earliest(s.after, silenceCheck)
@@ -95,6 +100,7 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		case move != "":
 			s.replace(pod, move)
 			s.moves = true
+			s.leaves = move == node.Drain
 		case isResized(pod, pods[i+1:]) && !overdue && !hasEnded(pod):
 			s.resize(pod)
 		case isResized(pod, pods[i+1:]):
@@ -132,6 +138,7 @@ func (s *survey) replace(pod *corev1.Pod, why string) {
 	s.second = true
 	s.nodeLost = false
 	s.moves = false
+	s.leaves = false
 }
 
 // keeps reports whether a pod may still become the runtime, or hands over to it.
@@ -144,10 +151,32 @@ func (c *Controller) waitsForTurn(unit *v1alpha1.Unit, pods []*corev1.Pod, want 
 	if len(pods) != 1 {
 		return false
 	}
-	if hosted.Updated(pods[0], want) {
+	if hosted.Updated(pods[0], want) && !hosted.Draining(c.Nodes, pods[0]) {
 		c.Rollout.End(c.objects.Program, work.Key(unit))
 	}
 	return hosted.Outdated(pods[0], want) && !c.Rollout.Begin(c.objects.Program, work.Key(unit))
+}
+
+// mayLeave reports whether a runtime leaves its drained node now. Without a destination it gets no successor: that one would only wait,
+// and make the runtime use the connections of its probes.
+func (c *Controller) mayLeave(s *survey, unit *v1alpha1.Unit, pod *corev1.Pod, successors []*corev1.Pod) bool {
+	elsewhere := func(other *corev1.Pod) bool {
+		return other.Spec.NodeName != "" && other.Spec.NodeName != pod.Spec.NodeName
+	}
+	switch {
+	case slices.ContainsFunc(successors, elsewhere):
+		return true
+	case !hosted.HasDestination(c.Nodes, pod):
+		c.Rollout.End(c.objects.Program, work.Key(unit))
+		s.stays = true
+		s.after = hosted.Earliest(s.after, hosted.DrainCheck)
+		return false
+	case len(successors) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
+		return true
+	default:
+		s.after = hosted.Earliest(s.after, hosted.TurnCheck)
+		return false
+	}
 }
 
 // hasToMove returns why a runtime must move, or "". A runtime that does not answer cannot hand over.
@@ -162,10 +191,8 @@ func hasToMove(pod, want *corev1.Pod, node hosted.NodeHealth, silent time.Durati
 		return ""
 	case !hosted.SameSpec(pod, want):
 		return fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)
-	case node.Cordoned:
-		return fmt.Sprintf("node %s is cordoned", pod.Spec.NodeName)
 	default:
-		return ""
+		return node.Drain
 	}
 }
 

@@ -1,0 +1,204 @@
+package occupancy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const (
+	// probeRestart is the time in which a probe ends and starts on a node that has its image.
+	probeRestart = 30 * time.Second
+	// patience is the time after which a step of a move counts as stuck.
+	patience = 2 * time.Minute
+)
+
+// dependence is what one Unit needs of one node.
+type dependence struct {
+	exists bool
+	// obstacle is the first reason why only a hold ends the dependence.
+	obstacle string
+	pods     []*corev1.Pod
+}
+
+func (d *dependence) add(pod *corev1.Pod, obstacle string) {
+	d.exists = true
+	d.obstacle = cmp.Or(d.obstacle, obstacle)
+	if pod != nil {
+		d.pods = append(d.pods, pod)
+	}
+}
+
+func (p *Plant) dependence(u activeUnit, name string) dependence {
+	var health hosted.NodeHealth
+	if node := p.Nodes.Get("", name); node != nil {
+		health = hosted.HealthOf(node)
+	} else {
+		health.Lost = true
+	}
+	var d dependence
+	for _, pod := range u.runtimes {
+		switch {
+		case pod.Spec.NodeName != name:
+		case u.isWriter(pod):
+			d.add(pod, p.runtimeObstacle(u, pod))
+		case !health.Lost:
+			// A successor is about to take over here, or a former runtime has not ended yet.
+			d.add(pod, "")
+		}
+	}
+	for _, module := range u.modules {
+		probe := p.Probes.Get(u.Namespace, module.Status.ProbePodName)
+		switch ref := module.Spec.ControllerRef; {
+		case ref != nil:
+			if networkprobe.NodeOf(p.Controllers.Get(u.Namespace, ref.Name)) == name {
+				d.add(nil, fmt.Sprintf("IOModule %s belongs to Controller %s, and its probe runs only on this node", module.Name, ref.Name))
+			}
+		case probe != nil && probe.Spec.NodeName == name:
+			d.add(probe, p.probeObstacle(u, module, probe))
+		case health.Drain != "" && p.awaitsProbe(module, probe):
+			d.add(nil, "")
+		}
+	}
+	return d
+}
+
+// runtimeObstacle returns why the writer of a Unit cannot hand over to a runtime on another node, or "".
+func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
+	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool {
+		return pod.Spec.NodeName != writer.Spec.NodeName && pod.DeletionTimestamp == nil
+	})
+	if (i < 0 || u.runtimes[i].Spec.NodeName == "") && !hosted.HasDestination(p.Nodes, writer) {
+		return "its runtime " + noDestination(writer)
+	}
+	// A successor that finds no room gets another try with a smaller size.
+	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
+		p.lasts(deployed.LastTransitionTime, hosted.RecreateInterval) {
+		return "its next runtime cannot start: " + deployed.Message
+	}
+	// A handover waits for the end of a sequence.
+	if i < 0 || !p.lasts(u.runtimes[i].CreationTimestamp, patience) || runsSequence(u.Unit) {
+		return ""
+	}
+	if successor := u.runtimes[i]; successor.Status.Phase == corev1.PodRunning {
+		return fmt.Sprintf("its next runtime %s does not reach all devices from node %s", successor.Name, successor.Spec.NodeName)
+	}
+	return fmt.Sprintf("its next runtime %s does not start", u.runtimes[i].Name)
+}
+
+// probeObstacle returns why a Unit must be held before a shared probe leaves its node, or "". A probe that stays because of another Unit
+// is no obstacle: it moves when that Unit is held.
+func (p *Plant) probeObstacle(u activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
+	if !hosted.HasDestination(p.Nodes, probe) {
+		return fmt.Sprintf("probe %s %s", probe.Name, noDestination(probe))
+	}
+	if need := u.needsProbe(module); need != "" {
+		return fmt.Sprintf("probe %s cannot move: %s", probe.Name, need)
+	}
+	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
+		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
+	}
+	if i := slices.IndexFunc(u.runtimes, u.isWriter); i >= 0 && len(u.runtimes) > 1 && u.Status.State != v1alpha1.UnitHeld {
+		if obstacle := p.runtimeObstacle(u, u.runtimes[i]); obstacle != "" && hosted.HasDestination(p.Nodes, u.runtimes[i]) {
+			return fmt.Sprintf("probe %s cannot move while %s", probe.Name, obstacle)
+		}
+	}
+	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
+	if image != nil && hosted.Draining(p.Nodes, probe) && !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {
+		return fmt.Sprintf("probe %s cannot move: no other node starts its image. See pod %s", probe.Name, image.Name)
+	}
+	return ""
+}
+
+func noDestination(pod *corev1.Pod) string {
+	if len(pod.Spec.NodeSelector) == 0 {
+		return "cannot move: no other node is ready and takes it"
+	}
+	return fmt.Sprintf("cannot move: no other node with %s is ready and takes it", labels.Set(pod.Spec.NodeSelector))
+}
+
+// needsProbe returns why the move of a module's probe could hold the Unit or interrupt its process, or "".
+func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
+	overrides := func(o v1alpha1.OverriddenModule) bool { return o.Module == module.Name }
+	switch limit := u.Spec.UnknownHoldAfter; {
+	case u.Status.State == v1alpha1.UnitHeld:
+		return ""
+	case u.sharesConnection(module.Name):
+		return "the runtime uses its connection to " + module.Name
+	case slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown):
+		return "spec.holdOn has Unknown"
+	case limit != nil && limit.Duration > 0 && limit.Duration < unknownTime(module):
+		return fmt.Sprintf("%s can be Unknown for %s, and spec.unknownHoldAfter is %s", module.Name, unknownTime(module), limit.Duration)
+	case slices.ContainsFunc(u.Status.Overridden, overrides):
+		return "the override of " + module.Name + " would end"
+	default:
+		return ""
+	}
+}
+
+// unknownTime returns how long a module can be Unknown while its probe moves.
+func unknownTime(module *v1alpha1.IOModule) time.Duration {
+	// The checks that make a module Online take no longer than as many failed ones.
+	spec := module.Spec
+	spec.Probe = cmp.Or(spec.Probe.DeepCopy(), &v1alpha1.ProbeSettings{})
+	v1alpha1.SetDefaults_ProbeSettings(spec.Probe)
+	spec.Probe.FailureThreshold = spec.Probe.SuccessThreshold
+	return probeRestart + effective.FaultTime(&spec, driver.Pace{})
+}
+
+// needsProbeForNow reports whether the runtime of a Unit cannot supervise the devices alone yet. Runtimes move before probes, because
+// they may use the probe's connection meanwhile.
+func (p *Plant) needsProbeForNow(u activeUnit) bool {
+	if u.Status.State == v1alpha1.UnitHeld {
+		return false
+	}
+	if len(u.runtimes) != 1 {
+		return true
+	}
+	leaves := hosted.Draining(p.Nodes, u.runtimes[0]) && hosted.HasDestination(p.Nodes, u.runtimes[0])
+	return leaves || u.supervisionProblem() != nil
+}
+
+// supervisionProblem returns the condition which shows that the runtime does not supervise the devices of a Unit that is not Held, or nil.
+func (u activeUnit) supervisionProblem() *metav1.Condition {
+	for _, kind := range []string{v1alpha1.ConditionRuntimeReady, v1alpha1.ConditionRuntimeDevicesConnected} {
+		c := meta.FindStatusCondition(u.Status.Conditions, kind)
+		if c != nil && c.Status != metav1.ConditionTrue && u.Status.State != v1alpha1.UnitHeld {
+			return c
+		}
+	}
+	return nil
+}
+
+// awaitsProbe reports whether the probe of a module may have just left a node. Nothing records where a probe was before.
+func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
+	if module.Status.State != v1alpha1.ModuleUnknown {
+		// The status may still be that of the former probe.
+		return probe == nil || probe.Status.Phase == corev1.PodPending
+	}
+	since := module.Status.LastTransitionTime
+	return since != nil && !p.lasts(*since, max(patience, unknownTime(module)))
+}
+
+func (p *Plant) lasts(since metav1.Time, limit time.Duration) bool {
+	return p.Clock.Since(since.Time) >= limit
+}
+
+func runsSequence(unit *v1alpha1.Unit) bool {
+	sequence := unit.Status.Sequence
+	return sequence != nil && sequence.Phase == v1alpha1.SequenceRunning && isa88.Transient(isa88.State(unit.Status.State))
+}

@@ -1,0 +1,112 @@
+// Package occupancy finds out what the Nodes of the host cluster do for the Units, and what keeps runtimes and probes from leaving one
+// without a hold (L-03). It reads only caches.
+package occupancy
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Plant implements evacuation.Plant. Every field is required. The caller starts the informers.
+type Plant struct {
+	Client           physicalclient.UnitsGetter
+	Units            caches.Units
+	ControlModules   caches.ControlModules
+	Modules          caches.IOModules
+	Profiles         caches.DeviceProfiles
+	Controllers      caches.Controllers
+	Nodes            caches.Nodes
+	Probes, Runtimes caches.Pods
+	Clock            clock.PassiveClock
+}
+
+var _ evacuation.Plant = &Plant{}
+
+// Synced reports whether all caches are filled. Until then, the other methods may miss Units.
+func (p *Plant) Synced() bool {
+	return p.Units.HasSynced() && p.ControlModules.HasSynced() && p.Modules.HasSynced() && p.Profiles.HasSynced() &&
+		p.Controllers.HasSynced() && p.Nodes.HasSynced() && p.Probes.HasSynced() && p.Runtimes.HasSynced()
+}
+
+// Active implements evacuation.Plant.
+func (p *Plant) Active() []types.NamespacedName {
+	var active []types.NamespacedName
+	for _, unit := range p.Units.All() {
+		if isActive(unit) {
+			active = append(active, work.Key(unit))
+		}
+	}
+	slices.SortFunc(active, byName)
+	return active
+}
+
+// On implements evacuation.Plant.
+func (p *Plant) On(node string) evacuation.Usage {
+	var usage evacuation.Usage
+	if node == "" {
+		return usage
+	}
+	namespaces := map[string]bool{}
+	for _, unit := range p.Active() {
+		namespaces[unit.Namespace] = true
+	}
+	kept := map[types.NamespacedName]bool{}
+	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
+		for _, u := range p.activeIn(namespace) {
+			d := p.dependence(u, node)
+			if d.exists {
+				usage.Units = append(usage.Units, evacuation.Unit{NamespacedName: work.Key(u), Obstacle: d.obstacle, Safe: isSafe(u.Unit)})
+			}
+			for _, pod := range d.pods {
+				kept[work.Key(pod)] = true
+			}
+		}
+	}
+	for _, pod := range slices.Concat(p.Probes.All(), p.Runtimes.All()) {
+		// After an eviction, such a pod would start on the same node again.
+		staysAnyway := pod.Spec.NodeName == node && !hosted.HasDestination(p.Nodes, pod)
+		if staysAnyway && (fieldpod.IsProbe(pod) || fieldpod.IsOurs(pod, fieldpod.Unit)) {
+			kept[work.Key(pod)] = true
+		}
+	}
+	usage.Pods = slices.SortedFunc(maps.Keys(kept), byName)
+	return usage
+}
+
+// ProbeMayMove reports whether a shared probe can be away for the time of a move now, without a hold or an unsupervised device.
+func (p *Plant) ProbeMayMove(probe *corev1.Pod) bool {
+	if !p.Synced() {
+		return false
+	}
+	for _, u := range p.activeIn(probe.Namespace) {
+		for _, module := range u.modules {
+			if module.Status.ProbePodName == probe.Name && (u.needsProbe(module) != "" || p.needsProbeForNow(u)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func isActive(unit *v1alpha1.Unit) bool {
+	return unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
+}
+
+func byName(a, b types.NamespacedName) int {
+	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
+}

@@ -1,0 +1,66 @@
+package occupancy
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// activeUnit is a Unit that is not at rest, with what it needs.
+type activeUnit struct {
+	*v1alpha1.Unit
+	// runtimes are the pods of its runtime, sorted by name.
+	runtimes []*corev1.Pod
+	// modules are the required modules that have a device, with their profiles, sorted by name.
+	modules []*v1alpha1.IOModule
+	// sharesConnection reports whether the runtime always uses the probe's connection to the device of a module.
+	sharesConnection func(module string) bool
+}
+
+// activeIn returns the active Units of a namespace, sorted by name.
+func (p *Plant) activeIn(namespace string) []activeUnit {
+	units := p.Units.In(namespace)
+	controlModules := p.ControlModules.In(namespace)
+	modules := map[string]*v1alpha1.IOModule{}
+	for _, module := range p.Modules.In(namespace) {
+		modules[module.Name] = effective.WithProfile(module, p.Profiles.Get(namespace, effective.ProfileName(&module.Spec)))
+	}
+	required := map[string][]string{}
+	for _, controlModule := range controlModules {
+		unit := controlModule.Spec.UnitRef.Name
+		required[unit] = append(required[unit], effective.Requires(controlModule)...)
+	}
+	runtimes := map[string][]*corev1.Pod{}
+	for _, pod := range p.Runtimes.In(namespace) {
+		if unit, ours := fieldpod.UnitOf(pod); ours {
+			runtimes[unit] = append(runtimes[unit], pod)
+		}
+	}
+	shared := unitruntime.SharedConnections(namespace, units, controlModules, modules)
+
+	var active []activeUnit
+	for _, unit := range units {
+		if !isActive(unit) {
+			continue
+		}
+		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], sharesConnection: shared}
+		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
+		slices.Sort(required[unit.Name])
+		for _, name := range slices.Compact(required[unit.Name]) {
+			if module := modules[name]; module != nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation {
+				u.modules = append(u.modules, module)
+			}
+		}
+		active = append(active, u)
+	}
+	slices.SortFunc(active, func(a, b activeUnit) int { return strings.Compare(a.Name, b.Name) })
+	return active
+}
+
+func (u activeUnit) isWriter(pod *corev1.Pod) bool { return pod.UID == u.Status.RuntimePodUID }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
+	"strings"
 	"time"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -20,6 +22,8 @@ const (
 	membersTimeout = 5 * time.Second
 	// maxMembers limits the number of members. etcd recommends at most seven.
 	maxMembers = 64
+	// maxPeerURLs limits the number of addresses of a member.
+	maxPeerURLs = 16
 )
 
 // EtcdMembers first checks whether etcd has data, as Talos does before a bootstrap. A node without an etcd and a node whose
@@ -60,6 +64,7 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 			}
 			members = append(members, EtcdMember{
 				ID: member.GetId(), Hostname: remark.Clean(member.GetHostname()), Learner: member.GetIsLearner(),
+				Addresses: peerAddresses(member.GetPeerUrls()),
 			})
 		}
 	}
@@ -70,6 +75,17 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 		}
 	}
 	return members, nil
+}
+
+// peerAddresses returns the IP addresses in the peer URLs of a member.
+func peerAddresses(urls []string) []netip.Addr {
+	var addresses []netip.Addr
+	for _, url := range urls[:min(len(urls), maxPeerURLs)] {
+		if peer, err := netip.ParseAddrPort(strings.TrimPrefix(url, "https://")); err == nil {
+			addresses = append(addresses, peer.Addr().WithZone("").Unmap())
+		}
+	}
+	return addresses
 }
 
 // etcdHasData reports whether etcd has data on the node. If it returns an error, the answer is unknown, even if the

@@ -84,7 +84,10 @@ func TestStatusShowsOnlyReadyAPIServer(t *testing.T) {
 func TestStatusShowsSchematic(t *testing.T) {
 	schematic := strings.Repeat("5a", 32)
 	n := newNode(t, theCluster())
-	for _, extension := range [][3]string{{"0", "iscsi-tools", "v0.2.0"}, {"1", "schematic", schematic}, {"2", "zfs", "2.3"}} {
+	for _, extension := range [][3]string{
+		{"0", "iscsi-tools", "v0.2.0"}, {"1", "schematic", schematic}, {"2", "zfs", "2.3"},
+		{"3", "modules.dep", "6.18"},
+	} {
 		r := runtime.NewExtensionStatus(runtime.NamespaceName, extension[0])
 		r.TypedSpec().Metadata.Name = extension[1]
 		r.TypedSpec().Metadata.Version = extension[2]
@@ -93,4 +96,5 @@ func TestStatusShowsSchematic(t *testing.T) {
 	have, err := n.session(t, Access{Bundle: theCluster(), Role: RoleReader}).Status(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, schematic, have.Schematic)
+	assert.Equal(t, []string{"iscsi-tools", "zfs"}, have.Extensions)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"google.golang.org/grpc/codes"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -37,21 +39,36 @@ type Lifecycle interface {
 	// may still run, and further calls return nodeerror.Busy meanwhile.
 	Install(ctx context.Context, image string) error
 	// Upgrade makes a node with Talos up to 1.12 stop its pods, install an image and do a power cycle. It returns before the work begins.
-	// A control plane refuses it if etcd would lose its quorum, unless force is true.
+	// If that work fails, the node reboots too: only its version shows the result. Upgrade returns nodeerror.Rejected if the image does
+	// not exist or is no installer. Unless force is true, it returns nodeerror.NodeError if etcd has two members or an unhealthy one.
 	Upgrade(ctx context.Context, image string, force bool) error
 	// PowerCycle requests a reboot through the firmware. Reboot may skip the firmware and the boot loader.
 	PowerCycle(ctx context.Context) error
 	// Reset requests that the node erases its configuration and data, and reboots into maintenance mode. User volumes and the boot
 	// partitions stay. The node neither drains itself nor leaves etcd. It returns before the work begins.
 	Reset(ctx context.Context) error
-	// ForfeitLeadership makes another member the leader of etcd, if this node is the leader.
+	// ForfeitLeadership makes another member the leader of etcd, if this node is the leader and not the only member.
 	ForfeitLeadership(ctx context.Context) error
-	// RemoveEtcdMember removes another node's member from etcd. It needs a quorum.
+	// RemoveEtcdMember removes another node's member from etcd. It needs a quorum. It succeeds if etcd has no such member.
 	RemoveEtcdMember(ctx context.Context, id uint64) error
 }
 
-// installTimeout limits the pull and the run of an installer.
-const installTimeout = pullTimeout + 5*time.Minute
+const (
+	// installTimeout limits the run of an installer.
+	installTimeout = 5 * time.Minute
+	// maxInstallerOutput is the number of last bytes of an installer's output that are searched for the cause of its failure.
+	maxInstallerOutput = 4096
+)
+
+// Talos has no codes for these responses, so only their texts identify them.
+var (
+	// cannotInstall has the same code as an installer that still runs.
+	cannotInstall = regexp.MustCompile(`is not (installed|supported)`)
+	// imageRefusal and etcdRefusal have the code of their cause, which can be that of a broken connection.
+	imageRefusal = regexp.MustCompile(`(?s)^error validating installer image "[^"]*": (.*)`)
+	etcdRefusal  = regexp.MustCompile(`^(failed to create etcd client|failed to acquire upgrade mutex|error validating etcd)`)
+	onlyMember   = regexp.MustCompile(`only one member$`)
+)
 
 func (s *session) BootID(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -72,40 +89,40 @@ func (s *session) BootID(ctx context.Context) (string, error) {
 }
 
 func (s *session) Install(ctx context.Context, image string) error {
-	ctx, cancel := context.WithTimeout(ctx, installTimeout)
-	defer cancel()
 	system := &common.ContainerdInstance{Driver: common.ContainerDriver_CONTAINERD, Namespace: common.ContainerdNamespace_NS_SYSTEM}
 	name, err := s.pullInstaller(ctx, system, image)
 	if err != nil {
-		return s.pullError(ctx, image, err)
+		return err
 	}
-	stream, err := machineapi.NewLifecycleServiceClient(s.channel).Upgrade(ctx, &machineapi.LifecycleServiceUpgradeRequest{
-		Containerd: system, Source: &machineapi.InstallArtifactsSource{ImageName: name},
-	})
-	var lastLine string
-	for err == nil {
-		var response *machineapi.LifecycleServiceUpgradeResponse
-		response, err = stream.Recv()
-		switch progress := response.GetProgress().GetResponse().(type) {
-		case *machineapi.LifecycleServiceInstallProgress_Message:
-			lastLine = progress.Message
-		case *machineapi.LifecycleServiceInstallProgress_ExitCode:
-			if progress.ExitCode == 0 {
-				return nil
-			}
-			detail := fmt.Sprintf("the installer ended with code %d: %s", progress.ExitCode, remark.Scrub(lastLine))
-			return &nodeerror.Error{Class: nodeerror.Rejected, Address: s.address, Op: string(OpInstall), Detail: detail}
+
+	ctx, cancel := context.WithTimeout(ctx, installTimeout)
+	defer cancel()
+	exitCode, output, err := s.runInstaller(ctx, system, name)
+	switch {
+	case errors.Is(err, io.EOF):
+		return s.failure(OpInstall, nodeerror.OutcomeUnknown, "the installer reported no result")
+	case client.StatusCode(err) == codes.FailedPrecondition && cannotInstall.MatchString(client.Status(err).Message()):
+		return s.failure(OpInstall, nodeerror.Rejected, remark.Scrub(client.Status(err).Message()))
+	case err != nil:
+		return s.changeError(ctx, OpInstall, errorRules{changes: true}, err)
+	case exitCode == 0:
+		return nil
+	}
+
+	detail := fmt.Sprintf("the installer ended with code %d", exitCode)
+	// The installer reads the configuration, so its output may contain secrets.
+	if running, err := s.Configuration(ctx); err == nil {
+		if cause := remark.Scrub(lastLine(output), running); cause != "" {
+			detail += ": " + cause
 		}
 	}
-	if errors.Is(err, io.EOF) {
-		const detail = "the installer reported no result"
-		return &nodeerror.Error{Class: nodeerror.OutcomeUnknown, Address: s.address, Op: string(OpInstall), Detail: detail}
-	}
-	return s.changeError(ctx, OpInstall, errorRules{changes: true}, err)
+	return s.failure(OpInstall, nodeerror.Rejected, detail)
 }
 
 // pullInstaller returns the name under which the node has stored an image.
 func (s *session) pullInstaller(ctx context.Context, containerd *common.ContainerdInstance, image string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
 	stream, err := machineapi.NewImageServiceClient(s.channel).
 		Pull(ctx, &machineapi.ImageServicePullRequest{Containerd: containerd, ImageRef: image})
 	for err == nil {
@@ -114,7 +131,36 @@ func (s *session) pullInstaller(ctx context.Context, containerd *common.Containe
 			return response.GetName(), nil
 		}
 	}
-	return "", err
+	return "", s.pullError(ctx, image, err)
+}
+
+// runInstaller returns the exit code of an installer and the end of its output. The node splits the output at any byte.
+func (s *session) runInstaller(ctx context.Context, containerd *common.ContainerdInstance, name string) (int32, string, error) {
+	stream, err := machineapi.NewLifecycleServiceClient(s.channel).Upgrade(ctx, &machineapi.LifecycleServiceUpgradeRequest{
+		Containerd: containerd, Source: &machineapi.InstallArtifactsSource{ImageName: name},
+	})
+	var output string
+	for err == nil {
+		var response *machineapi.LifecycleServiceUpgradeResponse
+		response, err = stream.Recv()
+		switch progress := response.GetProgress().GetResponse().(type) {
+		case *machineapi.LifecycleServiceInstallProgress_Message:
+			output += progress.Message
+			output = output[max(0, len(output)-maxInstallerOutput):]
+		case *machineapi.LifecycleServiceInstallProgress_ExitCode:
+			return progress.ExitCode, output, nil
+		}
+	}
+	return 0, "", err
+}
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+func (s *session) failure(op Op, class nodeerror.Class, detail string) error {
+	return &nodeerror.Error{Class: class, Address: s.address, Op: string(op), Detail: detail}
 }
 
 func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
@@ -125,7 +171,27 @@ func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
 	_, err := client.FilterMessages(s.machine.Upgrade(ctx, &machineapi.UpgradeRequest{
 		Image: image, Force: force, RebootMode: machineapi.UpgradeRequest_POWERCYCLE,
 	}))
+	message := client.Status(err).Message()
+	if match := imageRefusal.FindStringSubmatch(message); match != nil {
+		return s.installerRefusal(image, match[1])
+	}
+	if etcdRefusal.MatchString(message) {
+		return s.failure(OpUpgrade, nodeerror.NodeError, remark.Scrub(message))
+	}
 	return s.changeError(ctx, OpUpgrade, errorRules{changes: true}, err)
+}
+
+// installerRefusal explains why a node could not pull or start an installer image.
+func (s *session) installerRefusal(image, cause string) error {
+	name := "image " + remark.Clean(image)
+	switch {
+	case strings.Contains(cause, ": not found"):
+		return s.failure(OpUpgrade, nodeerror.Rejected, name+" does not exist")
+	case strings.Contains(cause, "invalid installer"), strings.Contains(cause, "/bin/installer"):
+		return s.failure(OpUpgrade, nodeerror.Rejected, name+" is no installer for this machine")
+	default:
+		return s.failure(OpUpgrade, nodeerror.NodeError, name+": "+remark.Scrub(pullNoise.ReplaceAllString(cause, "")))
+	}
 }
 
 func (s *session) PowerCycle(ctx context.Context) error {
@@ -155,6 +221,9 @@ func (s *session) ForfeitLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := client.FilterMessages(s.machine.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{}))
+	if onlyMember.MatchString(client.Status(err).Message()) {
+		return nil
+	}
 	return s.changeError(ctx, OpForfeitLeadership, errorRules{changes: true}, err)
 }
 
@@ -162,5 +231,8 @@ func (s *session) RemoveEtcdMember(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := client.FilterMessages(s.machine.EtcdRemoveMemberByID(ctx, &machineapi.EtcdRemoveMemberByIDRequest{MemberId: id}))
+	if client.StatusCode(err) == codes.NotFound {
+		return nil
+	}
 	return s.changeError(ctx, OpRemoveEtcdMember, errorRules{changes: true}, err)
 }

@@ -14,8 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 )
 
-// maxUnmet limits the number of conditions. Talos has five.
-const maxUnmet = 16
+const (
+	// maxUnmet limits the number of conditions. Talos has five.
+	maxUnmet = 16
+	// maxExtensions limits the number of system extensions.
+	maxExtensions = 64
+)
 
 func (s *session) Status(ctx context.Context) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -44,8 +48,14 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
 
-	status.Schematic, err = s.schematic(ctx)
+	status.Schematic, status.Extensions, err = s.extensions(ctx)
 	if err != nil && !apid.NotProvided(err) {
+		return Status{}, s.readError(ctx, OpStatus, err)
+	}
+	security, err := safe.StateGetByID[*runtime.SecurityState](ctx, s.cosi, runtime.SecurityStateID)
+	if err == nil {
+		status.SecureBoot = security.TypedSpec().SecureBoot
+	} else if !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
 	status.APIServerImage, err = s.apiServerImage(ctx)
@@ -71,18 +81,24 @@ func (s *session) talosVersion(ctx context.Context) (string, error) {
 	return remark.Clean(response.GetMessages()[0].GetVersion().GetTag()), nil
 }
 
-// schematic returns the id of the schematic. The image factory records it as the version of an extension.
-func (s *session) schematic(ctx context.Context) (string, error) {
+// extensions returns the id of the schematic and the names of the system extensions. The image factory records the id as the version of
+// an extension.
+func (s *session) extensions(ctx context.Context) (schematic string, names []string, err error) {
 	extensions, err := safe.StateListAll[*runtime.ExtensionStatus](ctx, s.cosi)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	for extension := range extensions.All() {
-		if metadata := extension.TypedSpec().Metadata; metadata.Name == "schematic" {
-			return remark.Clean(metadata.Version), nil
+		switch metadata := extension.TypedSpec().Metadata; {
+		case metadata.Name == "schematic":
+			schematic = remark.Clean(metadata.Version)
+		case metadata.Name == "modules.dep":
+			// Talos adds this index if other extensions have kernel modules.
+		case len(names) < maxExtensions:
+			names = append(names, remark.Clean(metadata.Name))
 		}
 	}
-	return "", nil
+	return schematic, names, nil
 }
 
 // apiServerImage returns the image of the API server's container if that is ready.

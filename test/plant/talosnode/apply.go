@@ -217,7 +217,7 @@ func (n *Node) applyMaintenance(
 	}
 
 	n.persistent = cfg
-	n.goDownLocked(StageInstalling, n.options.Install, n.installLocked)
+	n.goDownLocked(StageInstalling, Shutdown{}, n.options.Install, n.installLocked)
 
 	return response, nil
 }
@@ -309,7 +309,7 @@ func (n *Node) applyRunning(
 		n.persistent = cfg
 	case modeReboot:
 		n.persistent = cfg
-		n.rebootLocked()
+		n.rebootLocked(Shutdown{})
 	}
 
 	if err := n.rebuildStateLocked(); err != nil {

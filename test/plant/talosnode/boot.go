@@ -2,12 +2,16 @@ package talosnode
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/config/types/block/blockhelpers"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -15,20 +19,44 @@ import (
 // drainLimit limits how long a node waits for pending responses before it goes down.
 const drainLimit = time.Second
 
+// Shutdown describes how a running node went down.
+type Shutdown struct {
+	At time.Time
+	// Cold is true if the next boot runs through firmware and boot loader. Otherwise the running kernel starts the next one (kexec).
+	Cold bool
+	// Abrupt is true if the pods had no time to stop.
+	Abrupt bool
+}
+
+// Shutdowns returns each time that the running node went down, in order.
+func (n *Node) Shutdowns() []Shutdown {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	return slices.Clone(n.shutdowns)
+}
+
 // goDownLocked shuts the node down after its pending responses. After the duration away, it starts the node with the
 // function up.
-func (n *Node) goDownLocked(stage Stage, away time.Duration, up func() error) {
-	epoch := n.endStageLocked(stage)
+func (n *Node) goDownLocked(stage Stage, how Shutdown, away time.Duration, up func() error) {
+	how.Cold = how.Cold || n.running.secureBoot
+	epoch := n.endStageLocked(stage, how)
 
 	n.goLocked(func() {
 		n.drain(epoch)
 		n.sleep(away)
+		n.loadKernel(epoch, how.Cold)
 		n.comeUp(epoch, up)
 	})
 }
 
 // endStageLocked ends the current stage and returns the new epoch.
-func (n *Node) endStageLocked(stage Stage) int {
+func (n *Node) endStageLocked(stage Stage, how Shutdown) int {
+	if n.stage == StageRunning {
+		how.At = time.Now()
+		n.shutdowns = append(n.shutdowns, how)
+	}
+
 	n.endLife()
 	n.cancelRevertLocked()
 
@@ -37,7 +65,12 @@ func (n *Node) endStageLocked(stage Stage) int {
 	n.booted = false
 	n.kubeletStarted = false
 	n.clusterUp = false
+	n.installers = nil
+	n.installing = false
+	n.upgrade = notUpgrading
+	n.kubelet.abrupt = how.Abrupt
 
+	n.kubelet.wake()
 	n.options.Trustd.leave(n)
 	n.options.Trustd.setUp(n, false)
 
@@ -98,6 +131,62 @@ func (n *Node) drain(epoch int) {
 	}
 }
 
+// loadKernel begins a boot: it chooses the release that runs.
+func (n *Node) loadKernel(epoch int, cold bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	if n.epoch != epoch {
+		return
+	}
+
+	n.bootID = newBootID()
+
+	if n.systemDisk == "" {
+		return
+	}
+
+	if n.fallback != nil {
+		switch n.fault {
+		case FaultFallback:
+			n.installed = *n.fallback
+		case FaultOlderBoots:
+			n.installed = n.fallback.predecessor()
+		}
+	}
+
+	n.fallback = nil
+	n.running = n.installed
+
+	switch {
+	case cold && n.fault == FaultMediumBoots:
+		// Talos from the medium finds the configuration on the disk and uses it.
+		n.running = n.medium
+	case cold && n.fault == FaultColdBootHangs:
+		n.lost = true
+	}
+}
+
+func newBootID() string {
+	id := make([]byte, 16)
+	rand.Read(id)
+
+	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+// Read reads only the boot id.
+func (a *apidAPI) Read(req *machineapi.ReadRequest, stream grpc.ServerStreamingServer[common.Data]) error {
+	if req.GetPath() != "/proc/sys/kernel/random/boot_id" {
+		return status.Errorf(codes.NotFound, "stat %s: no such file or directory", req.GetPath())
+	}
+
+	a.node.mu.Lock()
+	id := a.node.bootID
+	a.node.mu.Unlock()
+
+	return stream.Send(&common.Data{Bytes: []byte(id + "\n")})
+}
+
 // comeUp repeats the function up until it succeeds.
 func (n *Node) comeUp(epoch int, up func() error) {
 	for n.ctx.Err() == nil {
@@ -141,7 +230,7 @@ func (n *Node) runLocked() error {
 		n.options.Trustd.join(n, raw.MachineConfig.MachineToken, ca)
 	}
 
-	n.options.Trustd.setUp(n, n.reachableLocked())
+	n.options.Trustd.setUp(n, n.etcdRunsLocked())
 	n.clusterUp = n.options.Trustd.etcdOf(raw.MachineConfig.MachineToken) != nil
 
 	if err := n.rebuildStateLocked(); err != nil {
@@ -201,7 +290,8 @@ func (n *Node) installLocked() error {
 		return n.startMaintenanceLocked()
 	}
 
-	n.running = releaseOf(install.Image(), n.medium)
+	n.installed = n.releaseOf(install.Image())
+	n.running = n.installed
 	n.systemDisk = install.Disk()
 
 	if expression, err := install.DiskMatchExpression(); err == nil && expression != nil {
@@ -248,6 +338,7 @@ func (n *Node) eraseStateLocked() {
 func (n *Node) eraseDiskLocked() {
 	n.eraseStateLocked()
 	n.systemDisk = ""
+	n.fallback = nil
 	n.running = n.medium
 }
 
@@ -257,7 +348,7 @@ func (n *Node) Wipe() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	n.endStageLocked(StageMaintenance)
+	n.endStageLocked(StageMaintenance, Shutdown{Cold: true, Abrupt: true})
 	n.shutDownLocked()
 	n.eraseDiskLocked()
 	n.options.Trustd.deleteData(n)
@@ -271,15 +362,25 @@ func (n *Node) PowerCycle() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	epoch := n.endStageLocked(StageRebooting)
+	epoch := n.endStageLocked(StageRebooting, Shutdown{Cold: true, Abrupt: true})
 	n.shutDownLocked()
 
 	n.goLocked(func() {
 		n.sleep(n.options.Reboot)
+		n.loadKernel(epoch, true)
 		n.comeUp(epoch, n.bootLocked)
 	})
 
 	return nil
+}
+
+// PowerOff switches the node off without waiting for pending responses. It stays off until PowerCycle.
+func (n *Node) PowerOff() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	n.endStageLocked(StageOff, Shutdown{Cold: true, Abrupt: true})
+	n.shutDownLocked()
 }
 
 // bootLocked boots with the persistent configuration, or into maintenance mode if there is none.
@@ -291,19 +392,19 @@ func (n *Node) bootLocked() error {
 	return n.installLocked()
 }
 
-// reboot implements the Reboot call. A node that already goes down accepts it and does nothing.
-func (n *Node) reboot() {
+// reboot implements the Reboot call. A node that already goes down or upgrades itself accepts it and does nothing.
+func (n *Node) reboot(mode machineapi.RebootRequest_Mode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if n.stage == StageRunning {
-		n.rebootLocked()
+	if n.stage == StageRunning && n.upgrade == notUpgrading {
+		n.rebootLocked(Shutdown{Cold: mode != machineapi.RebootRequest_DEFAULT, Abrupt: mode == machineapi.RebootRequest_FORCE})
 	}
 }
 
-func (n *Node) rebootLocked() {
+func (n *Node) rebootLocked(how Shutdown) {
 	n.reboots++
-	n.goDownLocked(StageRebooting, n.options.Reboot, n.bootLocked)
+	n.goDownLocked(StageRebooting, how, n.options.Reboot, n.bootLocked)
 	n.logf("reboots")
 }
 
@@ -312,7 +413,7 @@ func (n *Node) reset(req *machineapi.ResetRequest) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if n.stage != StageRunning {
+	if n.stage != StageRunning || n.upgrade != notUpgrading {
 		return nil // like a reboot
 	}
 
@@ -333,9 +434,9 @@ func (n *Node) reset(req *machineapi.ResetRequest) error {
 	}
 
 	// The response precedes the work, so the client does not learn of this failure. Talos reboots after a failed sequence.
-	if req.GetGraceful() && !n.options.Trustd.leaveEtcd(n) {
+	if req.GetGraceful() && (n.etcdBrokenLocked() || !n.options.Trustd.leaveEtcd(n)) {
 		n.logf("reset failed: cannot leave etcd")
-		n.goDownLocked(StageRebooting, n.options.Reboot, n.bootLocked)
+		n.goDownLocked(StageRebooting, Shutdown{Cold: true}, n.options.Reboot, n.bootLocked)
 
 		return nil
 	}
@@ -349,7 +450,7 @@ func (n *Node) reset(req *machineapi.ResetRequest) error {
 		}
 	}
 
-	n.goDownLocked(StageResetting, n.options.Reboot, up)
+	n.goDownLocked(StageResetting, Shutdown{Cold: wholeDisk}, n.options.Reboot, up)
 
 	if wholeDisk || wipes[constants.EphemeralPartitionLabel] {
 		n.options.Trustd.deleteData(n)

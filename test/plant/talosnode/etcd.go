@@ -14,12 +14,17 @@ import (
 type etcd struct {
 	token   string
 	members []*member
+	// leader is the id of the leader, or 0 without a quorum.
+	leader uint64
+	// outages counts how often the etcd has lost its quorum.
+	outages int
 }
 
 // member is a member of an etcd. node is nil if the member's data is lost.
 type member struct {
 	node     *Node
 	up       bool
+	learner  bool
 	id       uint64
 	hostname string
 	ip       string
@@ -28,14 +33,35 @@ type member struct {
 // healthy reports whether the etcd has a leader.
 func (e *etcd) healthy() bool {
 	up := 0
+	voters := 0
 
 	for _, m := range e.members {
-		if m.up {
+		if m.votes() {
 			up++
+		}
+
+		if !m.learner {
+			voters++
 		}
 	}
 
-	return up > len(e.members)/2
+	return up > voters/2
+}
+
+func (m *member) votes() bool { return m.up && !m.learner }
+
+// elect replaces a leader that is gone.
+func (e *etcd) elect() {
+	switch {
+	case !e.healthy():
+		if e.leader != 0 {
+			e.outages++
+		}
+
+		e.leader = 0
+	case !slices.ContainsFunc(e.members, func(m *member) bool { return m.id == e.leader && m.up }):
+		e.leader = e.members[slices.IndexFunc(e.members, (*member).votes)].id
+	}
 }
 
 // bootstrap creates an etcd with one member, even if the cluster already has an etcd. The real call does the same.
@@ -59,7 +85,7 @@ func (t *Trustd) bootstrap(n *Node, token, hostname, ip string) {
 }
 
 // addMember adds a node to the etcd of its cluster. It returns false if there is none or if it has no leader.
-func (t *Trustd) addMember(n *Node, token, hostname, ip string) bool {
+func (t *Trustd) addMember(n *Node, token, hostname, ip string, learner bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -72,6 +98,7 @@ func (t *Trustd) addMember(n *Node, token, hostname, ip string) bool {
 		// Talos replaces a member with the same name whose data is lost.
 		e.members = slices.DeleteFunc(e.members, func(m *member) bool { return m.node == nil && m.hostname == hostname })
 		t.addLocked(e, n, hostname, ip)
+		e.members[len(e.members)-1].learner = learner
 	}
 
 	return true
@@ -144,6 +171,10 @@ func (t *Trustd) setUp(n *Node, up bool) {
 }
 
 func (t *Trustd) changedLocked() {
+	for _, e := range t.members {
+		e.elect()
+	}
+
 	if t.changed != nil {
 		close(t.changed)
 		t.changed = nil
@@ -204,6 +235,8 @@ func (t *Trustd) list(n *Node, token string) (isMember bool, members []member, h
 
 // followEtcd joins a control plane to the etcd of its cluster and updates clusterUp, while apid runs.
 func (n *Node) followEtcd(life context.Context, token string) {
+	removed := false
+
 	for {
 		changed := n.options.Trustd.watch()
 		exists := n.options.Trustd.etcdOf(token) != nil
@@ -224,8 +257,9 @@ func (n *Node) followEtcd(life context.Context, token string) {
 			return
 		}
 
-		if n.clusterUp != exists {
+		if now := n.options.Trustd.isRemoved(n); n.clusterUp != exists || removed != now {
 			n.clusterUp = exists
+			removed = now
 
 			if err := n.rebuildStateLocked(); err != nil {
 				n.logf("%v", err)
@@ -253,11 +287,11 @@ func (n *Node) joinEtcd(life context.Context, token string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if life.Err() != nil || !n.options.Trustd.addMember(n, token, n.hostnameLocked(), n.address.IP.String()) {
+	if life.Err() != nil || !n.options.Trustd.addMember(n, token, n.hostnameLocked(), n.address.IP.String(), n.fault == FaultLearner) {
 		return
 	}
 
-	n.options.Trustd.setUp(n, n.reachableLocked())
+	n.options.Trustd.setUp(n, n.etcdRunsLocked())
 
 	n.clusterUp = true
 	n.logf("member of etcd")
@@ -310,8 +344,10 @@ func (n *Node) etcdMembers(local bool) (*machineapi.EtcdMembers, error) {
 	isMember, members, healthy := n.options.Trustd.list(n, n.active.RawV1Alpha1().MachineConfig.MachineToken)
 
 	switch {
-	case local && !isMember:
+	case local && (!isMember || n.etcdBrokenLocked()):
 		return nil, errNoLocalEtcd
+	case local && n.options.Trustd.isLearner(n):
+		return nil, status.Error(codes.Unknown, "etcdserver: rpc not supported for learner")
 	case members == nil && !n.active.Cluster().Discovery().Enabled():
 		// Without discovery, a node finds control planes through Kubernetes, which does not run yet.
 		return nil, status.Error(codes.Unknown, "no controlplane endpoints discovered yet")
@@ -327,7 +363,7 @@ func (n *Node) etcdMembers(local bool) (*machineapi.EtcdMembers, error) {
 	for _, m := range members {
 		out.LegacyMembers = append(out.LegacyMembers, m.hostname)
 		out.Members = append(out.Members, &machineapi.EtcdMember{
-			Id: m.id, Hostname: m.hostname,
+			Id: m.id, Hostname: m.hostname, IsLearner: m.learner,
 			PeerUrls: []string{fmt.Sprintf("https://%s:2380", m.ip)}, ClientUrls: []string{fmt.Sprintf("https://%s:2379", m.ip)},
 		})
 	}
@@ -343,8 +379,8 @@ func (n *Node) etcdStatus() (*machineapi.EtcdMemberStatus, error) {
 		return nil, err
 	}
 
-	isMember, members, healthy := n.options.Trustd.list(n, "")
-	if !isMember {
+	isMember, members, _ := n.options.Trustd.list(n, "")
+	if !isMember || n.etcdBrokenLocked() {
 		return nil, errNoLocalEtcd
 	}
 
@@ -353,12 +389,11 @@ func (n *Node) etcdStatus() (*machineapi.EtcdMemberStatus, error) {
 	for _, m := range members {
 		if m.node == n {
 			out.MemberId = m.id
-		}
-
-		if m.up && healthy && out.Leader == 0 {
-			out.Leader = m.id
+			out.IsLearner = m.learner
 		}
 	}
+
+	out.Leader = n.options.Trustd.etcdState(n).leader
 
 	return out, nil
 }

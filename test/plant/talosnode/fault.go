@@ -46,7 +46,7 @@ const (
 	// FaultBusy refuses configurations and Bootstrap temporarily.
 	FaultBusy Fault = "busy"
 	// FaultDropped breaks the connections at a change request and changes nothing. Change requests are
-	// ApplyConfiguration (except dry runs), Bootstrap, Reboot and Reset.
+	// ApplyConfiguration (except dry runs), Bootstrap, Reboot, Reset, both upgrades and the changes of etcd.
 	FaultDropped Fault = "dropped"
 	// FaultUnanswered executes a change request and breaks the connections before the response.
 	FaultUnanswered Fault = "unanswered"
@@ -60,6 +60,24 @@ const (
 	FaultNoTime Fault = "notime"
 	// FaultNoRegistry means that a pull of an image never ends.
 	FaultNoRegistry Fault = "noregistry"
+	// FaultInstallerFails makes the installer of an upgrade fail before it changes the disk.
+	FaultInstallerFails Fault = "installer-fails"
+	// FaultInstallerFailsLate makes the installer fail after it has written the new version (talos#10999).
+	FaultInstallerFailsLate Fault = "installer-fails-late"
+	// FaultInstallerHangs makes the installer wait until the node is healed.
+	FaultInstallerHangs Fault = "installer-hangs"
+	// FaultFallback makes a new version fail at its first boot, so that the former one boots again.
+	FaultFallback Fault = "fallback"
+	// FaultOlderBoots is like FaultFallback, but the version before the former one boots (talos#10364).
+	FaultOlderBoots Fault = "older-boots"
+	// FaultColdBootHangs keeps the node down after a boot through the firmware, until it is healed. kexec works (talos#14146).
+	FaultColdBootHangs Fault = "cold-boot-hangs"
+	// FaultMediumBoots makes the firmware start the boot medium instead of the disk (talos#8467).
+	FaultMediumBoots Fault = "medium-boots"
+	// FaultLearner keeps a control plane that joins etcd without a vote, until it is healed (talos#7903).
+	FaultLearner Fault = "learner"
+	// FaultBrokenEtcd stops the node's etcd. The node itself answers (omni#1995).
+	FaultBrokenEtcd Fault = "broken-etcd"
 )
 
 // Faults returns all faults, for the help text of a command line.
@@ -67,7 +85,8 @@ func Faults() []Fault {
 	return []Fault{
 		FaultSilent, FaultClosed, FaultNotTLS, FaultSlow, FaultIdentity, FaultTakeover, FaultLateTakeover, FaultUUID,
 		FaultNoSMBIOS, FaultEarlyBoot, FaultRefuse, FaultBusy, FaultDropped, FaultUnanswered, FaultLost, FaultLostUnanswered,
-		FaultUnready, FaultNoTime, FaultNoRegistry,
+		FaultUnready, FaultNoTime, FaultNoRegistry, FaultInstallerFails, FaultInstallerFailsLate, FaultInstallerHangs,
+		FaultFallback, FaultOlderBoots, FaultColdBootHangs, FaultMediumBoots, FaultLearner, FaultBrokenEtcd,
 	}
 }
 
@@ -112,6 +131,24 @@ func (f Fault) Effect() string {
 		return "has no time, so that Bootstrap is refused"
 	case FaultNoRegistry:
 		return "cannot pull images"
+	case FaultInstallerFails:
+		return "the installer of an upgrade fails"
+	case FaultInstallerFailsLate:
+		return "the installer fails, but the new version boots"
+	case FaultInstallerHangs:
+		return "the installer does not end until healed"
+	case FaultFallback:
+		return "boots its former version after an upgrade"
+	case FaultOlderBoots:
+		return "boots a still older version after an upgrade"
+	case FaultColdBootHangs:
+		return "does not return from a power cycle until healed"
+	case FaultMediumBoots:
+		return "starts the version of its boot medium after a power cycle"
+	case FaultLearner:
+		return "joins etcd, but gets no vote until healed"
+	case FaultBrokenEtcd:
+		return "answers, but its etcd does not run"
 	}
 
 	return ""
@@ -147,6 +184,10 @@ func (n *Node) Inject(fault Fault) error {
 		n.slow.Store(int64(n.options.Slow))
 	}
 
+	if fault != FaultLearner {
+		n.options.Trustd.promote(n)
+	}
+
 	if err := n.rebuildStateLocked(); err != nil {
 		return err
 	}
@@ -168,7 +209,7 @@ func (n *Node) Inject(fault Fault) error {
 		return err
 	}
 
-	n.options.Trustd.setUp(n, n.reachableLocked())
+	n.options.Trustd.setUp(n, n.etcdRunsLocked())
 
 	return nil
 }
@@ -206,7 +247,8 @@ func (n *Node) change(ctx context.Context, req any, handler grpc.UnaryHandler) (
 		if fault == FaultDropped {
 			n.record.addReceived(Received{At: time.Now(), Bytes: len(r.GetData()), Mode: r.GetMode().String(), Code: "dropped"})
 		}
-	case *machineapi.BootstrapRequest, *machineapi.RebootRequest, *machineapi.ResetRequest:
+	case *machineapi.BootstrapRequest, *machineapi.RebootRequest, *machineapi.ResetRequest, *machineapi.UpgradeRequest,
+		*machineapi.LifecycleServiceUpgradeRequest, *machineapi.EtcdForfeitLeadershipRequest, *machineapi.EtcdRemoveMemberByIDRequest:
 	default:
 		return handler(ctx, req)
 	}

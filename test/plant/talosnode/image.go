@@ -2,9 +2,13 @@ package talosnode
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -20,6 +24,7 @@ var (
 	kubernetesPatch    = regexp.MustCompile(`/(?:kubelet|kube-[a-z-]+):v\d+\.\d+\.(\d+)`)
 	installerVersion   = regexp.MustCompile(`:(v\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?)(?:@|$)`)
 	installerSchematic = regexp.MustCompile(`installer(?:-secureboot)?/([0-9a-f]{64})[:@]`)
+	tagAndDigest       = regexp.MustCompile(`[:@][^/]*$`)
 )
 
 // imageExists reports whether the simulated registries have an image.
@@ -33,33 +38,96 @@ func (n *Node) imageExists(name string) bool {
 	return !slices.Contains(n.options.MissingImages, name)
 }
 
-// ImagePull pulls an image. Without a registry, it waits until the client gives up, because a real node tries for 20 minutes.
+// pull pulls an image. Without a registry, it waits until the client gives up, because a real node tries for 20 minutes.
+func (n *Node) pull(ctx context.Context, image Pulled) error {
+	if n.Fault() == FaultNoRegistry {
+		<-ctx.Done()
+
+		return status.FromContextError(ctx.Err()).Err()
+	}
+
+	if !n.imageExists(image.Name) {
+		return status.Errorf(codes.NotFound, "error pulling image: %s: not found", image.Name)
+	}
+
+	n.record.addPull(image)
+
+	return nil
+}
+
 func (a *apidAPI) ImagePull(ctx context.Context, req *machineapi.ImagePullRequest) (*machineapi.ImagePullResponse, error) {
 	if req.GetNamespace() != common.ContainerdNamespace_NS_CRI && req.GetNamespace() != common.ContainerdNamespace_NS_SYSTEM {
 		return nil, status.Errorf(codes.InvalidArgument, "invalid namespace %s", req.GetNamespace())
 	}
 
-	if a.node.Fault() == FaultNoRegistry {
-		<-ctx.Done()
-
-		return nil, status.FromContextError(ctx.Err()).Err()
+	image := Pulled{Name: req.GetReference(), System: req.GetNamespace() == common.ContainerdNamespace_NS_SYSTEM}
+	if err := a.node.pull(ctx, image); err != nil {
+		return nil, err
 	}
-
-	if !a.node.imageExists(req.GetReference()) {
-		return nil, status.Errorf(codes.NotFound, "error pulling image: %s: not found", req.GetReference())
-	}
-
-	a.node.record.addPull(Pulled{Name: req.GetReference(), System: req.GetNamespace() == common.ContainerdNamespace_NS_SYSTEM})
 
 	return &machineapi.ImagePullResponse{Messages: []*machineapi.ImagePull{{}}}, nil
 }
+
+// imageAPI is the image service of Talos 1.13 and later.
+type imageAPI struct {
+	machineapi.UnimplementedImageServiceServer
+
+	node *Node
+}
+
+// Pull reports its progress, and then the name of the image with a digest in place of its tag.
+func (a *imageAPI) Pull(req *machineapi.ImageServicePullRequest, stream machineapi.ImageService_PullServer) error {
+	store, err := storeOf(req.GetContainerd())
+	if err != nil {
+		return err
+	}
+
+	image := Pulled{Name: req.GetImageRef(), System: req.GetContainerd().GetNamespace() == common.ContainerdNamespace_NS_SYSTEM}
+	if err := a.node.pull(stream.Context(), image); err != nil {
+		return err
+	}
+
+	digest := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(image.Name)))
+	pinned := repositoryOf(image.Name) + "@" + digest
+
+	a.node.mu.Lock()
+	if a.node.installers == nil {
+		a.node.installers = make(map[string]string)
+	}
+	a.node.installers[store+pinned] = image.Name
+	a.node.mu.Unlock()
+
+	progress := &machineapi.ImageServicePullResponse_PullProgress{PullProgress: &machineapi.ImageServicePullProgress{LayerId: digest}}
+
+	return errors.Join(
+		stream.Send(&machineapi.ImageServicePullResponse{Response: progress}),
+		stream.Send(&machineapi.ImageServicePullResponse{Response: &machineapi.ImageServicePullResponse_Name{Name: pinned}}),
+	)
+}
+
+// storeOf returns a prefix for the images of one namespace of one containerd.
+func storeOf(containerd *common.ContainerdInstance) (string, error) {
+	switch namespace := containerd.GetNamespace(); {
+	case namespace == common.ContainerdNamespace_NS_UNKNOWN:
+		return "", status.Errorf(codes.InvalidArgument, "invalid containerd namespace %s", namespace)
+	case namespace == common.ContainerdNamespace_NS_CRI && containerd.GetDriver() == common.ContainerDriver_CONTAINERD:
+		return "", status.Error(codes.InvalidArgument, "cannot use CRI namespace with containerd driver")
+	default:
+		return fmt.Sprintf("%s/%s/", containerd.GetDriver(), namespace), nil
+	}
+}
+
+// repositoryOf returns the name of an image without tag and digest.
+func repositoryOf(image string) string { return tagAndDigest.ReplaceAllString(image, "") }
 
 // release is a build of Talos.
 type release struct {
 	version  string
 	contract *config.VersionContract
 	// schematic is the id of the image factory's schematic, or "" if the build is not from the factory.
-	schematic string
+	schematic  string
+	extensions []string
+	secureBoot bool
 }
 
 func newRelease(version string) (release, error) {
@@ -71,9 +139,17 @@ func newRelease(version string) (release, error) {
 // since reports whether the release is Talos 1.minor or later.
 func (r release) since(minor int) bool { return r.contract.Minor >= minor }
 
+// predecessor returns the first release of the previous minor version.
+func (r release) predecessor() release {
+	r.contract = &config.VersionContract{Major: r.contract.Major, Minor: r.contract.Minor - 1}
+	r.version = r.contract.String() + ".0"
+
+	return r
+}
+
 // releaseOf returns the release that an installer image installs. If its tag is no version, that is the version of the boot medium.
-func releaseOf(installer string, medium release) release {
-	installed := medium
+func (n *Node) releaseOf(installer string) release {
+	installed := n.medium
 
 	if match := installerVersion.FindStringSubmatch(installer); match != nil {
 		if tagged, err := newRelease(match[1]); err == nil {
@@ -84,6 +160,9 @@ func releaseOf(installer string, medium release) release {
 	if match := installerSchematic.FindStringSubmatch(installer); match != nil {
 		installed.schematic = match[1]
 	}
+
+	installed.extensions = n.options.Extensions[repositoryOf(installer)]
+	installed.secureBoot = strings.Contains(installer, "installer-secureboot")
 
 	return installed
 }

@@ -66,8 +66,15 @@ func (n *Node) apidServerLocked(cfg configuration) (*server, error) {
 
 	router := &router{node: n, ca: ca}
 
-	return n.newServer(config, &apidAPI{node: n}, apidPolicy,
-		grpc.ChainUnaryInterceptor(router.unary), grpc.ChainStreamInterceptor(router.stream)), nil
+	s := n.newServer(config, &apidAPI{node: n}, apidPolicy,
+		grpc.ChainUnaryInterceptor(router.unary), grpc.ChainStreamInterceptor(router.stream))
+
+	if n.running.since(13) {
+		machineapi.RegisterImageServiceServer(s.grpc, &imageAPI{node: n})
+		machineapi.RegisterLifecycleServiceServer(s.grpc, &lifecycleAPI{node: n})
+	}
+
+	return s, nil
 }
 
 // The prefixes of the methods of the two services.
@@ -82,8 +89,8 @@ type policy func(ctx context.Context, method string) error
 // newServer returns a server. Interceptors in the options run before the check of the policy.
 func (n *Node) newServer(config *tls.Config, api machineapi.MachineServiceServer, allowed policy, options ...grpc.ServerOption) *server {
 	admit := func(ctx context.Context, method string) error {
-		if name, ok := strings.CutPrefix(method, machineService); ok {
-			n.record.addCall(name)
+		if name, ok := strings.CutPrefix(method, "/machine."); ok {
+			n.record.addCall(strings.TrimPrefix(name, "MachineService/"))
 			n.delay()
 		}
 
@@ -146,7 +153,7 @@ func authorize(roles role.Set, method string) error {
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader)
 	case machineService + "EtcdMemberList", machineService + "EtcdStatus":
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader, role.EtcdBackup)
-	case machineService + "Reboot", machineService + "ImagePull":
+	case machineService + "Reboot", machineService + "ImagePull", machineapi.ImageService_Pull_FullMethodName:
 		allowed = role.MakeSet(role.Admin, role.Operator)
 	}
 
@@ -243,8 +250,8 @@ func (a *apidAPI) EtcdStatus(context.Context, *emptypb.Empty) (*machineapi.EtcdS
 	return &machineapi.EtcdStatusResponse{Messages: []*machineapi.EtcdStatus{{MemberStatus: member}}}, nil
 }
 
-func (a *apidAPI) Reboot(context.Context, *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
-	a.node.reboot()
+func (a *apidAPI) Reboot(_ context.Context, req *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
+	a.node.reboot(req.GetMode())
 
 	return &machineapi.RebootResponse{Messages: []*machineapi.Reboot{{ActorId: a.node.Name()}}}, nil
 }

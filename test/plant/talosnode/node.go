@@ -2,8 +2,8 @@
 // and complete configuration it serves apid, which requires client certificates of the cluster. It uses the real
 // protocols (gRPC over TLS 1.3, COSI) and follows the measured behaviour of Talos 1.12 and 1.13.
 //
-// The node simulates only apid: it installs nothing and runs neither etcd nor kubelet. Trustd records the members of
-// each etcd. The machine API has only the calls that fieldplane uses. It has no events, so talosctl needs --wait=false
+// The node simulates only apid: it installs nothing and runs no etcd. Trustd records the members of each etcd. It has
+// pods only with a Kubelet. The machine API has only the calls that fieldplane uses. It has no events, so talosctl needs --wait=false
 // for a reboot or reset.
 package talosnode
 
@@ -80,8 +80,12 @@ type Options struct {
 	TalosVersion string
 	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.
 	MissingImages []string
-	// Install is the time between the first configuration and the start of apid; 200 ms by default.
+	// Extensions are the names of the system extensions of installer images, by the name of the image without its tag.
+	Extensions map[string][]string
+	// Install is the time between the first configuration and the start of apid, and the time that an upgrade takes; 200 ms by default.
 	Install time.Duration
+	// Drain is the time after which Talos's own drain gives up; 5 s by default. A real node waits 5 minutes.
+	Drain time.Duration
 	// Reboot is the time that a reboot takes; 200 ms by default.
 	Reboot time.Duration
 	// Boot is the time from the start of apid until etcd can be bootstrapped; 0 by default.
@@ -117,7 +121,7 @@ const (
 	StageRebooting Stage = "rebooting"
 	// StageResetting means that the node listens on no port and returns in maintenance mode.
 	StageResetting Stage = "resetting"
-	// StageOff means that the node was reset without a reboot and waits for PowerCycle.
+	// StageOff means that the node was switched off, or reset without a reboot, and waits for PowerCycle.
 	StageOff Stage = "off"
 )
 
@@ -150,6 +154,18 @@ type Node struct {
 	systemDisk string
 	// running is the release on the system disk, or else that of the boot medium.
 	running release
+	// installed is the release that the boot loader starts. fallback is set from an upgrade until the next boot.
+	installed release
+	fallback  *release
+	// installers are the pulled installer images, by the name that the pull has returned. A reboot removes them.
+	installers map[string]string
+	// installing is true while an installer runs.
+	installing bool
+	upgrade    upgradePhase
+	bootID     string
+	// shutdowns has an entry for each time that a running node went down.
+	shutdowns []Shutdown
+	kubelet   kubeletLink
 	// epoch counts shutdowns. A start that belongs to an earlier epoch is cancelled.
 	epoch int
 	// life is the context of the current run of apid.
@@ -197,6 +213,10 @@ func Start(options Options) (*Node, error) {
 		options.Install = 200 * time.Millisecond
 	}
 
+	if options.Drain == 0 {
+		options.Drain = 5 * time.Second
+	}
+
 	if options.Reboot == 0 {
 		options.Reboot = 200 * time.Millisecond
 	}
@@ -228,6 +248,7 @@ func Start(options Options) (*Node, error) {
 		options:  options,
 		medium:   medium,
 		running:  medium,
+		bootID:   newBootID(),
 		address:  *addr,
 		ctx:      ctx,
 		cancel:   cancel,
@@ -345,7 +366,7 @@ func (n *Node) Bootstraps() int {
 	return n.bootstraps
 }
 
-// Reboots returns how often a Reboot call or a configuration rebooted the node.
+// Reboots returns how often a Reboot call, an upgrade or a configuration rebooted the node.
 func (n *Node) Reboots() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -60,9 +60,13 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 
 	out.Stage = runtime.MachineStageRunning
 
-	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && !n.options.Trustd.isMember(n)
+	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && (!n.options.Trustd.isMember(n) || n.options.Trustd.isLearner(n))
 	if !n.booted || waitsForEtcd || !n.kubeletStarted {
 		out.Stage = runtime.MachineStageBooting
+	}
+
+	if n.upgrade != notUpgrading {
+		out.Stage = runtime.MachineStageUpgrading
 	}
 
 	if n.readiness != nil && out.Stage == runtime.MachineStageRunning {
@@ -78,7 +82,7 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 		unmet("time", "time is not synced")
 	}
 
-	if waitsForEtcd {
+	if waitsForEtcd || n.etcdBrokenLocked() {
 		unmet("services", "etcd not healthy")
 	}
 
@@ -96,7 +100,7 @@ func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
 		}
 	}
 
-	if !n.clusterUp {
+	if !n.clusterUp || n.kubelet.starting(n.bootID) {
 		unmet("nodeReady", "node status is not available yet")
 	}
 

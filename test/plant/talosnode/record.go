@@ -47,8 +47,8 @@ type record struct {
 	calls      map[string]int
 }
 
-// Calls returns how often clients called a method of the machine API, such as "Bootstrap" or "EtcdMemberList". It
-// includes refused calls.
+// Calls returns how often clients called a method of the machine API, such as "Bootstrap" or
+// "LifecycleService/Upgrade". It includes refused calls.
 func (n *Node) Calls(method string) int {
 	n.record.mu.Lock()
 	defer n.record.mu.Unlock()

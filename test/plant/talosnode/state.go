@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,7 @@ import (
 func (n *Node) rebuildStateLocked() error {
 	n.kubeletStarted = n.kubeletStarted || n.stage == StageRunning && n.kubeletRunsLocked()
 	n.announceLocked()
+	n.kubelet.wake()
 
 	st, err := n.newStateLocked()
 	if err != nil {
@@ -88,7 +90,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &k8s.StaticPodStatus{},
+		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &runtime.SecurityState{}, &k8s.StaticPodStatus{},
 		&network.NodeAddress{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
@@ -205,6 +207,16 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		extension.TypedSpec().Metadata.Version = n.running.schematic
 		out = append(out, extension)
 	}
+
+	for i, name := range n.running.extensions {
+		extension := runtime.NewExtensionStatus(runtime.NamespaceName, strconv.Itoa(i+1))
+		extension.TypedSpec().Metadata.Name = name
+		out = append(out, extension)
+	}
+
+	security := runtime.NewSecurityStateSpec(runtime.NamespaceName)
+	security.TypedSpec().SecureBoot = n.running.secureBoot
+	out = append(out, security)
 
 	for _, pod := range n.staticPodsLocked() {
 		out = append(out, pod.status())

@@ -47,7 +47,8 @@ const long = `Show the state of the plant. Hold, restart, start and stop its Uni
 Add field devices: make their channels from the list in a data sheet, find out why a device does not work, and show its values.
 
 Find machines in the address ranges of a TalosCluster. Approve or reject them, show their configuration, and reboot them when a
-change requires it. The server changes nothing on a machine before you approve it.
+change requires it. Upgrade Talos and Kubernetes. Reset and replace machines.
+The server changes nothing on a machine before you approve it.
 
 ` + terminal.ExitCodesHelp
 
@@ -94,7 +95,14 @@ func newCommand(env connection.Environment) *cobra.Command {
 		fmt.Fprintln(env.Out, "\nUse \"kubectl options\" for a list of the flags that all commands take, for example --namespace.")
 	})
 	addGroup(cmd, "Plant", plant.NewStatusCommand(env), console.NewCommand(env))
-	addGroup(cmd, "Unit", units.Commands(env)...)
+	unitCommands := units.Commands(env)
+	for _, command := range unitCommands {
+		// Both Units and machines have a reset.
+		if command.Name() == "reset" {
+			command.AddCommand(machines.NewResetCommand(env))
+		}
+	}
+	addGroup(cmd, "Unit", unitCommands...)
 	addGroup(cmd, "Device", devices.Commands(env)...)
 	addGroup(cmd, "Machine", machines.Commands(env)...)
 	addGroup(cmd, "Other", uninstall.NewCommand(env))

@@ -37,6 +37,11 @@ func TestHelpShowsExamples(t *testing.T) {
 		{[]string{"unapprove", "--help"}, []string{"kubectl fieldplane unapprove machine UUID", "--yes"}},
 		{[]string{"config", "--help"}, []string{"kubectl fieldplane config machine UUID", "--diff"}},
 		{[]string{"reboot", "--help"}, []string{"kubectl fieldplane reboot machine UUID", "--wait"}},
+		{[]string{"upgrade", "--help"}, []string{"kubectl fieldplane upgrade cluster plant --talos", "pause", "resume", "status"}},
+		{[]string{"consent", "--help"}, []string{"kubectl fieldplane consent machine UUID", "--skip-drain", "--withdraw"}},
+		{[]string{"reset", "--help"}, []string{"kubectl fieldplane reset UNIT", "reset machine NAME"}},
+		{[]string{"reset", "machine", "--help"}, []string{"kubectl fieldplane reset machine UUID", "--confirm"}},
+		{[]string{"replace", "--help"}, []string{"kubectl fieldplane replace machine UUID [--with UUID", "--fingerprint", "--link"}},
 		{[]string{"gen-secrets", "--help"},
 			[]string{"kubectl fieldplane gen-secrets CLUSTER", "--from-file", "--secret-namespace", "fieldplane-system"}},
 		{[]string{"hold", "--help"}, []string{"kubectl fieldplane hold UNIT", "--reason", "--no-wait", "Exit codes: 0 means done"}},
@@ -59,9 +64,9 @@ func TestHelpShowsExamples(t *testing.T) {
 	}
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
 		"The commands are: abort, accept, accept-drift, add, adopt, approve, bypass, channels, client-certificate, "+
-			"config, console, discover, doctor, export, gen-secrets, hold, import, init, kubeconfig, "+
-			"mode, pause, pending, profiles, reboot, reject, reset, restart, restore-setpoints, resume, scan, start, status, "+
-			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, write. See")
+			"config, consent, console, discover, doctor, export, gen-secrets, hold, import, init, kubeconfig, "+
+			"mode, pause, pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, resume, scan, start, status, "+
+			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, upgrade, write. See")
 }
 
 func TestHelpShowsEveryCommandInAGroup(t *testing.T) {

@@ -28,7 +28,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 	for _, name := range []string{
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
 		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
-		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md",
+		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/upgrade.md", "docs/howto/replace-a-machine.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
 		require.NoError(t, err)
@@ -36,7 +36,9 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 		texts[name] = strings.ReplaceAll(string(manual), "3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c02", plugintest.UUID)
 	}
 	for _, cmd := range root.Commands() {
-		texts["help of "+cmd.Name()] = cmd.Example
+		for _, command := range append(cmd.Commands(), cmd) {
+			texts["help of "+command.CommandPath()] = command.Example
+		}
 	}
 	for source, text := range texts {
 		lines := regexp.MustCompile(`(?m)^ *kubectl fieldplane (.*)$`).FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", " "), -1)
@@ -96,11 +98,24 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				if args[0] == "adopt" {
 					s.WithRunningCluster(t)
 				}
+				if slices.Contains(args, "upgrade") {
+					s.Steps = nil
+					s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{}).ThenCluster(t, plugintest.Upgraded)
+				}
+				if removes(args) {
+					s.Steps = nil
+					s.Input = "mixer-1\ny\n"
+					s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, plugintest.Removed)
+				}
 				s.Interrupted = slices.Contains(args, "-w") || args[0] == "console"
 				s.Run(t, args...).WantOK(t)
 			})
 		}
 	}
+}
+
+func removes(args []string) bool {
+	return slices.Contains(args, "machine") && (slices.Contains(args, "reset") || slices.Contains(args, "replace"))
 }
 
 // listFor returns a list of channels that leaves open only what the flags of a command answer.
@@ -180,6 +195,12 @@ func siteFor(args []string) []runtime.Object {
 		machine.Status.Drift = "0123"
 	case given["reboot"]:
 		plugintest.WaitingForReboot(machine)
+	case given["consent"]:
+		plugintest.Member(machine)
+		plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit)(machine)
+	case removes(args):
+		plugintest.Member(machine)
+		objects = append(objects, plugintest.SpareMachine())
 	case given["add"]:
 		objects = append(objects, &physical.DeviceScan{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "scan-x7k2p"}, Status: plugintest.Found(),

@@ -24,6 +24,9 @@ type approvalValues struct {
 	fingerprint      string
 	acceptUnverified bool
 	acceptShared     bool
+
+	// inherited has the settings of a machine that is replaced. The flags apply after them.
+	inherited *v1alpha1.TalosMachineSpec
 }
 
 // applyTo returns the approved machine. Values without a flag stay as they are, with one exception: only the approver can accept an
@@ -32,6 +35,12 @@ func (w approvalValues) applyTo(stored *v1alpha1.TalosMachine) *v1alpha1.TalosMa
 	machine := stored.DeepCopy()
 	spec := &machine.Spec
 	spec.Approved = ptr.To(true)
+	if inherited := w.inherited.DeepCopy(); inherited != nil {
+		spec.NodeLabels = inherited.NodeLabels
+		spec.NodeTaints = inherited.NodeTaints
+		spec.Network = inherited.Network
+		spec.DiskRoles = inherited.DiskRoles
+	}
 	if w.role != "" {
 		spec.Role = w.role
 	}

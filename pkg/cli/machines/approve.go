@@ -106,14 +106,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&flags.role, "role", "", "Role of the machine: worker or controlplane")
-	flags.addMachineFlags(set)
-	set.BoolVar(&flags.acceptUnverified, "accept-unverified-fingerprint", false,
-		"Approve a control plane without a fingerprint from its console. This is recorded")
-	set.BoolVar(&flags.acceptShared, "accept-shared-hardware", false,
-		"Approve a machine that shares its serial number or a MAC address with another. This is recorded")
-	set.StringVar(&flags.hostname, "hostname", "", "Host name of the machine")
-	set.StringArrayVar(&flags.labels, "label", nil, "Label of the Node, KEY=VALUE; may be repeated")
-	set.StringArrayVar(&flags.taints, "taint", nil, "Taint of the Node, KEY[=VALUE]:EFFECT; may be repeated")
+	flags.addApprovalFlags(set)
 	set.StringVar(&flags.dryRun, "dry-run", "none",
 		"none or server. With server, or without a value, the server checks the request and stores nothing")
 	set.Lookup("dry-run").NoOptDefVal = "server"
@@ -132,6 +125,18 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 		_ = cmd.RegisterFlagCompletionFunc(flag, complete)
 	}
 	return cmd
+}
+
+// addApprovalFlags adds the flags that approve and replace share.
+func (f *approveFlags) addApprovalFlags(set *pflag.FlagSet) {
+	f.addMachineFlags(set)
+	set.BoolVar(&f.acceptUnverified, "accept-unverified-fingerprint", false,
+		"Approve a control plane without a fingerprint from its console. This is recorded")
+	set.BoolVar(&f.acceptShared, "accept-shared-hardware", false,
+		"Approve a machine that shares its serial number or a MAC address with another. This is recorded")
+	set.StringVar(&f.hostname, "hostname", "", "Host name of the machine")
+	set.StringArrayVar(&f.labels, "label", nil, "Label of the Node, KEY=VALUE; may be repeated")
+	set.StringArrayVar(&f.taints, "taint", nil, "Taint of the Node, KEY[=VALUE]:EFFECT; may be repeated")
 }
 
 // addMachineFlags adds the flags that approve and init share.
@@ -263,7 +268,7 @@ func (a approveCommand) run(ctx context.Context) error {
 	if err := a.confirm(wanted, renewal); err != nil {
 		return err
 	}
-	if err := a.sameCluster(ctx, r.cluster); err != nil {
+	if err := sameCluster(ctx, a.Target, r.cluster); err != nil {
 		return err
 	}
 	if err := a.write(ctx, shown, wanted, renewal != "" && approved(shown)); err != nil {
@@ -276,13 +281,13 @@ func (a approveCommand) run(ctx context.Context) error {
 
 // sameCluster returns an error if the cluster changed after it was shown. Its patches and installer are part of what is
 // approved.
-func (a approveCommand) sameCluster(ctx context.Context, shown *v1alpha1.TalosCluster) error {
+func sameCluster(ctx context.Context, t connection.Target, shown *v1alpha1.TalosCluster) error {
 	if shown == nil || shown.Name == "" {
 		return nil // A warning already reports that the cluster is unknown.
 	}
-	now, err := a.Client.TalosV1alpha1().TalosClusters(a.Namespace).Get(ctx, shown.Name, metav1.GetOptions{})
+	now, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, shown.Name, metav1.GetOptions{})
 	if err != nil {
-		return request{operation: "look at the cluster again", namespace: a.Namespace, cluster: shown.Name}.explain(err)
+		return request{operation: "look at the cluster again", namespace: t.Namespace, cluster: shown.Name}.explain(err)
 	}
 	if now.UID != shown.UID || !equality.Semantic.DeepEqual(now.Spec, shown.Spec) {
 		return terminal.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),

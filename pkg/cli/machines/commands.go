@@ -63,7 +63,8 @@ func Commands(env connection.Environment) []*cobra.Command {
 		acceptAnyName(env, newApproveCommand(env)), acceptAnyName(env, newUnapproveCommand(env)),
 		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
 		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newAcceptDriftCommand(env)),
-		acceptAnyName(env, newRebootCommand(env)),
+		acceptAnyName(env, newRebootCommand(env)), acceptAnyName(env, newConsentCommand(env)),
+		newUpgradeCommand(env), newReplaceCommand(env),
 		newKubeconfigCommand(env), newTalosconfigCommand(env),
 	}
 }

@@ -44,6 +44,13 @@ func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMac
 	}
 }
 
+// completeName completes the name of a machine without the word machine before it.
+func completeName(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return completeMachines(env, offers)(cmd, []string{"machine"}, toComplete)
+	}
+}
+
 // describeMachine returns address, serial number and product.
 func describeMachine(machine *v1alpha1.TalosMachine) string {
 	return terminal.Clean(

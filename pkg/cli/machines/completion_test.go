@@ -31,6 +31,10 @@ func TestCompletionOffersWaitingMachines(t *testing.T) {
 		{"clusters", []string{"discover", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
 		{"cluster prefix without a match", []string{"gen-secrets", "x"}, ""},
 		{"no second cluster", []string{"discover", "plant", ""}, ""},
+		{"clusters to upgrade", []string{"upgrade", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
+		{"word cluster", []string{"upgrade", "pause", ""}, "cluster\n"},
+		{"clusters to pause", []string{"upgrade", "pause", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
+		{"successors", []string{"replace", "machine", "mixer-1", "--with", ""}, line},
 		{"outputs of secrets", []string{"gen-secrets", "-o", ""}, "yaml\n"},
 		{"outputs", []string{"pending", "-o", ""}, "wide\njson\nyaml\nname\n"},
 	} {
@@ -63,6 +67,8 @@ func TestCompletionFitsCommand(t *testing.T) {
 	}
 	for command, want := range map[string]string{
 		"approve":   "back waits",
+		"reset":     "back",
+		"replace":   "back changed runs",
 		"reject":    "waits",
 		"unreject":  "rejected",
 		"unapprove": "back changed runs",

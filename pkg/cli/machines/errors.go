@@ -24,6 +24,14 @@ func operatorRight(verb, resource, subresource string) permission {
 	return permission{verb: verb, resource: resource, subresource: subresource, role: "fieldplane-talos-operator"}
 }
 
+func editRight(resource string) permission {
+	return permission{verb: "patch", resource: resource, role: "fieldplane-edit"}
+}
+
+func removalRight(subresource string) permission {
+	return permission{verb: "create", resource: "talosmachines", subresource: subresource, role: "fieldplane-machine-remover"}
+}
+
 func approveRight() permission {
 	return permission{verb: "approve", resource: "talosmachines", subresource: "approval", role: "fieldplane-approver"}
 }
@@ -37,6 +45,8 @@ type request struct {
 	writes                      bool
 	// permission is the required permission for a write.
 	permission permission
+	// alsoNeeds describes another permission that admission may require.
+	alsoNeeds string
 }
 
 // explain returns an error with advice. It always contains the server's message.
@@ -121,8 +131,17 @@ func (a request) explainRight() string {
 		binding = "a ClusterRoleBinding"
 		scope = "-A"
 	}
-	return fmt.Sprintf("You need the verb %s on %s/%s, as in the ClusterRole %s. Ask for %s, and check with: "+
-		"kubectl auth can-i %s %s.%s/%s --subresource=%s %s",
-		a.permission.verb, a.permission.resource, a.permission.subresource, a.permission.role, binding,
-		a.permission.verb, a.permission.resource, v1alpha1.GroupName, a.machine+a.cluster, a.permission.subresource, scope)
+	resource := a.permission.resource
+	if a.permission.subresource != "" {
+		resource += "/" + a.permission.subresource
+		scope = "--subresource=" + a.permission.subresource + " " + scope
+	}
+	advice := fmt.Sprintf("You need the verb %s on %s, as in the ClusterRole %s. Ask for %s, and check with: "+
+		"kubectl auth can-i %s %s.%s/%s %s",
+		a.permission.verb, resource, a.permission.role, binding,
+		a.permission.verb, a.permission.resource, v1alpha1.GroupName, a.machine+a.cluster, scope)
+	if a.alsoNeeds != "" {
+		advice += "\nYou also need " + a.alsoNeeds + "."
+	}
+	return advice
 }

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,9 +24,7 @@ const (
 
 // acceptAnyName lets a command take every name of a machine. The command itself gets the name of the TalosMachine.
 func acceptAnyName(env connection.Environment, cmd *cobra.Command) *cobra.Command {
-	cmd.Long += fmt.Sprintf(
-		"\n\nName the machine by its UUID, by at least the first %d characters of its UUID, by its serial number or by its host name.",
-		shortestPrefix)
+	cmd.Long += anyNameHelp()
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name, err := machineArgument(cmd.Name(), args)
@@ -47,6 +46,23 @@ func acceptAnyName(env connection.Environment, cmd *cobra.Command) *cobra.Comman
 	return cmd
 }
 
+func anyNameHelp() string {
+	return fmt.Sprintf(
+		"\n\nName the machine by its UUID, by at least the first %d characters of its UUID, by its serial number or by its host name.",
+		shortestPrefix)
+}
+
+// getByAnyName reads the machine that a user means.
+func getByAnyName(ctx context.Context, t connection.Target, name string) (*v1alpha1.TalosMachine, error) {
+	if len(name) != uuidLength {
+		var err error
+		if name, err = findMachine(ctx, t, name); err != nil {
+			return nil, err
+		}
+	}
+	return getMachine(ctx, t, strings.ToLower(name))
+}
+
 // findMachine returns the name of the TalosMachine that a user means.
 func findMachine(ctx context.Context, t connection.Target, name string) (string, error) {
 	machines, err := listMachines(ctx, t)
@@ -59,6 +75,7 @@ func findMachine(ctx context.Context, t connection.Target, name string) (string,
 		switch {
 		case strings.EqualFold(machine.Name, name):
 			return machine.Name, nil
+		case passedOn(machine, name, machines):
 		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
 			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
 			found = append(found, machine.Name)
@@ -79,12 +96,37 @@ func findMachine(ctx context.Context, t connection.Target, name string) (string,
 	}
 }
 
+// passedOn reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
+func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
+	return removed(machine) && strings.EqualFold(hostname(machine), name) &&
+		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
+			return approved(&other) && strings.EqualFold(hostname(&other), name)
+		})
+}
+
+func hostname(machine *v1alpha1.TalosMachine) string {
+	if machine.Spec.Network == nil {
+		return ""
+	}
+	return machine.Spec.Network.Hostname
+}
+
+// shortName returns the host name of a machine, else the name of its Node, else its serial number, else its UUID.
+func shortName(machine *v1alpha1.TalosMachine) string {
+	return cmp.Or(hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial, machine.Name)
+}
+
+// fullName returns the short name of a machine with its UUID.
+func fullName(machine *v1alpha1.TalosMachine) string {
+	if name := shortName(machine); name != machine.Name {
+		return name + " (" + machine.Name + ")"
+	}
+	return machine.Name
+}
+
 // otherNames returns the serial number and the host names of a machine.
 func otherNames(machine *v1alpha1.TalosMachine) []string {
-	names := []string{machine.Spec.Identity.Serial, machine.Status.NodeName}
-	if machine.Spec.Network != nil {
-		names = append(names, machine.Spec.Network.Hostname)
-	}
+	names := []string{machine.Spec.Identity.Serial, machine.Status.NodeName, hostname(machine)}
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 

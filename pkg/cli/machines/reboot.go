@@ -17,10 +17,13 @@ import (
 )
 
 const rebootLong = `Reboot a machine to apply a configuration that waits for a reboot, with condition RebootRequired. The server never
-reboots a machine without this command.
+reboots a machine for a configuration without this command.
 
 The machine reboots only into the configuration that the command showed. It waits for its turn: one machine at a time, and only
-while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.`
+while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.
+
+The server drains the Node first, and runtimes and probes move without a hold. If an active Unit needs the machine, the reboot
+waits until the Unit is at rest, or for the command consent.`
 
 const rebootExample = `  # Show the new configuration and reboot the machine
   kubectl fieldplane reboot machine ` + ExampleUUID + `
@@ -35,11 +38,10 @@ const rebootTimeout = 20 * time.Minute
 type rebootCommand struct {
 	connection.Environment
 	connection.Target
+	waitFlags
 
-	machine          string
-	yes, wait        bool
-	acceptQuorumLoss bool
-	timeout          time.Duration
+	machine               string
+	yes, acceptQuorumLoss bool
 }
 
 func newRebootCommand(env connection.Environment) *cobra.Command {
@@ -47,13 +49,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 	cmd := newMachineCommand(env, machineCommand{
 		name: "reboot", short: "Reboot a machine to apply its new configuration", long: rebootLong, example: rebootExample,
 		completes: rebootRequired,
-		check: func() error {
-			if command.timeout <= 0 {
-				return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout),
-					"Use a time such as 20m, and only with --wait.")
-			}
-			return nil
-		},
+		check:     command.check,
 		run: func(ctx context.Context, t connection.Target, machine string) error {
 			command.Target = t
 			command.machine = machine
@@ -63,8 +59,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false,
 		"Accept that etcd and the Kubernetes API are down meanwhile")
-	cmd.Flags().BoolVar(&command.wait, "wait", false, "Wait until the machine runs the new configuration, and show each step")
-	cmd.Flags().DurationVar(&command.timeout, "timeout", rebootTimeout, "Longest time for --wait")
+	command.add(cmd, "the machine runs the new configuration", rebootTimeout)
 	return cmd
 }
 
@@ -82,6 +77,8 @@ func rebootPending(machine *v1alpha1.TalosMachine) bool {
 	switch {
 	case !approved(machine) || update == nil || rebootRequest == nil || rebootRequest.Hash != update.Hash ||
 		rebootRequest.RequestedAt == nil || rebootRequest.CompletedAt != nil:
+		return false
+	case rebootOperation(machine) != nil && OperationOf(machine).Failed():
 		return false
 	case update.IntendedAt != nil:
 		return true
@@ -103,9 +100,12 @@ func (r rebootCommand) run(ctx context.Context) error {
 	update := shown.Status.Update
 	storedRequest := shown.Status.Reboot
 	r.printWaiting(ctx, shown)
-	if rebootPending(shown) && (storedRequest.AcceptQuorumLoss || !r.acceptQuorumLoss) {
+	if rebootPending(shown) && (consentOf(rebootOperation(shown)).AcceptQuorumLoss || !r.acceptQuorumLoss) {
 		fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
 			terminal.OrUnknown(storedRequest.RequestedBy), terminal.Age(r.Clock.Now(), *storedRequest.RequestedAt))
+		if rebootOperation(shown) != nil && !r.wait {
+			printItems(r.Out, OperationOf(shown).progress().text)
+		}
 	} else {
 		if err := r.checkQuorum(ctx, shown); err != nil {
 			return err
@@ -190,10 +190,9 @@ func (r rebootCommand) printWaiting(ctx context.Context, machine *v1alpha1.Talos
 	fmt.Fprintf(table, "  What changes:\tkubectl fieldplane -n %s config machine %s --diff\n", r.Namespace, r.machine)
 	_ = table.Flush()
 
+	fmt.Fprint(r.Out, "\nThe server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.\n")
 	if machine.Spec.Role == v1alpha1.RoleControlPlane {
-		fmt.Fprint(r.Out, "\nWarning: this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.\n")
-	} else {
-		fmt.Fprint(r.Out, "\nWarning: the node is not drained. Its pods stop during the reboot.\n")
+		fmt.Fprint(r.Out, "Warning: this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.\n")
 	}
 	// This warning needs the right to read the cluster.
 	cluster, err := r.Client.TalosV1alpha1().TalosClusters(r.Namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
@@ -205,78 +204,55 @@ func (r rebootCommand) printWaiting(ctx context.Context, machine *v1alpha1.Talos
 
 // follow waits until the machine runs the configuration.
 func (r rebootCommand) follow(ctx context.Context, hash string) error {
-	started := r.Clock.Now()
-	shown := &terminal.Progress{Out: r.ErrOut, Draws: r.Draws(), Clock: r.Clock, Since: started}
-	defer shown.End()
-	for {
-		machine, err := r.getMachine(ctx)
-		switch {
-		// The request is stored, so it survives a restart of the server.
-		case err != nil && connection.OutcomeUnknown(err):
-			shown.Show(0, 0, "no answer from the server; trying again")
-		case err != nil:
-			return request{operation: "read the machine", namespace: r.Namespace, machine: r.machine}.explain(err)
-		default:
-			done, text, err := r.progressOf(machine, hash)
-			if err != nil {
-				return err
-			}
-			if done {
-				shown.End()
-				fmt.Fprintf(r.Out, "%s runs the new configuration after %s.\n",
-					resourceName(r.machine), terminal.Age(r.Clock.Now(), metav1.NewTime(started)))
-				return nil
-			}
-			shown.Show(0, 0, text)
-		}
-		if r.Clock.Now().Sub(started) >= r.timeout {
-			shown.End()
-			if err != nil {
-				return request{operation: "follow the reboot", namespace: r.Namespace, machine: r.machine}.explain(err)
-			}
-			return terminal.NewError(fmt.Sprintf("the machine does not run the new configuration after %s", r.timeout),
-				fmt.Sprintf("The reboot continues in the background. Check the conditions: kubectl -n %s get talosmachine %s -o yaml",
-					r.Namespace, r.machine))
-		}
-		if err := r.Pause(ctx, connection.PollInterval); err != nil {
-			return err
-		}
+	took, err := follower{
+		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
+		request:    request{operation: "read the machine", namespace: r.Namespace, machine: r.machine},
+		unfinished: "the machine does not run the new configuration",
+		advice: fmt.Sprintf("The reboot continues in the background. Check its status: kubectl -n %s get talosmachine %s -o yaml",
+			r.Namespace, r.machine),
+	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress { return r.progressOf(machine, hash) })
+	if err == nil {
+		fmt.Fprintf(r.Out, "%s runs the new configuration after %s.\n", resourceName(r.machine), took)
 	}
+	return err
 }
 
-func (r rebootCommand) getMachine(ctx context.Context) (*v1alpha1.TalosMachine, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
-	defer cancel()
-	return r.Client.TalosV1alpha1().TalosMachines(r.Namespace).Get(ctx, r.machine, metav1.GetOptions{})
-}
-
-// progressOf returns the current step of the reboot, or an error if it cannot continue.
-func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) (done bool, text string, err error) {
+// progressOf returns the current step of the reboot.
+func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) progress {
+	const retryAdvice = "Run the command again to see what waits now."
+	fail := func(problem, advice string) progress { return progress{failure: terminal.NewError(problem, advice)} }
 	rebootRequest := machine.Status.Reboot
 	update := machine.Status.Update
-	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	retryAdvice := "Run the command again to see what waits now."
+	operation := rebootOperation(machine)
 	switch {
 	case rebootRequest != nil && rebootRequest.Hash == hash && rebootRequest.CompletedAt != nil:
-		return true, "", nil
+		// The operation ends when the Node takes pods again.
+		return progress{done: !operation.Underway(), text: "Rebooting: waiting for the Node"}
 	case !approved(machine):
-		return false, "", terminal.NewError("the machine is no longer approved",
-			fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
+		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
 	case rebootRequest == nil || rebootRequest.Hash != hash:
-		return false, "", terminal.NewError("the reboot request was replaced or withdrawn", retryAdvice)
+		return fail("the reboot request was replaced or withdrawn", retryAdvice)
+	case operation != nil && operation.Step == v1alpha1.StepFailed:
+		return OperationOf(machine).progress()
 	case update == nil || update.Hash != hash:
-		return false, "", terminal.NewError("another configuration waits now", retryAdvice)
-	case rebootRequest.IntendedAt != nil && update.IntendedAt != nil:
-		return false, "step 3 of 3: rebooting", nil
+		return fail("another configuration waits now", retryAdvice)
 	case !rebootPending(machine):
-		return false, "", terminal.NewError("the reboot did not happen"+upToDateMessage(machine), retryAdvice)
-	case !rebootRequest.AcceptQuorumLoss && upToDate != nil && upToDate.Reason == v1alpha1.ReasonQuorumAtRisk:
-		return false, "", terminal.NewError("the reboot waits, because etcd would lose its quorum", quorumAdvice)
-	case update.IntendedAt != nil:
-		return false, "step 2 of 3: sending the configuration", nil
+		return fail("the reboot did not happen"+upToDateMessage(machine), retryAdvice)
+	case operation == nil:
+		return progress{text: string(v1alpha1.StepWaiting) + upToDateMessage(machine)}
+	case awaitsConsent(operation) && operation.Impact.QuorumLoss && !consentOf(operation).AcceptQuorumLoss:
+		return fail("the reboot waits, because etcd would lose its quorum", quorumAdvice)
 	default:
-		return false, "step 1 of 3: waiting for its turn" + upToDateMessage(machine), nil
+		return OperationOf(machine).progress()
 	}
+}
+
+// rebootOperation returns the operation of a machine if it is a reboot, else nil.
+func rebootOperation(machine *v1alpha1.TalosMachine) *v1alpha1.MachineOperation {
+	if operation := machine.Status.Operation; operation != nil && operation.Type == v1alpha1.OperationReboot {
+		return operation
+	}
+	return nil
 }
 
 // upToDateMessage returns the reason why the machine does not run the configuration yet.

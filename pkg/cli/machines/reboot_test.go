@@ -42,7 +42,7 @@ Waiting for a reboot:
   Why:             machine.install.extraKernelArgs changes
   What changes:    kubectl fieldplane -n site-a config machine 4c4c4544-004d-4b10-8056-b4c04f4a3133 --diff
 
-Warning: the node is not drained. Its pods stop during the reboot.
+The server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.
 
 Reboot it now? [y/N]: The reboot of talosmachine.talos.fieldplane.dev/4c4c4544-004d-4b10-8056-b4c04f4a3133 was requested.
 Follow it with: kubectl -n site-a get talosmachine 4c4c4544-004d-4b10-8056-b4c04f4a3133 --watch
@@ -89,12 +89,23 @@ func TestRebootAsksConsentForLossOfQuorum(t *testing.T) {
 // Req: T-18a
 func TestRebootWaitsForNewConfiguration(t *testing.T) {
 	intended := func(r *v1alpha1.MachineRebootStatus) { r.IntendedAt = ptr.To(metav1.NewTime(plugintest.Now())) }
-	sending := func(m *v1alpha1.TalosMachine) {
-		plugintest.RebootAsked()(m)
+	in := func(step v1alpha1.OperationStep, edits ...func(*v1alpha1.MachineOperation)) func(*v1alpha1.TalosMachine) {
+		return func(m *v1alpha1.TalosMachine) {
+			plugintest.RebootAsked()(m)
+			plugintest.InOperation(v1alpha1.OperationReboot, step, edits...)(m)
+		}
+	}
+	rebooting := func(m *v1alpha1.TalosMachine) {
+		in(v1alpha1.StepRebooting)(m)
+		plugintest.RebootAsked(intended)(m)
 		m.Status.Update.IntendedAt = ptr.To(metav1.NewTime(plugintest.Now()))
 	}
-	rebooting := func(m *v1alpha1.TalosMachine) { sending(m); plugintest.RebootAsked(intended)(m) }
 	completed := func(r *v1alpha1.MachineRebootStatus) { r.CompletedAt = ptr.To(metav1.NewTime(plugintest.Now())) }
+	finished := func(m *v1alpha1.TalosMachine) {
+		plugintest.RebootAsked(intended, completed)(m)
+		m.Status.Operation = nil
+	}
+	withoutQuorum := func(o *v1alpha1.MachineOperation) { o.Impact = &v1alpha1.RebootImpact{QuorumLoss: true} }
 	for _, test := range []struct {
 		name string
 		// first changes the machine when the server receives the request.
@@ -105,11 +116,34 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 	}{
 		{
 			name:  "progress is shown",
-			first: plugintest.RebootAsked(),
-			then:  []func(*v1alpha1.TalosMachine){sending, rebooting, plugintest.RebootAsked(intended, completed)},
-			lines: []string{
-				"0s  step 1 of 3: waiting for its turn\n0s  step 2 of 3: sending the configuration\n1s  step 3 of 3: rebooting\n",
+			first: in(v1alpha1.StepWaiting),
+			then: []func(*v1alpha1.TalosMachine){
+				in(v1alpha1.StepDraining), rebooting, plugintest.RebootAsked(intended, completed), finished,
 			},
+			lines: []string{"0s  Waiting\n0s  Draining\n1s  Rebooting\n1s  Rebooting: waiting for the Node\n"},
+		},
+		{
+			name:  "a Unit needs the machine",
+			first: in(v1alpha1.StepWaiting, plugintest.NeededByUnit),
+			then:  []func(*v1alpha1.TalosMachine){finished},
+			lines: []string{"Waiting: Unit site-a/mixing is Running. To continue: kubectl fieldplane -n site-a consent machine 4c4c"},
+		},
+		{
+			name: "quorum without consent", first: in(v1alpha1.StepWaiting, withoutQuorum),
+			what: "lose its quorum", todo: "--accept-quorum-loss",
+		},
+		{
+			name: "quorum with consent",
+			first: in(v1alpha1.StepWaiting, withoutQuorum, func(o *v1alpha1.MachineOperation) {
+				o.Consent = &v1alpha1.Consent{AcceptQuorumLoss: true}
+			}),
+			then: []func(*v1alpha1.TalosMachine){finished},
+		},
+		{
+			name:  "drain fails",
+			first: in(v1alpha1.StepFailed, func(o *v1alpha1.MachineOperation) { o.Message = "pod db-0 does not leave" }),
+			what:  "Reboot failed: pod db-0 does not leave",
+			todo:  "kubectl fieldplane -n site-a reboot machine 4c4c",
 		},
 		{name: "reason for the wait is shown",
 			first: func(m *v1alpha1.TalosMachine) {
@@ -119,7 +153,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 				})
 			},
 			then:  []func(*v1alpha1.TalosMachine){plugintest.RebootAsked(intended, completed)},
-			lines: []string{"0s  step 1 of 3: waiting for its turn: mixer-2 is not ready\uFFFD\n"}},
+			lines: []string{"0s  Waiting: mixer-2 is not ready\uFFFD\n"}},
 		{name: "no advice to repeat before the request is processed",
 			first: func(m *v1alpha1.TalosMachine) {
 				plugintest.RebootAsked()(m)
@@ -128,7 +162,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 				})
 			},
 			then:  []func(*v1alpha1.TalosMachine){plugintest.RebootAsked(intended, completed)},
-			lines: []string{"0s  step 1 of 3: waiting for its turn\n"}},
+			lines: []string{"0s  Waiting\n"}},
 		{name: "reboot fails", first: rebooting, then: []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) {
 			m.Status.Update.IntendedAt = nil
 			m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{
@@ -140,7 +174,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			first: rebooting,
 			what:  "does not run the new configuration after 20m0s",
 			todo:  "The reboot continues in the background",
-			lines: []string{"0s  step 3 of 3: rebooting\n60s  step 3 of 3: rebooting\n2m  step 3 of 3: rebooting\n"},
+			lines: []string{"0s  Rebooting\n60s  Rebooting\n2m  Rebooting\n"},
 		},
 		{
 			name:  "another configuration is pending",
@@ -208,6 +242,7 @@ func TestRebootIsRequestedOnce(t *testing.T) {
 			m.Status.Update.RebootRequired = false
 		}, false},
 		{"new request after a failed reboot", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.IntendedAt = at(0) }, true},
+		{"new request after a failed drain", plugintest.InOperation(v1alpha1.OperationReboot, v1alpha1.StepFailed), true},
 		{"new request after a new approval", func(m *v1alpha1.TalosMachine) { m.Status.Approval.Time = *at(0) }, true},
 		{"new request after the change was repeated", func(m *v1alpha1.TalosMachine) { m.Status.Update.Since = at(0) }, true},
 		{"new request for another change", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.Hash = "other" }, true},

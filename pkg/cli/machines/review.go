@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -163,7 +164,7 @@ func (r review) printCluster(out io.Writer) {
 	line := func(name, value string) { fmt.Fprintf(table, "  %s:\t%s\n", name, value) }
 	line("Endpoint", terminal.Clean(spec.ControlPlaneEndpoint))
 	line("Kubernetes", terminal.Clean(spec.KubernetesVersion))
-	line("Talos", terminal.Clean(spec.TalosVersion))
+	line("Talos", terminal.Clean(cmp.Or(spec.Upgrade.TalosVersion, spec.TalosVersion)))
 	image := "default of the Talos version"
 	if spec.InstallImage != "" {
 		image = terminal.Clean(spec.InstallImage)

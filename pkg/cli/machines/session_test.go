@@ -1,12 +1,18 @@
 package machines
 
 import (
+	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
 
 // newSession returns a session with the commands of this package and these objects on the server.
 func newSession(objects ...runtime.Object) *plugintest.Session {
-	return plugintest.NewSession(plugintest.Root(Commands), objects...)
+	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
+		reset := &cobra.Command{Use: "reset"}
+		reset.AddCommand(NewResetCommand(env))
+		return append(Commands(env), reset)
+	}), objects...)
 }

@@ -30,6 +30,19 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 			waits = failureReason(machine)
 		}
 	}
+	switch operation := OperationOf(machine); {
+	case operation == nil || waits != "":
+	case operation.Failed():
+		rank = 0
+		emphasis = terminal.Alarm
+		waits = joinParts(operation.Title+" failed", operation.Message)
+	case operation.AwaitsConsent:
+		waits = joinParts("consent", operation.Title, operation.Message)
+	case machine.Status.Operation.Underway() || machine.Status.Operation.Type != v1alpha1.OperationUpgrade:
+		// Machines that only wait for their turn in an upgrade would fill the table.
+		rank = 3
+		waits = joinParts(operation.Title, string(operation.Step), operation.Message)
+	}
 	if reboot := condition(machine, v1alpha1.ConditionRebootRequired); waits == "" && reboot != nil && approved(machine) {
 		rank = 3
 		waits = "reboot: " + reboot.Message
@@ -54,14 +67,14 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 
 // runningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.
 func runningProblem(machine *v1alpha1.TalosMachine) *metav1.Condition {
-	if machine.Status.Phase != v1alpha1.MachineRunning || !approved(machine) {
+	if machine.Status.Phase != v1alpha1.MachineRunning || !approved(machine) || OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	conditions := machine.Status.Conditions
 	if ready := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
 		return ready
 	}
-	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonRebooting}
+	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonWaitingForUpgrade, v1alpha1.ReasonRebooting}
 	for _, kind := range []string{v1alpha1.ConditionUpToDate, v1alpha1.ConditionTaintsApplied} {
 		found := meta.FindStatusCondition(conditions, kind)
 		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {
@@ -81,7 +94,7 @@ func failureReason(machine *v1alpha1.TalosMachine) string {
 	return ""
 }
 
-// ClusterRow returns the row of a cluster, and true if it has a problem. A new cluster without address ranges has none.
+// ClusterRow returns the row of a cluster, and true if it has a problem or is being upgraded. Missing address ranges are no problem.
 func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bool) {
 	reason := ""
 	message := ""
@@ -101,6 +114,17 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 				emphasis = terminal.Alarm
 			}
 			message = cmp.Or(message, found.Message)
+		}
+	}
+	for _, upgrade := range UpgradesOf(cluster) {
+		if reason != "" || upgrade.Phase == v1alpha1.UpgradeComplete {
+			continue
+		}
+		reason = "Upgrade" + string(upgrade.Phase)
+		message = joinParts(upgrade.Title, upgrade.Describe(nil))
+		if upgrade.Phase == v1alpha1.UpgradeFailed {
+			rank = 0
+			emphasis = terminal.Alarm
 		}
 	}
 	found := ""

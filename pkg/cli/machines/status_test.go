@@ -41,3 +41,31 @@ func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
 		})
 	}
 }
+
+func TestOperationsAreShownUnlessTheyOnlyQueue(t *testing.T) {
+	unreachable := func(m *v1alpha1.TalosMachine) {
+		m.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionUnknown, Message: "no answer"}}
+	}
+	const upgrade = v1alpha1.OperationUpgrade
+	for want, machine := range map[string]*v1alpha1.TalosMachine{
+		"Running": member(plugintest.InOperation(upgrade, v1alpha1.StepWaiting)),
+		"Running consent: Upgrade to Talos v1.13.9: Unit site-a/mixing is Running": member(
+			plugintest.InOperation(upgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit)),
+		"Running Upgrade to Talos v1.13.9: Rebooting": member(plugintest.InOperation(upgrade, v1alpha1.StepRebooting), unreachable),
+		"Running Upgrade to Talos v1.13.9 failed":     member(plugintest.InOperation(upgrade, v1alpha1.StepFailed)),
+		"Running Reset: Waiting":                      member(plugintest.InOperation(v1alpha1.OperationReset, v1alpha1.StepWaiting)),
+	} {
+		row, shown := MachineRow(machine, time.Time{})
+		assert.Equal(t, want, row.State)
+		assert.Equal(t, want != "Running", shown, want)
+	}
+}
+
+func TestClusterIsShownDuringAnUpgrade(t *testing.T) {
+	row, shown := ClusterRow(plugintest.PlantCluster(talosUpgrade(v1alpha1.UpgradeFailed, "no image")), time.Time{})
+	assert.True(t, shown)
+	assert.Equal(t, "UpgradeFailed", row.State)
+
+	_, shown = ClusterRow(plugintest.PlantCluster(plugintest.Upgraded), time.Time{})
+	assert.False(t, shown)
+}

@@ -26,10 +26,7 @@ type Summary struct {
 
 // Summarize returns the summary of a machine.
 func Summarize(machine *v1alpha1.TalosMachine) Summary {
-	s := Summary{Name: machine.Name, Problem: approvalReason(machine)}
-	if names := otherNames(machine); len(names) > 0 {
-		s.Name = names[len(names)-1]
-	}
+	s := Summary{Name: shortName(machine), Problem: approvalReason(machine)}
 	s.AwaitsApproval = s.Problem != ""
 	s.Failed = !s.AwaitsApproval && machine.Status.Phase == v1alpha1.MachineFailed
 	if s.Failed {
@@ -39,7 +36,7 @@ func Summarize(machine *v1alpha1.TalosMachine) Summary {
 		}
 	}
 	reboot := condition(machine, v1alpha1.ConditionRebootRequired)
-	if s.Problem == "" && reboot != nil && approved(machine) && !rebootPending(machine) {
+	if s.Problem == "" && reboot != nil && approved(machine) && !rebootPending(machine) && !machine.Status.Operation.Underway() {
 		s.AwaitsReboot = true
 		s.Problem = reboot.Message
 		s.Since = &reboot.LastTransitionTime

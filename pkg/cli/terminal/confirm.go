@@ -9,7 +9,7 @@ import (
 
 // Question is a request for confirmation.
 type Question struct {
-	// Text ends with a question mark.
+	// Text is the question. For Confirm, it ends with a question mark.
 	Text string
 	// Done completes the sentence "nothing was", for example "approved".
 	Done string
@@ -19,21 +19,31 @@ type Question struct {
 
 // Confirm asks the user. Any answer but yes means no, and so does the end of the input.
 func (t Terminal) Confirm(q Question) error {
-	if !t.Interactive() {
-		return NewError("nothing was "+q.Done+": no terminal to confirm on",
-			"Read the text above, then run the command again with "+q.Flag+".")
+	q.Text += " [y/N]"
+	answer, err := t.Ask(q)
+	if err != nil {
+		return err
 	}
-	fmt.Fprintf(t.Out, "\n%s [y/N]: ", q.Text)
-	answer, err := readLine(t.In)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(), "Run the command again, or add "+q.Flag+".")
-	}
-	switch strings.ToLower(strings.TrimSpace(answer)) {
+	switch strings.ToLower(answer) {
 	case "y", "yes":
 		return nil
 	default:
 		return NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
 	}
+}
+
+// Ask returns the line that the user types.
+func (t Terminal) Ask(q Question) (string, error) {
+	if !t.Interactive() {
+		return "", NewError("nothing was "+q.Done+": no terminal to confirm on",
+			"Read the text above, then run the command again with "+q.Flag+".")
+	}
+	fmt.Fprintf(t.Out, "\n%s: ", q.Text)
+	answer, err := readLine(t.In)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(), "Run the command again, or add "+q.Flag+".")
+	}
+	return strings.TrimSpace(answer), nil
 }
 
 // readLine reads one line and leaves the rest for the next question.

@@ -78,10 +78,12 @@ The command is sent at once, without confirmation. Reset a stopped Unit before y
 once, without confirmation. Reset an aborted Unit before you start it again.`,
 			example: `  # Abort a Unit
   kubectl fieldplane abort mixing --reason 'overpressure'`},
-		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit",
+		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit, or a machine",
 			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first.
 
-A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.`,
+A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.
+
+"reset machine NAME" is another command: it erases a machine. For a Unit with the name machine, write "reset unit/machine".`,
 			example: `  # Reset a Unit
   kubectl fieldplane reset mixing`},
 		{command: v1alpha1.CommandPause, short: "Pause a running Unit",

@@ -44,5 +44,7 @@ func (s *Session) Stores() []clienttesting.Action { return slices.DeleteFunc(s.W
 func isDryRun(action clienttesting.Action) bool {
 	create, _ := action.(clienttesting.CreateActionImpl)
 	update, _ := action.(clienttesting.UpdateActionImpl)
-	return len(create.CreateOptions.DryRun)+len(update.UpdateOptions.DryRun) > 0
+	patch, _ := action.(clienttesting.PatchActionImpl)
+	return len(create.CreateOptions.DryRun)+len(update.UpdateOptions.DryRun)+len(patch.PatchOptions.DryRun) > 0 ||
+		action.GetSubresource() == "upgradeplan"
 }

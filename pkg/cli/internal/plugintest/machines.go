@@ -190,16 +190,18 @@ func PlantCluster(edits ...func(*v1alpha1.TalosCluster)) *v1alpha1.TalosCluster 
 
 // ThenMachine changes the first machine at the next pause.
 func (s *Session) ThenMachine(t *testing.T, edit func(*v1alpha1.TalosMachine)) *Session {
-	s.Steps = append(s.Steps, func() {
-		t.Helper()
-		machines := v1alpha1.SchemeGroupVersion.WithResource("talosmachines")
-		stored, err := s.Client.Tracker().Get(machines, "site-a", UUID)
-		require.NoError(t, err)
-		machine := stored.DeepCopyObject().(*v1alpha1.TalosMachine)
-		edit(machine)
-		require.NoError(t, s.Client.Tracker().Update(machines, machine, "site-a"))
-	})
+	s.Steps = append(s.Steps, func() { s.editMachine(t, edit) })
 	return s
+}
+
+func (s *Session) editMachine(t *testing.T, edit func(*v1alpha1.TalosMachine)) {
+	t.Helper()
+	machines := v1alpha1.SchemeGroupVersion.WithResource("talosmachines")
+	stored, err := s.Client.Tracker().Get(machines, "site-a", UUID)
+	require.NoError(t, err)
+	machine := stored.DeepCopyObject().(*v1alpha1.TalosMachine)
+	edit(machine)
+	require.NoError(t, s.Client.Tracker().Update(machines, machine, "site-a"))
 }
 
 // ThenCluster changes the cluster plant at the next pause.

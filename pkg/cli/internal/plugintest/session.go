@@ -76,6 +76,8 @@ type Session struct {
 	Code        int
 	// Denied reports whether the user lacks a right. By default the user has all rights.
 	Denied func(authorizationv1.ResourceAttributes) bool
+	// Disconnects counts how often the plugin has closed its connections.
+	Disconnects int
 	// Unregistered means that the cluster has no APIService of fieldplane.
 	Unregistered bool
 }
@@ -116,6 +118,9 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	s.Client.PrependReactor("create", "talosclusters", answerAccess)
 	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "reboot", &talos.RebootRequest{}, nil
+	})
+	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		return action.GetSubresource() == "consent", &talos.ConsentRequest{}, nil
 	})
 	// The fake clientset does not generate names. A scan ends at once.
 	s.Client.PrependReactor("create", "devicescans", func(action clienttesting.Action) (bool, runtime.Object, error) {
@@ -213,9 +218,12 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 func (s *Session) connect(namespace string) connection.Target {
 	return connection.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
-		Live: connection.Live{Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
-			return s.Denied == nil || !s.Denied(right), nil
-		}},
+		Live: connection.Live{
+			Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
+				return s.Denied == nil || !s.Denied(right), nil
+			},
+			Disconnect: func() { s.Disconnects++ },
+		},
 		ServerNamespace: func(context.Context) (string, error) {
 			if s.Unregistered {
 				return "", nil

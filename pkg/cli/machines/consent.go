@@ -1,0 +1,175 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const consentLong = `Show the effects of a machine's upgrade, reboot or reset on Units and on the cluster, and accept them.
+
+An operation waits while an active Unit needs the machine, while no HOLD could be sent, or while etcd would lose its quorum.
+Units at rest need no consent. Consent for Units needs the verb override on units/command in their namespaces. A reset takes
+only --skip-drain.
+
+The consent is valid only for this operation, and for all active Units in the namespaces that the command shows. You can give it
+before it is the machine's turn.`
+
+const consentExample = `  # Show what the operation waits for, and accept it
+  kubectl fieldplane consent machine ` + ExampleUUID + ` --reason 'agreed with the shift leader'
+
+  # Withdraw the consent before the machine begins
+  kubectl fieldplane consent machine ` + ExampleUUID + ` --withdraw`
+
+// maxConsentReason is the limit of the server for the reason of a consent.
+const maxConsentReason = 256
+
+// consentCommand is one run of the command.
+type consentCommand struct {
+	connection.Environment
+	connection.Target
+
+	machine, reason          string
+	yes, withdraw, skipDrain bool
+}
+
+func newConsentCommand(env connection.Environment) *cobra.Command {
+	command := &consentCommand{Environment: env}
+	cmd := newMachineCommand(env, machineCommand{
+		name: "consent", short: "Accept the effects of a machine's upgrade, reboot or reset", long: consentLong, example: consentExample,
+		completes: func(machine *v1alpha1.TalosMachine) bool {
+			return awaitsConsent(machine.Status.Operation) || machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
+		},
+		check: command.check,
+		run: func(ctx context.Context, t connection.Target, machine string) error {
+			command.Target = t
+			command.machine = machine
+			return command.run(ctx)
+		},
+	})
+	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded in an Event")
+	cmd.Flags().BoolVar(&command.skipDrain, "skip-drain", false, "Also accept a reboot without a drain, if the Node cannot be drained")
+	cmd.Flags().BoolVar(&command.withdraw, "withdraw", false, "Withdraw the consent")
+	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	connection.CompleteFlag(cmd, "reason")
+	return cmd
+}
+
+func (c *consentCommand) check() error {
+	switch c.reason = strings.TrimSpace(c.reason); {
+	case len(c.reason) > maxConsentReason:
+		return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(c.reason), maxConsentReason),
+			"Use a shorter text.")
+	case c.withdraw && (c.skipDrain || c.reason != ""):
+		return terminal.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
+	}
+	return nil
+}
+
+func (c *consentCommand) run(ctx context.Context) error {
+	shown, err := getMachine(ctx, c.Target, c.machine)
+	if err != nil {
+		return err
+	}
+	operation := shown.Status.Operation
+	if operation == nil {
+		return terminal.NewError("the machine has no upgrade, reboot or reset that waits",
+			"List the operations with: "+pluginCommand(c.Namespace, "upgrade status cluster", shown.Spec.ClusterRef.Name))
+	}
+	printOperation(c.Out, shown)
+	if c.withdraw {
+		return c.withdrawFrom(ctx, operation)
+	}
+	impact := operation.Impact
+	switch {
+	case impact == nil:
+		return terminal.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
+	case c.skipDrain && impact.DrainProblem == "":
+		return terminal.NewError("the server reports no problem with the drain", "Remove --skip-drain.")
+	case operation.Step == v1alpha1.StepFailed:
+		return OperationOf(shown).progress().failure
+	case !awaitsConsent(operation):
+		fmt.Fprint(c.Out, "\nThe operation does not wait for consent. Nothing to do.\n")
+		return nil
+	}
+	consent := neededConsent(operation)
+	consent.SkipDrain = c.skipDrain
+	consent.Reason = c.reason
+	accepted := acceptedEffects(impact, consent)
+	if len(accepted) == 0 {
+		return terminal.NewError("the operation waits only because the Node cannot be drained",
+			"Repair the Kubernetes API of the cluster. To continue without a drain, add --skip-drain.")
+	}
+	printList(c.Out, "With your consent:", accepted...)
+	if impact.DrainProblem != "" && !c.skipDrain {
+		printParagraph(c.Out, "The operation still waits for the drain. To continue without it, add --skip-drain.")
+	}
+	if !c.yes {
+		if err := c.Confirm(terminal.Question{Text: "Do you accept this?", Done: "accepted", Flag: "--yes"}); err != nil {
+			return err
+		}
+	}
+	if err := c.send(ctx, operation, consent); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "%s has your consent\n", resourceName(c.machine))
+	return nil
+}
+
+// acceptedEffects returns what a consent allows, as sentences.
+func acceptedEffects(impact *v1alpha1.RebootImpact, consent v1alpha1.Consent) []string {
+	var accepted []string
+	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
+		accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
+			". This includes Units that start later.")
+		if impact.Outage != "" {
+			accepted = append(accepted, "The other active Units keep running, but no user can hold them until the machine is back.")
+		}
+	}
+	if consent.AcceptQuorumLoss {
+		accepted = append(accepted, "The machine goes down although etcd loses its quorum.")
+	}
+	if consent.SkipDrain {
+		accepted = append(accepted, "The machine goes down without a drain. Its pods stop, including runtimes and probes.")
+	}
+	return accepted
+}
+
+func (c *consentCommand) withdrawFrom(ctx context.Context, operation *v1alpha1.MachineOperation) error {
+	if operation.Consent == nil {
+		fmt.Fprint(c.Out, "\nThe operation has no consent. Nothing to do.\n")
+		return nil
+	}
+	if err := c.send(ctx, operation, v1alpha1.Consent{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.Out, "\n%s no longer has consent\n", resourceName(c.machine))
+	if operation.Underway() {
+		fmt.Fprint(c.Out, "Warning: the operation has already begun. The machine may go down anyway.\n")
+	}
+	return nil
+}
+
+func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) error {
+	// The time makes sure that the consent goes only to the operation that was shown.
+	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationCreatedAt: operation.CreatedAt, Consent: consent}}
+	_, err := c.Client.TalosV1alpha1().TalosMachines(c.Namespace).GiveConsent(ctx, c.machine, body, metav1.CreateOptions{})
+	if err == nil {
+		return nil
+	}
+	attempt := request{
+		operation: "store the consent", namespace: c.Namespace, machine: c.machine, writes: true,
+		permission: operatorRight("create", "talosmachines", "consent"),
+	}
+	if len(consent.Namespaces) > 0 {
+		attempt.alsoNeeds = "the verb override on units/command in each namespace above, as in the ClusterRole fieldplane-unit-override"
+	}
+	return attempt.explain(err)
+}

@@ -1,0 +1,91 @@
+package machines
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+// Req: L-03
+func TestConsentAcceptsExactlyWhatItShowed(t *testing.T) {
+	const upgrade = v1alpha1.OperationUpgrade
+	sites := []string{"site-a", "site-b"}
+	outage := v1alpha1.RebootImpact{Outage: "it runs the server", Namespaces: sites}
+	noDrain := v1alpha1.RebootImpact{QuorumLoss: true, DrainProblem: "no answer"}
+	for _, test := range []struct {
+		name   string
+		kind   v1alpha1.OperationType
+		impact v1alpha1.RebootImpact
+		given  *v1alpha1.Consent
+		flags  string
+		sent   *v1alpha1.Consent
+		text   string
+	}{
+		{"outage", upgrade, outage, nil, "--reason agreed", &v1alpha1.Consent{Namespaces: sites, Reason: "agreed"}, "no user can hold"},
+		{"new namespace", upgrade, outage, &v1alpha1.Consent{Namespaces: sites[:1]}, "", &v1alpha1.Consent{Namespaces: sites}, "site-b"},
+		{"drain without the flag", upgrade, noDrain, nil, "", &v1alpha1.Consent{AcceptQuorumLoss: true}, "still waits for the drain"},
+		{"drain", upgrade, noDrain, nil, "--skip-drain", &v1alpha1.Consent{AcceptQuorumLoss: true, SkipDrain: true}, "without a drain"},
+		{"reset", v1alpha1.OperationReset, noDrain, nil, "--skip-drain", &v1alpha1.Consent{SkipDrain: true}, "without a drain"},
+		{"withdrawal", upgrade, outage, &v1alpha1.Consent{Namespaces: sites}, "--withdraw", &v1alpha1.Consent{}, "no longer has consent"},
+		{"nothing to withdraw", upgrade, outage, nil, "--withdraw", nil, "Nothing to do"},
+		{"given", upgrade, outage, &v1alpha1.Consent{Namespaces: sites, User: "ada"}, "", nil, "ada has given consent"},
+		{"Units only move", upgrade, v1alpha1.RebootImpact{MovingUnits: []string{"site-a/filling"}}, nil, "", nil, "Nothing to do"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			machine := member(plugintest.InOperation(test.kind, v1alpha1.StepWaiting))
+			machine.Status.Operation.Impact = &test.impact
+			machine.Status.Operation.Consent = test.given
+			s := newSession(machine)
+			s.Input = "y\n"
+			s.Run(t, strings.Fields("consent machine mixer-1 "+test.flags)...).WantOK(t)
+			assert.Contains(t, s.Out, test.text)
+			if test.sent == nil {
+				assert.Empty(t, s.Writes())
+				return
+			}
+			require.Equal(t, []string{"consent"}, stores(s))
+			assert.Equal(t, v1alpha1.ConsentRequestSpec{OperationCreatedAt: machine.Status.Operation.CreatedAt, Consent: *test.sent},
+				s.Writes()[0].(clienttesting.CreateActionImpl).Object.(*v1alpha1.ConsentRequest).Spec)
+		})
+	}
+}
+
+// Req: L-03
+func TestConsentRefuses(t *testing.T) {
+	waits := func(edits ...func(*v1alpha1.MachineOperation)) *v1alpha1.TalosMachine {
+		return member(plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, edits...))
+	}
+	needed := waits(plugintest.NeededByUnit)
+	undrainable := waits(func(o *v1alpha1.MachineOperation) { o.Impact = &v1alpha1.RebootImpact{DrainProblem: "no answer"} })
+	for _, test := range []struct {
+		machine           *v1alpha1.TalosMachine
+		flags, what, todo string
+	}{
+		{member(), "--yes", "no upgrade, reboot or reset that waits", "upgrade status cluster plant"},
+		{waits(), "--yes", "has not determined the effects", "again"},
+		{needed, "", "the answer was not yes", "nothing was written"},
+		{needed, "--yes --skip-drain", "no problem with the drain", "Remove --skip-drain"},
+		{needed, "--withdraw --skip-drain", "cannot be used with", "only --withdraw"},
+		{needed, "--reason " + strings.Repeat("x", 257), "the limit is 256", "shorter"},
+		{undrainable, "--yes", "cannot be drained", "add --skip-drain"},
+	} {
+		t.Run(test.what, func(t *testing.T) {
+			newSession(test.machine).Run(t, strings.Fields("consent machine mixer-1 "+test.flags)...).WantRefused(t, test.what, test.todo)
+		})
+	}
+	s := newSession(needed)
+	s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines/consent"), plugintest.UUID, errors.New("no"))
+	})
+	s.Run(t, "consent", "machine", "mixer-1", "--yes")
+	plugintest.WantContains(t, s.ErrOut, "the verb create on talosmachines/consent", "the verb override on units/command")
+}

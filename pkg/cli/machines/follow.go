@@ -1,0 +1,114 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// refusalPatience is how long a follower retries reads that are refused. An API server that starts refuses them until it has read its
+// roles.
+const refusalPatience = time.Minute
+
+// progress is the state of work that a command waits for.
+type progress struct {
+	done bool
+	// text is the current step.
+	text string
+	// failure is the reason why the work cannot continue.
+	failure error
+}
+
+// follower waits for work of the server. The work is stored, so it survives the loss of the server and of the Kubernetes API.
+type follower struct {
+	connection.Environment
+	connection.Target
+
+	timeout time.Duration
+	// request describes the reads.
+	request request
+	// unfinished is the problem at the timeout, and advice is the advice for it.
+	unfinished, advice string
+}
+
+// follow prints the progress until the work is done, and returns the time that it took.
+func (f follower) follow(ctx context.Context, read func(context.Context) (progress, error)) (string, error) {
+	started := f.Clock.Now()
+	// A line that is redrawn would cut off the commands in the texts.
+	log := &terminal.Progress{Out: f.ErrOut, Clock: f.Clock, Since: started}
+	notRefusedAt := started
+	for {
+		readCtx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+		current, err := read(readCtx)
+		cancel()
+		now := f.Clock.Now()
+		if !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) {
+			notRefusedAt = now
+		}
+		deleted := apierrors.IsNotFound(err) && !connection.NotServed(err)
+		switch {
+		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
+			return "", f.request.explain(err)
+		case err != nil:
+			log.Show(0, 0, "no answer from the server; trying again")
+			if !connection.Answered(err) {
+				f.Live.Disconnect()
+			}
+		case current.failure != nil:
+			return "", current.failure
+		case current.done:
+			return terminal.Age(now, metav1.NewTime(started)), nil
+		default:
+			log.Show(0, 0, terminal.Clean(current.text))
+		}
+		if now.Sub(started) >= f.timeout {
+			problem := fmt.Sprintf("%s after %s", f.unfinished, f.timeout)
+			if err != nil {
+				problem += ": " + terminal.FirstLine(err)
+			}
+			return "", terminal.NewUnfinished(problem, f.advice)
+		}
+		if err := f.Pause(ctx, connection.PollInterval); err != nil {
+			return "", err
+		}
+	}
+}
+
+// followMachine follows work on the machine of f.request.
+func (f follower) followMachine(ctx context.Context, progressOf func(*v1alpha1.TalosMachine) progress) (string, error) {
+	return f.follow(ctx, func(ctx context.Context) (progress, error) {
+		machine, err := f.Client.TalosV1alpha1().TalosMachines(f.Namespace).Get(ctx, f.request.machine, metav1.GetOptions{})
+		if err != nil {
+			return progress{}, err
+		}
+		return progressOf(machine), nil
+	})
+}
+
+// waitFlags are the flags of a command that can wait for its result.
+type waitFlags struct {
+	wait    bool
+	timeout time.Duration
+}
+
+// add adds the flags. until completes the sentence "Wait until".
+func (w *waitFlags) add(cmd *cobra.Command, until string, timeout time.Duration) {
+	cmd.Flags().BoolVar(&w.wait, "wait", false, "Wait until "+until+", and show each step")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", timeout, "Longest time for --wait")
+}
+
+func (w *waitFlags) check() error {
+	if w.timeout <= 0 {
+		return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", w.timeout),
+			"Use a time such as 20m, and only with --wait.")
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package machines
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+)
+
+// inherit returns the spec of a machine with the links and disks of its successor. The other arguments are the flags --link and
+// --disk-role.
+func inherit(old, successor *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
+	spec := old.Spec.DeepCopy()
+	newMACs, err := mapLinks(old, hardwareOf(successor).Links, links)
+	if err != nil {
+		return nil, err
+	}
+	if spec.Network != nil {
+		for i := range spec.Network.Links {
+			link := &spec.Network.Links[i]
+			link.PermanentMAC = newMACs[link.PermanentMAC]
+		}
+	}
+	for i := range spec.ConfigPatches {
+		patch := &spec.ConfigPatches[i]
+		patch.Inline = macPattern.ReplaceAllStringFunc(patch.Inline, func(mac string) string {
+			if replacement, found := newMACs[strings.ToLower(mac)]; found {
+				return replacement
+			}
+			return mac
+		})
+	}
+	return spec, mapDiskRoles(spec.DiskRoles, hardwareOf(successor).Disks, diskRoles)
+}
+
+var macPattern = regexp.MustCompile(`(?i)\b[0-9a-f]{2}(:[0-9a-f]{2}){5}\b`)
+
+// usedMACs returns the MAC addresses of a machine that its network or its inline patches name, sorted.
+func usedMACs(machine *v1alpha1.TalosMachine) []string {
+	used := map[string]bool{}
+	if machine.Spec.Network != nil {
+		for _, link := range machine.Spec.Network.Links {
+			used[link.PermanentMAC] = true
+		}
+	}
+	for _, patch := range machine.Spec.ConfigPatches {
+		for _, mac := range macPattern.FindAllString(strings.ToLower(patch.Inline), -1) {
+			if slices.Contains(machine.Spec.Identity.MACAddresses, mac) {
+				used[mac] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(used))
+}
+
+// mapLinks returns the new MAC address for each old one. Without a flag, it chooses the link with the same name if that has a cable. If
+// only one link is needed, it also chooses the only link with a cable.
+func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []string) (map[string]string, error) {
+	used := usedMACs(old)
+	advice := "Add --link OLD-MAC=NAME." + listLinks(links)
+	newMACs := map[string]string{}
+	for _, flag := range flags {
+		from, to, _ := strings.Cut(strings.ToLower(flag), "=")
+		i := slices.IndexFunc(links, func(link v1alpha1.MachineLink) bool {
+			return strings.EqualFold(link.Name, to) || link.PermanentMAC == to
+		})
+		switch {
+		case !slices.Contains(used, from):
+			return nil, terminal.NewError(fmt.Sprintf("--link %q: the old machine has no settings for this MAC address", flag),
+				"It has settings for: "+orUnset(strings.Join(used, ", ")))
+		case i < 0 || links[i].PermanentMAC == "":
+			return nil, terminal.NewError(fmt.Sprintf("--link %q: the new machine has no such link", flag), advice)
+		}
+		newMACs[from] = links[i].PermanentMAC
+	}
+	cabled := slices.DeleteFunc(slices.Clone(links), func(link v1alpha1.MachineLink) bool { return !link.Up || link.PermanentMAC == "" })
+	oldNames := map[string]string{}
+	for _, link := range hardwareOf(old).Links {
+		oldNames[link.PermanentMAC] = link.Name
+	}
+	taken := map[string]string{}
+	for _, mac := range used {
+		switch same := slices.IndexFunc(cabled, func(link v1alpha1.MachineLink) bool { return link.Name == oldNames[mac] }); {
+		case newMACs[mac] != "":
+		case same >= 0:
+			newMACs[mac] = cabled[same].PermanentMAC
+		case len(used) == 1 && len(cabled) == 1:
+			newMACs[mac] = cabled[0].PermanentMAC
+		default:
+			return nil, terminal.NewError("it is not clear which link of the new machine gets the settings of "+terminal.Clean(mac), advice)
+		}
+		if other := taken[newMACs[mac]]; other != "" {
+			return nil, terminal.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, terminal.Clean(newMACs[mac])),
+				advice)
+		}
+		taken[newMACs[mac]] = mac
+	}
+	return newMACs, nil
+}
+
+func listLinks(links []v1alpha1.MachineLink) string {
+	var table strings.Builder
+	review{}.printLinks(&table, links)
+	return strings.TrimRight(table.String(), "\n")
+}
+
+// mapDiskRoles applies the flags to the roles, and checks that each role has a disk.
+func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags []string) error {
+	for _, flag := range flags {
+		name, text, _ := strings.Cut(flag, ":")
+		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
+		if i < 0 {
+			return terminal.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
+				"Write it as ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
+		}
+		selector, err := parseSelector(text)
+		if err != nil {
+			return terminal.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
+		}
+		roles[i].DiskSelector = *selector
+	}
+	for i := range roles {
+		role := &roles[i]
+		if installdisk.Choose(&v1alpha1.MachineInstall{DiskSelector: &role.DiskSelector}, disks).Count == 0 {
+			name := terminal.Clean(role.Role)
+			return terminal.NewError(
+				fmt.Sprintf("the new machine has no disk with %s for the disk role %s", describeSelector(&role.DiskSelector), name),
+				"Choose one with --disk-role "+name+":KEY=VALUE."+listDisks(disks))
+		}
+	}
+	return nil
+}
+
+// labelChanges returns the merge patch for the labels of a successor, so that it selects the same patches of the cluster as the old
+// machine. Other labels are not copied, because GitOps tools use them to mark their objects.
+func labelChanges(cluster *v1alpha1.TalosCluster, old, successor *v1alpha1.TalosMachine) map[string]any {
+	changes := map[string]any{}
+	for _, patch := range cluster.Spec.ConfigPatches {
+		if patch.MachineSelector == nil {
+			continue
+		}
+		keys := slices.Collect(maps.Keys(patch.MachineSelector.MatchLabels))
+		for _, expression := range patch.MachineSelector.MatchExpressions {
+			keys = append(keys, expression.Key)
+		}
+		for _, key := range keys {
+			wanted, wantedExists := old.Labels[key]
+			switch current, exists := successor.Labels[key]; {
+			case wantedExists && (!exists || current != wanted):
+				changes[key] = wanted
+			case !wantedExists && exists:
+				changes[key] = nil
+			}
+		}
+	}
+	return changes
+}

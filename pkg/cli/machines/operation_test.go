@@ -1,0 +1,85 @@
+package machines
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// member returns the running worker mixer-1.
+func member(edits ...func(*v1alpha1.TalosMachine)) *v1alpha1.TalosMachine {
+	return plugintest.PendingMachine(append([]func(*v1alpha1.TalosMachine){plugintest.Member}, edits...)...)
+}
+
+// stores describes the writes that are not dry runs: a patch by its body, others by their subresource.
+func stores(s *plugintest.Session) []string {
+	var texts []string
+	for _, action := range s.Stores() {
+		if patch, ok := action.(clienttesting.PatchActionImpl); ok {
+			texts = append(texts, string(patch.Patch))
+		} else {
+			texts = append(texts, action.GetSubresource())
+		}
+	}
+	return texts
+}
+
+// wantNothingStored expects an error with these texts, and only dry runs.
+func wantNothingStored(t *testing.T, s *plugintest.Session, texts ...string) {
+	t.Helper()
+	assert.Equal(t, terminal.ExitFailed, s.Code, s.Out)
+	plugintest.WantContains(t, s.ErrOut, texts...)
+	assert.Empty(t, stores(s))
+}
+
+// Req: A-08
+func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
+	const escape = "\x1b[2J\r\u202e"
+	hostile := escape + strings.Repeat("a long text ", 30)
+	list := []string{hostile, hostile}
+	impact := v1alpha1.RebootImpact{
+		MovingUnits: list, BlockingUnits: list, Outage: hostile, DrainProblem: hostile, Namespaces: []string{escape}, QuorumLoss: true,
+	}
+	for _, step := range []v1alpha1.OperationStep{v1alpha1.StepWaiting, v1alpha1.StepFailed} {
+		for _, command := range []string{
+			"upgrade cluster plant --talos v1.13.10 --kubernetes v1.35.2 --dry-run",
+			"upgrade status cluster plant --wait --timeout 1s",
+			"consent machine 4c4c --skip-drain",
+			"reset machine 4c4c",
+			"replace machine 4c4c --with 5d5d --install-disk /dev/sda",
+		} {
+			t.Run(string(step)+" "+command, func(t *testing.T) {
+				machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, step, func(o *v1alpha1.MachineOperation) {
+					o.Message = hostile
+					o.Impact = &impact
+					o.Consent = &v1alpha1.Consent{User: escape, Reason: hostile}
+				}))
+				machine.Spec.Network.Hostname = ""
+				machine.Spec.Identity.Serial = escape
+				machine.Status.NodeName = escape
+				machine.Status.KubernetesVersion = hostile
+				spare := plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = escape })
+				s := newSession(machine, spare, oldCluster(talosUpgrade(v1alpha1.UpgradePhase(step), hostile)))
+				s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{
+					Machines:   []v1alpha1.PlannedMachine{{Name: plugintest.UUID, Image: hostile, Problem: hostile, Impact: impact}},
+					Kubernetes: &v1alpha1.KubernetesPlan{Steps: list, Problems: list, PinnedImages: list, Manifests: list},
+				})
+				s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Impact: impact})
+				s.Input = escape[:4] + "\n"
+				s.Run(t, strings.Fields(command)...)
+
+				assert.Contains(t, s.Out, "a long text", s.ErrOut)
+				assert.False(t, strings.ContainsAny(s.Out+s.ErrOut, "\x1b\r\u202e"), "%q", s.Out+s.ErrOut)
+				for line := range strings.SplitSeq(s.Out, "\n") {
+					assert.LessOrEqual(t, terminal.TextWidth(line), terminal.MaxWidth, line)
+				}
+			})
+		}
+	}
+}

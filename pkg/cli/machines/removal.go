@@ -1,0 +1,164 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// removalTimeout includes the time in which the machine waits for its turn.
+const removalTimeout = 20 * time.Minute
+
+// removal takes a machine out of its cluster. The commands reset and replace share it.
+type removal struct {
+	connection.Environment
+	connection.Target
+	waitFlags
+
+	// kind is Reset or Replace.
+	kind v1alpha1.OperationType
+	// machine is the machine at the start of the command.
+	machine *v1alpha1.TalosMachine
+	// confirmation is the name in --confirm.
+	confirmation string
+	dryRun       bool
+}
+
+// removed reports whether a machine is out of its cluster, and its host name and addresses are free.
+func removed(machine *v1alpha1.TalosMachine) bool {
+	return !approved(machine) && machine.Status.Configuration == nil && !machine.Status.Operation.Removes()
+}
+
+func (r *removal) subresource() string { return strings.ToLower(string(r.kind)) }
+
+// requested reports whether the server already works on this removal.
+func (r *removal) requested() bool {
+	operation := r.machine.Status.Operation
+	return operation != nil && operation.Type == r.kind && operation.Step != v1alpha1.StepFailed
+}
+
+// preview prints the effects of the removal, and returns an error if the server would refuse it.
+func (r *removal) preview(ctx context.Context) error {
+	response, err := r.post(ctx, "", metav1.DryRunAll)
+	if err != nil {
+		return err
+	}
+	status := &response.Status
+	printList(r.Out, "This is erased or deleted:", status.Erased...)
+	printList(r.Out, "This is kept:", status.Kept...)
+	printList(r.Out, "Effects on Units and the cluster:", effectsOf(&status.Impact)...)
+	if len(status.Refusals) == 0 {
+		return nil
+	}
+	var reasons strings.Builder
+	printItems(&reasons, status.Refusals...)
+	return terminal.NewError(fmt.Sprintf("the server refuses to %s the machine", r.subresource()),
+		reasons.String()+"Nothing was written. Solve this, then run the command again.")
+}
+
+// confirm requires a complete name of the machine. statement is what the user confirms.
+func (r *removal) confirm(statement, done string) error {
+	name := terminal.Clean(shortName(r.machine))
+	typed := r.confirmation
+	if typed == "" {
+		var err error
+		typed, err = r.Ask(terminal.Question{
+			Text: terminal.Wrap(fmt.Sprintf("%s, type its name (%s)", statement, name)), Done: done, Flag: "--confirm " + r.machine.Name,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(append(otherNames(r.machine), r.machine.Name), func(one string) bool { return strings.EqualFold(one, typed) }) {
+		return terminal.NewError(fmt.Sprintf("nothing was %s: %q is not the name of this machine", done, typed),
+			fmt.Sprintf("Check that you have chosen the right machine. It is %s.", terminal.Clean(fullName(r.machine))))
+	}
+	return nil
+}
+
+// request asks the server for the removal.
+func (r *removal) request(ctx context.Context) error {
+	if _, err := r.post(ctx, r.machine.Name); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "The removal of %s from its cluster was requested.\n", resourceName(r.machine.Name))
+	return nil
+}
+
+func (r *removal) post(ctx context.Context, confirmation string, dryRun ...string) (*v1alpha1.RemovalRequest, error) {
+	client := r.Client.TalosV1alpha1().TalosMachines(r.Namespace)
+	send := client.RequestReset
+	if r.kind == v1alpha1.OperationReplace {
+		send = client.RequestReplace
+	}
+	body := &v1alpha1.RemovalRequest{Spec: v1alpha1.RemovalRequestSpec{Confirm: confirmation}}
+	response, err := send(ctx, r.machine.Name, body, metav1.CreateOptions{DryRun: dryRun})
+	if err != nil {
+		return nil, request{
+			operation: r.subresource() + " the machine", namespace: r.Namespace, machine: r.machine.Name, writes: len(dryRun) == 0,
+			permission: removalRight(r.subresource()),
+		}.explain(err)
+	}
+	return response, nil
+}
+
+// await waits until the machine is out of its cluster.
+func (r *removal) await(ctx context.Context) error {
+	took, err := follower{
+		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
+		request:    request{operation: "read the machine", namespace: r.Namespace, machine: r.machine.Name},
+		unfinished: "the machine is still in its cluster",
+		advice:     "The removal continues in the background. Run the command again to follow it.",
+	}.followMachine(ctx, removalProgress)
+	if err == nil {
+		fmt.Fprintf(r.Out, "%s is out of its cluster after %s.\n", resourceName(r.machine.Name), took)
+	}
+	return err
+}
+
+func removalProgress(machine *v1alpha1.TalosMachine) progress {
+	switch {
+	case removed(machine):
+		return progress{done: true}
+	case machine.Status.Operation.Removes():
+		return OperationOf(machine).progress()
+	case machine.Status.Configuration == nil:
+		return progress{text: "Removing: withdrawing the approval"}
+	default:
+		return progress{failure: terminal.NewUnfinished("the operation has ended, but the machine is still in its cluster",
+			fmt.Sprintf("See its Events: kubectl -n %s describe talosmachine %s", machine.Namespace, machine.Name))}
+	}
+}
+
+// printControllers prints what to do about Controllers that name the machine or its Node. successor may be nil.
+func (r *removal) printControllers(ctx context.Context, successor *v1alpha1.TalosMachine) {
+	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		printParagraph(r.Out, "Cannot list the Controllers. Check whether one names this machine or its Node: "+terminal.FirstLine(err))
+		return
+	}
+	for i := range list.Items {
+		spec := &list.Items[i].Spec
+		name := list.Items[i].Name
+		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == hostname(r.machine))
+		switch {
+		case !byNode && (spec.MachineRef == nil || spec.MachineRef.Name != r.machine.Name):
+		case successor == nil:
+			printParagraph(r.Out, "Controller "+name+" is on this machine. It has no Node until you change it or the machine joins again.")
+		case byNode && spec.NodeName == hostname(successor):
+			printParagraph(r.Out, "Controller "+name+" names the Node "+spec.NodeName+", so it moves to the new machine.")
+		default:
+			printParagraph(r.Out, "Controller "+name+" names the old machine, so it loses its Node. After the approval, run:")
+			fmt.Fprintf(r.Out, "  kubectl -n %s patch controllers.physical.fieldplane.dev %s --type=merge \\\n"+
+				`    -p '{"spec":{"nodeName":null,"machineRef":{"name":%q}}}'`+"\n", r.Namespace, terminal.Clean(name), successor.Name)
+		}
+	}
+}

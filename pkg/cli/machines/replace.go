@@ -1,0 +1,322 @@
+package machines
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+)
+
+const replaceLong = `Take a dead machine out of its cluster, and approve a new one in its place. Without --with, it only removes.
+
+The old machine must be switched off for good: its disk keeps the secrets of the cluster, and its addresses go to the new
+machine. The command asks for its name. The server removes its etcd member, its Node and its approval. If the old machine
+still answers, reset it first. The command then only approves the new one.
+
+The new machine gets the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
+disk, and give the fingerprint of a control plane, as for approve. If the command is interrupted, run it again.`
+
+const replaceExample = `  # Show the effects, and the values that the new machine would get
+  kubectl fieldplane replace machine mixer-1 --with 5d5d5544 --install-disk /dev/sda --dry-run
+
+  # Replace a worker, and choose the link that gets the addresses of an old link
+  kubectl fieldplane replace machine mixer-1 --with 5d5d5544 --install-disk /dev/sda --link b4:45:06:aa:00:01=eno2
+
+  # Only remove a dead machine
+  kubectl fieldplane replace machine mixer-1`
+
+// replaceCommand is one run of the command.
+type replaceCommand struct {
+	removal
+
+	with             string
+	approval         approveFlags
+	links, diskRoles []string
+}
+
+func newReplaceCommand(env connection.Environment) *cobra.Command {
+	r := &replaceCommand{removal: removal{Environment: env, kind: v1alpha1.OperationReplace}}
+	forSuccessor := pflag.NewFlagSet("", pflag.ContinueOnError)
+	forSuccessor.SortFlags = false
+	r.approval.addApprovalFlags(forSuccessor)
+	forSuccessor.StringArrayVar(&r.links, "link", nil,
+		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
+	forSuccessor.StringArrayVar(&r.diskRoles, "disk-role", nil,
+		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
+	forSuccessor.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
+
+	cmd := &cobra.Command{
+		Use:     "replace machine UUID [--with UUID (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
+		Short:   "Remove a dead machine and approve its successor",
+		Long:    replaceLong + anyNameHelp(),
+		Example: replaceExample,
+		// The help lists the flags below.
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeMachines(env, func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" }),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := machineArgument("replace", args)
+			if err != nil {
+				return err
+			}
+			if err := r.checkFlags(forSuccessor); err != nil {
+				return err
+			}
+			if r.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			if r.machine, err = getByAnyName(cmd.Context(), r.Target, name); err != nil {
+				return err
+			}
+			return r.run(cmd.Context())
+		},
+	}
+	set := cmd.Flags()
+	set.SortFlags = false
+	set.StringVar(&r.with, "with", "", "New machine. It must wait for approval in the same cluster")
+	set.AddFlagSet(forSuccessor)
+	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm without a terminal that it is off for good")
+	set.BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
+	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Longest time to wait for the removal")
+	connection.CompleteFlag(cmd, "confirm")
+	// This fails only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("with", completeName(env, (*v1alpha1.TalosMachine).AwaitsApproval))
+	return cmd
+}
+
+func (r *replaceCommand) checkFlags(forSuccessor *pflag.FlagSet) error {
+	var err error
+	forSuccessor.VisitAll(func(flag *pflag.Flag) {
+		if flag.Changed && r.with == "" {
+			err = terminal.NewError("--"+flag.Name+" is for the new machine, which is missing",
+				"Add --with, or remove the flag. Only --confirm answers the question about the old machine.")
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return r.check()
+}
+
+// run checks everything about the new machine before it removes the old one.
+func (r *replaceCommand) run(ctx context.Context) error {
+	var next *succession
+	if r.with != "" {
+		var err error
+		if next, err = r.prepare(ctx); err != nil || next == nil {
+			return err
+		}
+	}
+	if err := r.describe(ctx, next); err != nil {
+		return err
+	}
+	if r.dryRun {
+		fmt.Fprint(r.Out, "\nNothing was stored (dry run).\n")
+		return nil
+	}
+	if next != nil && !r.approval.yes && !r.Interactive() {
+		return terminal.NewError("nothing was replaced: no terminal to confirm on",
+			"Read the text above, then run the command again with --confirm "+r.machine.Name+" --yes.")
+	}
+	due := !removed(r.machine) && !r.requested()
+	if due {
+		if err := r.confirm("To confirm that the old machine is switched off for good", "removed"); err != nil {
+			return err
+		}
+	}
+	if err := r.copyPatches(ctx, next); err != nil {
+		return err
+	}
+	if due {
+		if err := r.request(ctx); err != nil {
+			return err
+		}
+	}
+	if !removed(r.machine) {
+		if err := r.await(ctx); err != nil {
+			return err
+		}
+	}
+	if next == nil {
+		return nil
+	}
+	return r.approve(ctx, next)
+}
+
+// succession is the checked approval of the new machine.
+type succession struct {
+	// stored is the new machine as it is, and wanted as it will be.
+	stored, wanted *v1alpha1.TalosMachine
+	values         approvalValues
+	// patch has the labels and patches for the new machine, which an approval cannot write. It is nil if the machine has them.
+	patch map[string]any
+}
+
+// prepare checks the new machine and the user's rights. It returns nil if the replacement is complete.
+func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
+	values, err := r.approval.parse()
+	if err != nil {
+		return nil, err
+	}
+	stored, err := getByAnyName(ctx, r.Target, r.with)
+	if err != nil {
+		return nil, err
+	}
+	if approved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role && hostname(stored) == hostname(r.machine) {
+		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", resourceName(stored.Name))
+		return nil, nil
+	}
+	if err := r.checkSuccessor(stored); err != nil {
+		return nil, err
+	}
+	cluster, err := getCluster(ctx, r.Target, stored.Spec.ClusterRef.Name)
+	if err != nil {
+		return nil, err
+	}
+	if values.inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
+		return nil, err
+	}
+	values.role = r.machine.Spec.Role
+	next := &succession{stored: stored, wanted: values.applyTo(stored), values: values}
+	next.wanted.Spec.ConfigPatches = values.inherited.ConfigPatches
+	check := approveCommand{Target: r.Target, machine: stored.Name, values: values}
+	if err := check.validate(stored, next.wanted, false, ""); err != nil {
+		return nil, err
+	}
+	labels := labelChanges(cluster, r.machine, stored)
+	if len(labels) > 0 || !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
+		next.patch = map[string]any{
+			"metadata": map[string]any{"labels": labels},
+			"spec":     map[string]any{"configPatches": next.wanted.Spec.ConfigPatches},
+		}
+	}
+	return next, requireRights(ctx, r.Target, r.rights(next))
+}
+
+func (r *replaceCommand) checkSuccessor(machine *v1alpha1.TalosMachine) error {
+	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "pending")
+	switch {
+	case machine.Name == r.machine.Name:
+		return terminal.NewError("the old and the new machine are both "+machine.Name,
+			"Name both by their UUIDs. After a replacement, the host name means the new machine.")
+	case r.machine.Spec.Role == "":
+		return terminal.NewError("the old machine has no role to pass on", "Check the order: replace machine OLD --with NEW")
+	case machine.Spec.ClusterRef != r.machine.Spec.ClusterRef:
+		return terminal.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
+			machine.Spec.ClusterRef.Name, r.machine.Spec.ClusterRef.Name), pending)
+	case !removed(machine):
+		return terminal.NewError("the new machine is already approved or installed", pending)
+	}
+	return nil
+}
+
+// rights returns the rights for the remaining steps.
+func (r *replaceCommand) rights(next *succession) []right {
+	var rights []right
+	add := func(verb, subresource, machine string) {
+		needed := talosRight(verb, "talosmachines", subresource, r.Namespace)
+		needed.Name = machine
+		rights = append(rights, needed)
+	}
+	if !removed(r.machine) && !r.requested() {
+		add("create", "replace", r.machine.Name)
+	}
+	add("update", "approval", next.stored.Name)
+	add("approve", "approval", next.stored.Name)
+	if next.patch != nil {
+		add("patch", "", next.stored.Name)
+	}
+	return rights
+}
+
+// describe prints the old machine, the effects of its removal, and the values of the new one. next may be nil.
+func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
+	review{machine: r.machine, now: r.Clock.Now()}.printIdentity(r.Out)
+	switch {
+	case removed(r.machine):
+		printParagraph(r.Out, "This machine is already out of its cluster.")
+	case r.requested():
+		printParagraph(r.Out, "The removal was already requested.")
+	default:
+		if err := r.preview(ctx); err != nil {
+			return err
+		}
+	}
+	if next == nil {
+		r.printControllers(ctx, nil)
+		return nil
+	}
+	changes, err := differences(next.stored, next.wanted)
+	if err != nil {
+		return fmt.Errorf("cannot compare the new machine with what it is to become: %w", err)
+	}
+	printParagraph(r.Out, "The new machine "+fullName(next.stored)+" gets these values:")
+	printChanges(r.Out, changes)
+	if slices.ContainsFunc(next.wanted.Spec.ConfigPatches, func(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }) {
+		printParagraph(r.Out, "Warning: a patch comes from a Secret. Check that it names no link or disk of the old machine.")
+	}
+	r.printControllers(ctx, next.wanted)
+	return nil
+}
+
+// copyPatches gives the new machine the labels and patches of the old one. They have no effect before the approval.
+func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) error {
+	if next == nil || next.patch == nil {
+		return nil
+	}
+	body, err := json.Marshal(next.patch)
+	if err != nil {
+		return err
+	}
+	name := next.stored.Name
+	_, err = r.Client.TalosV1alpha1().TalosMachines(r.Namespace).Patch(ctx, name, types.MergePatchType, body, metav1.PatchOptions{})
+	if err != nil {
+		return request{
+			operation: "copy the patches", namespace: r.Namespace, machine: name, writes: true, permission: editRight("talosmachines"),
+		}.explain(err)
+	}
+	next.stored.Spec.ConfigPatches = next.wanted.Spec.ConfigPatches
+	return nil
+}
+
+func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
+	fmt.Fprintln(r.Out)
+	err := approveCommand{
+		Environment: r.Environment, Target: r.Target, machine: next.stored.Name, values: next.values, yes: r.approval.yes,
+		// The links and disks were chosen for this hardware.
+		version: Version(next.stored),
+	}.run(ctx)
+	if err != nil {
+		return &terminal.Error{
+			Problem: err.Error(), Cause: err, ExitCode: terminal.ExitUnfinished,
+			Advice: "The old machine is out of its cluster. Run the command again to approve the new one.",
+		}
+	}
+	if address := futureAddress(r.machine, next.wanted); address != "" {
+		printParagraph(r.Out,
+			"The machine moves to the address "+address+". Later changes go only to spec.endpoint. When it runs, set that:")
+		fmt.Fprintf(r.Out, "  kubectl -n %s patch talosmachine %s --type=merge \\\n"+`    -p '{"spec":{"endpoint":%q}}'`+"\n",
+			r.Namespace, next.stored.Name, address)
+	}
+	return nil
+}
+
+// futureAddress returns the endpoint of the old machine if it becomes a static address of the new one, else "".
+func futureAddress(old, successor *v1alpha1.TalosMachine) string {
+	address, err := netip.ParseAddr(old.Spec.Endpoint)
+	if err != nil || old.Spec.Endpoint == successor.Spec.Endpoint || !slices.Contains(addresses.Of(successor), address) {
+		return ""
+	}
+	return address.String()
+}

@@ -1,0 +1,223 @@
+package machines
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const replaceMixer = "replace machine 4c4c --with 5d5d --install-disk /dev/sda "
+
+func replaced(m *v1alpha1.TalosMachine) {
+	plugintest.Removed(m)
+	plugintest.RejectedMachine(m)
+}
+
+func replacementSession(t *testing.T, objects ...runtime.Object) *plugintest.Session {
+	cluster := plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) {
+		c.Spec.ConfigPatches[0].MachineSelector = &metav1.LabelSelector{
+			MatchLabels:      map[string]string{"bus": "can"},
+			MatchExpressions: []metav1.LabelSelectorRequirement{{Key: "spare", Operator: metav1.LabelSelectorOpDoesNotExist}},
+		}
+	})
+	return newSession(append(objects, cluster)...).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
+}
+
+// Req: L-10
+func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
+	old := member(func(m *v1alpha1.TalosMachine) {
+		m.Labels = map[string]string{"bus": "can", "app.kubernetes.io/instance": "plant"}
+		m.Spec.Role = v1alpha1.RoleControlPlane
+		m.Spec.AcceptedFingerprint = plugintest.OtherFingerprint
+		m.Spec.NodeLabels = map[string]string{"line": "mixing"}
+		m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "plant", Effect: v1alpha1.TaintNoSchedule}}
+		m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}, MinSize: "1GiB"}}
+		m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: 'B4:45:06:AA:00:02', B: '00:11:22:33:44:55'}}"}}
+	})
+	spare := plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) {
+		m.Labels = map[string]string{"spare": "true"}
+		m.Spec.NodeLabels = map[string]string{"former": "life"}
+	})
+	s := replacementSession(t, old, spare)
+	s.Input = "mixer-1\ny\n"
+	s.Run(t, strings.Fields(replaceMixer+"--label hall=3 --link b4:45:06:aa:00:02=eno2 --disk-role data:serial=ZC1B --fingerprint "+
+		plugintest.Fingerprint)...).WantOK(t)
+
+	require.Len(t, stores(s), 3)
+	assert.Equal(t, []string{"replace", "approval"}, stores(s)[1:])
+	have, err := s.Client.TalosV1alpha1().TalosMachines("site-a").Get(t.Context(), spare.Name, metav1.GetOptions{})
+	require.NoError(t, err)
+	want := old.Spec.DeepCopy()
+	want.Identity = spare.Spec.Identity
+	want.Endpoint = spare.Spec.Endpoint
+	want.AcceptedFingerprint = plugintest.Fingerprint
+	want.NodeLabels["hall"] = "3"
+	want.Network.Links[0].PermanentMAC = "b4:45:06:bb:00:01"
+	want.DiskRoles[0].DiskSelector.Serial = "ZC1B"
+	want.ConfigPatches[0].Inline = "machine: {env: {A: 'b4:45:06:bb:00:02', B: '00:11:22:33:44:55'}}"
+	assert.Equal(t, *want, have.Spec)
+	assert.Equal(t, map[string]string{"bus": "can"}, have.Labels)
+	plugintest.WantContains(t, s.Out, "switched off for good", "Approve it as controlplane?", `-p '{"spec":{"endpoint":"192.0.2.10"}}'`)
+}
+
+// Req: L-10
+func TestReplaceContinuesWhereItWas(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		old, spare *v1alpha1.TalosMachine
+		stored     []string
+	}{
+		{"not begun", member(), plugintest.SpareMachine(), []string{"replace", "approval"}},
+		{"removal failed", member(plugintest.InOperation(v1alpha1.OperationReplace, v1alpha1.StepFailed)), plugintest.SpareMachine(),
+			[]string{"replace", "approval"}},
+		{"removal runs", member(plugintest.InOperation(v1alpha1.OperationReplace, v1alpha1.StepRemoving)), plugintest.SpareMachine(),
+			[]string{"approval"}},
+		{"removed", member(replaced), plugintest.SpareMachine(), []string{"approval"}},
+		{"reset", member(plugintest.Removed), plugintest.SpareMachine(), []string{"approval"}},
+		{"complete", member(replaced), plugintest.SpareMachine(plugintest.Member), nil},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := replacementSession(t, test.old, test.spare)
+			s.NoTerminal = true
+			s.Run(t, strings.Fields(replaceMixer+"--confirm mixer-1 --yes")...).WantOK(t)
+			assert.Equal(t, test.stored, stores(s))
+		})
+	}
+}
+
+// Req: L-10
+func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
+	type edit = func(*v1alpha1.TalosMachine)
+	same := func(*v1alpha1.TalosMachine) {}
+	const confirmed = replaceMixer + "--confirm mixer-1 --yes "
+	for _, test := range []struct {
+		command    string
+		old, spare edit
+		denied     string
+		want       string
+	}{
+		{replaceMixer + "--yes", same, same, "", "no terminal to confirm on"},
+		{replaceMixer + "--confirm mixer-1", same, same, "", "--yes"},
+		{replaceMixer + "--confirm 8NL2K44 --yes", same, same, "", `"8NL2K44" is not the name of this machine`},
+		{"replace machine 4c4c --yes", same, same, "", "--yes is for the new machine"},
+		{"replace machine 4c4c --with mixer-1", same, same, "", "the old and the new machine are both"},
+		{"replace machine 5d5d --with 4c4c", same, same, "", "Check the order"},
+		{"replace machine 4c4c --with 5d5d", same, same, "", "the install disk is missing"},
+		{confirmed, same, same, "approve", "you lack rights: approve on talosmachines/approval"},
+		{confirmed, same, same, "create", "you lack rights: create on talosmachines/replace"},
+		{confirmed, func(m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"bus": "can"} }, same, "patch", "patch on talosmachines"},
+		{confirmed, same, plugintest.Member, "", "already approved or installed"},
+		{confirmed, same, plugintest.RejectedMachine, "", "the machine was rejected"},
+		{confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, "", "belongs to TalosCluster other"},
+		{confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, "", fingerprintRequired},
+		{confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, "", "DO NOT APPROVE"},
+		{confirmed + "--disk-role data:type=ssd", same, same, "", `no disk role "data"`},
+		{confirmed, func(m *v1alpha1.TalosMachine) {
+			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}}}
+		}, same, "", "no disk with serial=OLD for the disk role data"},
+	} {
+		t.Run(test.want, func(t *testing.T) {
+			s := replacementSession(t, member(test.old), plugintest.SpareMachine(test.spare))
+			s.NoTerminal = true
+			s.Denied = func(r right) bool { return r.Verb == test.denied }
+			wantNothingStored(t, s.Run(t, strings.Fields(test.command)...), test.want)
+		})
+	}
+}
+
+// Req: L-10
+func TestReplaceApprovesOnlyAfterTheRemoval(t *testing.T) {
+	s := replacementSession(t, member(), plugintest.SpareMachine())
+	s.Steps = nil
+	s.Run(t, strings.Fields(replaceMixer+"--confirm mixer-1 --yes --timeout 5s")...)
+	assert.Equal(t, terminal.ExitUnfinished, s.Code)
+	assert.Equal(t, []string{"replace"}, stores(s))
+
+	s = replacementSession(t, member(), plugintest.SpareMachine())
+	s.Input = "mixer-1\nn\n"
+	s.Run(t, strings.Fields(replaceMixer)...)
+	assert.Equal(t, terminal.ExitUnfinished, s.Code)
+	assert.Equal(t, []string{"replace"}, stores(s))
+	assert.Contains(t, s.ErrOut, "Run the command again to approve the new one")
+}
+
+// Req: L-10
+func TestReplaceWithoutSuccessorOnlyRemoves(t *testing.T) {
+	s := replacementSession(t, member()).Run(t, "replace", "machine", "mixer-1", "--confirm", "mixer-1").WantOK(t)
+	assert.Equal(t, []string{"replace"}, stores(s))
+	assert.Contains(t, s.Out, "is out of its cluster")
+}
+
+// Req: L-10
+func TestReplaceNamesControllersOfTheOldMachine(t *testing.T) {
+	controller := func(name string, spec physical.ControllerSpec) *physical.Controller {
+		return &physical.Controller{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name}, Spec: spec}
+	}
+	s := replacementSession(t, member(), plugintest.SpareMachine(),
+		controller("by-node", physical.ControllerSpec{NodeName: "mixer-1"}),
+		controller("by-machine", physical.ControllerSpec{MachineRef: &physical.MachineReference{Name: plugintest.UUID}}),
+		controller("elsewhere", physical.ControllerSpec{NodeName: "mixer-2"}))
+	s.Run(t, strings.Fields(replaceMixer+"--dry-run")...).WantOK(t)
+	plugintest.WantContains(t, s.Out, "by-node names the Node mixer-1, so it moves", "by-machine names the old machine",
+		`"machineRef":{"name":"`+plugintest.SecondUUID)
+	assert.NotContains(t, s.Out, "elsewhere")
+	assert.Empty(t, stores(s))
+
+	s.Run(t, strings.Fields(replaceMixer+"--dry-run --hostname mixer-9")...).WantOK(t)
+	assert.Contains(t, s.Out, "by-node names the old machine")
+}
+
+// Req: L-10
+func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
+	const first, second = "b4:45:06:aa:00:01", "b4:45:06:aa:00:02"
+	one := member()
+	two := member(func(m *v1alpha1.TalosMachine) {
+		m.Spec.Network.Links = append(m.Spec.Network.Links, v1alpha1.MachineLinkConfig{PermanentMAC: second})
+	})
+	for _, test := range []struct {
+		name string
+		old  *v1alpha1.TalosMachine
+		// links are the names of the new links. A leading - means no cable. The MAC address is "mac-" and the name.
+		links, flags string
+		want         map[string]string
+		problem      string
+	}{
+		{"same names", two, "eno2 eno1", "", map[string]string{first: "mac-eno1", second: "mac-eno2"}, ""},
+		{"only cable", one, "-eno1 eth1", "", map[string]string{first: "mac-eth1"}, ""},
+		{"flags", two, "eno1 -eth1", first + "=eth1 " + second + "=mac-eno1", map[string]string{first: "mac-eth1", second: "mac-eno1"}, ""},
+		{"two cables", one, "eth0 eth1", "", nil, "it is not clear which link"},
+		{"same name without a cable", two, "eno1 -eno2", "", nil, "it is not clear which link"},
+		{"one link for two", two, "eno1 eno2", first + "=eno2", nil, "would both go to"},
+		{"unknown new link", one, "eno1", first + "=eth7", nil, "no such link"},
+		{"unknown old link", one, "eno1", second + "=eno1", nil, "no settings for this MAC address"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var links []v1alpha1.MachineLink
+			for _, text := range strings.Fields(test.links) {
+				name, down := strings.CutPrefix(text, "-")
+				links = append(links, v1alpha1.MachineLink{Name: name, PermanentMAC: "mac-" + name, Up: !down})
+			}
+			have, err := mapLinks(test.old, links, strings.Fields(test.flags))
+			assert.Equal(t, test.want, have)
+			if test.problem != "" {
+				assert.ErrorContains(t, err, test.problem)
+			}
+		})
+	}
+}
+
+// Req: L-10
+func TestHostNameMeansTheSuccessor(t *testing.T) {
+	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
+	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
+	assert.Contains(t, s.Run(t, "reset", "machine", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be reset")
+}

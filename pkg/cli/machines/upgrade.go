@@ -1,0 +1,337 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
+
+An upgrade of Talos drains and reboots one machine at a time. Each machine keeps its schematic. A machine that an active Unit
+needs waits until the Unit is at rest, or for the command consent. An upgrade of Kubernetes reboots no machine.
+
+The command sets spec.upgrade.talosVersion and spec.kubernetesVersion of the TalosCluster. The server does the work, also after
+the command has ended. If the Kubernetes version needs a newer Talos, upgrade Talos first.
+
+` + terminal.ExitCodesHelp
+
+const upgradeExample = `  # Show the plan and the Units that it concerns
+  kubectl fieldplane upgrade cluster plant --talos v1.13.9 --dry-run
+
+  # Upgrade Talos and show each step
+  kubectl fieldplane upgrade cluster plant --talos v1.13.9 --wait
+
+  # Upgrade Kubernetes
+  kubectl fieldplane upgrade cluster plant --kubernetes v1.36.2`
+
+const upgradeStatusExample = `  # Show what the upgrade waits for
+  kubectl fieldplane upgrade status cluster plant`
+
+// upgradeTimeout includes the time in which machines wait for Units.
+const upgradeTimeout = 12 * time.Hour
+
+// upgradeCommand is one run of a subcommand of upgrade.
+type upgradeCommand struct {
+	connection.Environment
+	connection.Target
+	waitFlags
+
+	// cluster is the cluster at the start of the command.
+	cluster     *v1alpha1.TalosCluster
+	versions    v1alpha1.UpgradePlanSpec
+	dryRun, yes bool
+}
+
+func newUpgradeCommand(env connection.Environment) *cobra.Command {
+	u := &upgradeCommand{Environment: env}
+	start := u.subcommand(&cobra.Command{
+		Use:   "cluster CLUSTER [--talos VERSION] [--kubernetes VERSION]",
+		Short: "Show the plan of an upgrade and start it", Long: upgradeLong, Example: upgradeExample,
+	}, u.checkVersions, u.start)
+	start.ValidArgsFunction = completeClusters(env)
+	start.Flags().StringVar(&u.versions.TalosVersion, "talos", "", "Talos version, for example v1.13.9")
+	start.Flags().StringVar(&u.versions.KubernetesVersion, "kubernetes", "", "Kubernetes version, for example v1.36.2")
+	start.Flags().BoolVar(&u.dryRun, "dry-run", false, "Show the plan and check the change on the server, but store nothing")
+	start.Flags().BoolVarP(&u.yes, "yes", "y", false, "Do not ask for confirmation")
+	connection.CompleteFlag(start, "talos")
+	connection.CompleteFlag(start, "kubernetes")
+
+	status := u.subcommand(&cobra.Command{
+		Use: "status cluster CLUSTER", Short: "Show the progress of upgrades, and what each machine waits for",
+		Example: upgradeStatusExample,
+	}, u.check, u.status)
+	pause := u.subcommand(&cobra.Command{
+		Use: "pause cluster CLUSTER", Short: "Stop upgrades before the next machine",
+		Long:    "Stop upgrades before the next machine. A machine that has begun finishes. The command sets spec.upgrade.paused.",
+		Example: "  # Pause the upgrade\n  kubectl fieldplane upgrade pause cluster plant",
+	}, u.check, u.pause)
+	resume := u.subcommand(&cobra.Command{
+		Use: "resume cluster CLUSTER", Short: "Continue an upgrade that is paused or has failed",
+		Long: "Continue an upgrade. The command clears spec.upgrade.paused. After a failure it also increases spec.upgrade.attempt,\n" +
+			"so that the server repeats the failed step.",
+		Example: "  # Continue the upgrade\n  kubectl fieldplane upgrade resume cluster plant",
+	}, u.check, u.resume)
+	for _, cmd := range []*cobra.Command{start, status, resume} {
+		u.add(cmd, "the upgrade is complete", upgradeTimeout)
+	}
+
+	cmd := &cobra.Command{
+		Use: "upgrade", Short: "Upgrade Talos and Kubernetes of a cluster", Example: upgradeExample + "\n\n" + upgradeStatusExample,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return cmd.Help()
+			}
+			return terminal.NewError(fmt.Sprintf("unknown command \"upgrade %s\"", terminal.Clean(args[0])),
+				"Write: kubectl fieldplane upgrade [status|pause|resume] cluster CLUSTER")
+		},
+		// The flags of a mistyped subcommand must not hide the advice.
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
+	}
+	cmd.AddCommand(start, status, pause, resume)
+	return cmd
+}
+
+// subcommand completes a command whose arguments are CLUSTER, "cluster CLUSTER" or cluster/CLUSTER.
+func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run func(context.Context) error) *cobra.Command {
+	cmd.DisableFlagsInUseLine = true
+	cmd.Flags().SortFlags = false
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			return []cobra.Completion{"cluster"}, cobra.ShellCompDirectiveNoFileComp
+		}
+		return completeClusters(u.Environment)(cmd, args[1:], toComplete)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 2 && args[0] == "cluster" {
+			args = args[1:]
+		}
+		form, _, _ := strings.Cut(cmd.Use, " CLUSTER")
+		name, err := parseCluster("upgrade "+form, args)
+		if err != nil {
+			return err
+		}
+		if err := check(); err != nil {
+			return err
+		}
+		if u.Target, err = u.Connect(); err != nil {
+			return err
+		}
+		if u.cluster, err = getCluster(cmd.Context(), u.Target, name); err != nil {
+			return err
+		}
+		return run(cmd.Context())
+	}
+	return cmd
+}
+
+func (u *upgradeCommand) checkVersions() error {
+	if u.versions == (v1alpha1.UpgradePlanSpec{}) {
+		return terminal.NewError("the version is missing", "Add --talos or --kubernetes, or both.")
+	}
+	for _, flag := range []struct {
+		name, example string
+		value         *string
+	}{{"--talos", "v1.13.9", &u.versions.TalosVersion}, {"--kubernetes", "v1.36.2", &u.versions.KubernetesVersion}} {
+		if *flag.value == "" {
+			continue
+		}
+		parsed, err := version.ParseSemantic(*flag.value)
+		if err != nil {
+			return terminal.NewError(fmt.Sprintf("%s %q is not a full version", flag.name, *flag.value),
+				"Use a version such as "+flag.example+".")
+		}
+		*flag.value = "v" + parsed.String()
+	}
+	return u.check()
+}
+
+func (u *upgradeCommand) start(ctx context.Context) error {
+	machines, err := u.listMembers(ctx)
+	if err != nil {
+		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+	}
+	if err := u.checkOrder(machines); err != nil {
+		return err
+	}
+	plan, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
+		PlanUpgrade(ctx, u.cluster.Name, &v1alpha1.UpgradePlan{Spec: u.versions}, metav1.CreateOptions{})
+	if err != nil {
+		return request{
+			operation: "plan the upgrade", namespace: u.Namespace, cluster: u.cluster.Name,
+			permission: permission{verb: "create", resource: "talosclusters", subresource: "upgradeplan", role: "fieldplane-approver"},
+		}.explain(err)
+	}
+	u.printPlan(&plan.Status, machines)
+	if change := u.change(); len(change) == 0 {
+		fmt.Fprintf(u.Out, "\n%s already has these versions in its spec. Nothing was written.\n", u.resourceName())
+	} else if err := u.store(ctx, &plan.Status, change); err != nil {
+		return err
+	}
+	if u.dryRun {
+		return nil
+	}
+	awaited := u.versions
+	if len(plan.Status.Machines) == 0 && !unfinished(progressOfTalos(u.cluster)) {
+		awaited.TalosVersion = ""
+	}
+	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(progressOfKubernetes(u.cluster)) {
+		awaited.KubernetesVersion = ""
+	}
+	return u.finish(ctx, awaited)
+}
+
+// checkOrder returns an error if only the new Talos supports the new Kubernetes. The server refuses that version until all machines run
+// the new Talos.
+func (u *upgradeCommand) checkOrder(machines []v1alpha1.TalosMachine) error {
+	spec := &u.cluster.Spec
+	kubernetes := u.versions.KubernetesVersion
+	talos := cmp.Or(u.versions.TalosVersion, spec.Upgrade.TalosVersion)
+	if kubernetes == "" || talos == "" {
+		return nil
+	}
+	for i := range machines {
+		upgraded := machines[i].DeepCopy()
+		upgraded.Status.TalosVersion = talos
+		if render.ValidateUpgrade(spec.KubernetesVersion, kubernetes, spec, &machines[i]) != nil &&
+			render.ValidateUpgrade(spec.KubernetesVersion, kubernetes, spec, upgraded) == nil {
+			command := pluginCommand(u.Namespace, "upgrade cluster", u.cluster.Name)
+			return terminal.NewError(
+				terminal.Clean(fmt.Sprintf("Talos comes first: %s runs Talos %s, which does not support Kubernetes %s",
+					shortName(&machines[i]), machines[i].Status.TalosVersion, kubernetes)),
+				fmt.Sprintf("Run one after the other:\n  %[1]s --talos %[2]s --wait\n  %[1]s --kubernetes %[3]s --wait",
+					command, terminal.Clean(talos), kubernetes))
+		}
+	}
+	return nil
+}
+
+// change returns the merge patch for the spec. It is empty if the spec has the versions.
+func (u *upgradeCommand) change() map[string]any {
+	spec := map[string]any{}
+	if wanted := u.versions.TalosVersion; wanted != "" && !sameVersion(wanted, u.cluster.Spec.Upgrade.TalosVersion) {
+		spec["upgrade"] = map[string]any{"talosVersion": wanted}
+	}
+	if wanted := u.versions.KubernetesVersion; wanted != "" && !sameVersion(wanted, u.cluster.Spec.KubernetesVersion) {
+		spec["kubernetesVersion"] = wanted
+	}
+	return spec
+}
+
+// store checks the change, asks, and writes it.
+func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanStatus, change map[string]any) error {
+	if err := u.patch(ctx, "start the upgrade", change, metav1.DryRunAll); err != nil {
+		return err
+	}
+	if plan.Kubernetes != nil && len(plan.Kubernetes.Problems) > 0 ||
+		slices.ContainsFunc(plan.Machines, func(machine v1alpha1.PlannedMachine) bool { return machine.Problem != "" }) {
+		return terminal.NewError("the plan has problems that would stop the upgrade",
+			"Nothing was written. Solve the problems above, then run the command again.")
+	}
+	if u.dryRun {
+		fmt.Fprintf(u.Out, "\n%s can be upgraded (server dry run: nothing was stored)\n", u.resourceName())
+		return nil
+	}
+	if !u.yes {
+		if err := u.Confirm(terminal.Question{Text: "Start the upgrade?", Done: "upgraded", Flag: "--yes"}); err != nil {
+			return err
+		}
+	}
+	if err := sameCluster(ctx, u.Target, u.cluster); err != nil {
+		return err
+	}
+	if err := u.patch(ctx, "start the upgrade", change); err != nil {
+		return err
+	}
+	fmt.Fprintf(u.Out, "The upgrade of %s was requested.\n", u.resourceName())
+	return nil
+}
+
+func (u *upgradeCommand) pause(ctx context.Context) error {
+	if u.cluster.Spec.Upgrade.Paused {
+		fmt.Fprintf(u.Out, "Upgrades of %s are already paused. Nothing to do.\n", u.resourceName())
+		return nil
+	}
+	if err := u.patch(ctx, "pause the upgrade", map[string]any{"upgrade": map[string]any{"paused": true}}); err != nil {
+		return err
+	}
+	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that has begun finishes.\nTo continue: %s\n",
+		u.resourceName(), resumeCommand(u.Namespace, u.cluster.Name))
+	return nil
+}
+
+func (u *upgradeCommand) resume(ctx context.Context) error {
+	machines, err := u.listMembers(ctx)
+	if err != nil {
+		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+	}
+	change := map[string]any{}
+	done := "continue"
+	if u.cluster.Spec.Upgrade.Paused {
+		change["paused"] = nil
+	}
+	// The status of the cluster follows that of its machines with a delay.
+	machineFailed := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {
+		operation := machine.Status.Operation
+		return operation != nil && operation.Type == v1alpha1.OperationUpgrade && operation.Step == v1alpha1.StepFailed
+	})
+	if machineFailed || slices.ContainsFunc(UpgradesOf(u.cluster), Upgrade.Failed) {
+		change["attempt"] = u.cluster.Spec.Upgrade.Attempt + 1
+		done = "continue. The server repeats the failed step"
+	}
+	if len(change) == 0 {
+		fmt.Fprintf(u.Out, "Upgrades of %s are not paused, and none has failed. Nothing to do.\n", u.resourceName())
+	} else {
+		if err := u.patch(ctx, "resume the upgrade", map[string]any{"upgrade": change}); err != nil {
+			return err
+		}
+		fmt.Fprintf(u.Out, "Upgrades of %s %s.\n", u.resourceName(), done)
+	}
+	return u.finish(ctx, unfinishedVersions(u.cluster))
+}
+
+// patch merges a change into the spec of the cluster.
+func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[string]any, dryRun ...string) error {
+	body, err := json.Marshal(map[string]any{"spec": spec})
+	if err != nil {
+		return err
+	}
+	_, err = u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
+		Patch(ctx, u.cluster.Name, types.MergePatchType, body, metav1.PatchOptions{DryRun: dryRun})
+	if err != nil {
+		return request{
+			operation: operation, namespace: u.Namespace, cluster: u.cluster.Name, writes: len(dryRun) == 0,
+			permission: editRight("talosclusters"),
+			alsoNeeds:  "the verb approve on talosmachines/approval to start or resume, as in the ClusterRole fieldplane-approver",
+		}.explain(err)
+	}
+	return nil
+}
+
+// listMembers returns the approved machines of the cluster.
+func (u *upgradeCommand) listMembers(ctx context.Context) ([]v1alpha1.TalosMachine, error) {
+	machines, err := listMachines(ctx, u.Target)
+	return slices.DeleteFunc(machines, func(machine v1alpha1.TalosMachine) bool {
+		return machine.Spec.ClusterRef.Name != u.cluster.Name || !approved(&machine)
+	}), err
+}
+
+func (u *upgradeCommand) resourceName() string {
+	return "taloscluster." + v1alpha1.GroupName + "/" + u.cluster.Name
+}
+
+func sameVersion(a, b string) bool { return strings.TrimPrefix(a, "v") == strings.TrimPrefix(b, "v") }

@@ -1,0 +1,239 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// Upgrade describes the last upgrade of Talos or of Kubernetes.
+type Upgrade struct {
+	v1alpha1.UpgradeProgress
+
+	// Title is for example "Talos v1.13.9".
+	Title string
+	// Count is for example "3 of 8 machines done".
+	Count string
+	// Command lets an upgrade continue that is paused or has failed.
+	Command string
+}
+
+// Failed reports whether a step has failed.
+func (u Upgrade) Failed() bool { return u.Phase == v1alpha1.UpgradeFailed }
+
+// Describe returns the count, the current step and its message. machine is that of MachineName, and may be nil.
+func (u Upgrade) Describe(machine *v1alpha1.TalosMachine) string {
+	if u.Phase == v1alpha1.UpgradeComplete {
+		return ""
+	}
+	name := u.MachineName
+	if machine != nil {
+		name = shortName(machine)
+	}
+	step := u.Step
+	if step == string(u.Phase) {
+		step = ""
+	}
+	return strings.TrimSuffix(u.Count+". "+joinParts(name, step, u.Message), ". ")
+}
+
+// UpgradesOf returns the last upgrades of a cluster.
+func UpgradesOf(cluster *v1alpha1.TalosCluster) []Upgrade {
+	var upgrades []Upgrade
+	add := func(product, counted string, stored *v1alpha1.UpgradeProgress) {
+		if stored == nil {
+			return
+		}
+		upgrade := Upgrade{
+			UpgradeProgress: *stored,
+			Title:           product + " " + stored.Version,
+			Count:           fmt.Sprintf("%d of %d %s done", stored.Done, stored.Total, counted),
+		}
+		if upgrade.Failed() || stored.Phase == v1alpha1.UpgradePaused && cluster.Spec.Upgrade.Paused {
+			upgrade.Command = resumeCommand(cluster.Namespace, cluster.Name)
+		}
+		upgrades = append(upgrades, upgrade)
+	}
+	add("Talos", "machines", progressOfTalos(cluster))
+	add("Kubernetes", "steps", progressOfKubernetes(cluster))
+	return upgrades
+}
+
+func progressOfTalos(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
+	if cluster.Status.Upgrade == nil {
+		return nil
+	}
+	return cluster.Status.Upgrade.Talos
+}
+
+func progressOfKubernetes(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
+	if cluster.Status.Upgrade == nil {
+		return nil
+	}
+	return cluster.Status.Upgrade.Kubernetes
+}
+
+func unfinished(upgrade *v1alpha1.UpgradeProgress) bool {
+	return upgrade != nil && upgrade.Phase != v1alpha1.UpgradeComplete
+}
+
+// unfinishedVersions returns the versions in the spec that the cluster has not reached yet.
+func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec {
+	var versions v1alpha1.UpgradePlanSpec
+	talos := progressOfTalos(cluster)
+	if wanted := cluster.Spec.Upgrade.TalosVersion; talos == nil || unfinished(talos) || !sameVersion(talos.Version, wanted) {
+		versions.TalosVersion = wanted
+	}
+	kubernetes := progressOfKubernetes(cluster)
+	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || kubernetes != nil && !sameVersion(kubernetes.Version, wanted) {
+		versions.KubernetesVersion = wanted
+	}
+	return versions
+}
+
+func (u *upgradeCommand) status(ctx context.Context) error {
+	machines, err := u.listMembers(ctx)
+	if err != nil {
+		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+	}
+	fmt.Fprintf(u.Out, "Upgrades of TalosCluster %s in namespace %s:\n", u.cluster.Name, u.Namespace)
+	upgrades := UpgradesOf(u.cluster)
+	if len(upgrades) == 0 {
+		printItems(u.Out, "none so far")
+	}
+	for _, upgrade := range upgrades {
+		text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machineNamed(machines, upgrade.MachineName)))
+		if upgrade.Phase == v1alpha1.UpgradeComplete && upgrade.CompletedAt != nil {
+			text += ", " + terminal.Age(u.Clock.Now(), *upgrade.CompletedAt) + " ago"
+		}
+		if upgrade.Failed() {
+			text = withCommand(text, upgrade.Command)
+		}
+		printItems(u.Out, text)
+	}
+	u.printObstacle()
+	u.printMachines(machines)
+	if !u.wait {
+		return nil
+	}
+	return u.finish(ctx, unfinishedVersions(u.cluster))
+}
+
+// printMachines prints a table of all machines, then the details of operations that run or need a user.
+func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
+	slices.SortStableFunc(machines, func(a, b v1alpha1.TalosMachine) int {
+		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(shortName(&a), shortName(&b)))
+	})
+	table := &terminal.Table{MaxWidth: terminal.MaxWidth, Header: []terminal.Column{
+		{Name: "MACHINE", MinWidth: uuidLength}, {Name: "ROLE"}, {Name: "TALOS", MinWidth: 16}, {Name: "KUBERNETES", MinWidth: 16},
+		{Name: "OPERATION"}, {Name: "STEP"}, {Name: "SINCE"}, {Name: "MESSAGE", MinWidth: 16},
+	}}
+	var detailed []*v1alpha1.TalosMachine
+	for i := range machines {
+		machine := &machines[i]
+		cells := terminal.Cells(shortName(machine), string(machine.Spec.Role),
+			machine.Status.TalosVersion, machine.Status.KubernetesVersion)
+		if operation := OperationOf(machine); operation != nil {
+			cells = append(cells, terminal.Cells(string(machine.Status.Operation.Type), string(operation.Step),
+				terminal.Since(u.Clock.Now(), operation.Since), operation.Message)...)
+			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
+				detailed = append(detailed, machine)
+			}
+		}
+		table.Add(cells...)
+	}
+	fmt.Fprintln(u.Out)
+	u.PrintTable(table, false)
+	for _, machine := range detailed {
+		fmt.Fprintln(u.Out)
+		printOperation(u.Out, machine)
+		if command := OperationOf(machine).Command; command != "" {
+			// A wrapped command could not be copied.
+			fmt.Fprintf(u.Out, "To continue:\n  %s\n", terminal.Clean(command))
+		}
+	}
+}
+
+// finish waits until the cluster has the versions, or prints how to follow the upgrade.
+func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePlanSpec) error {
+	if awaited == (v1alpha1.UpgradePlanSpec{}) {
+		return nil
+	}
+	status := pluginCommand(u.Namespace, "upgrade status cluster", u.cluster.Name)
+	if !u.wait {
+		fmt.Fprintf(u.Out, "Follow it with: %s --wait\n", status)
+		return nil
+	}
+	took, err := follower{
+		Environment: u.Environment, Target: u.Target, timeout: u.timeout,
+		request:    request{operation: "read the cluster", namespace: u.Namespace, cluster: u.cluster.Name},
+		unfinished: "the upgrade is not complete",
+		advice:     "It continues in the background. See what it waits for: " + status,
+	}.follow(ctx, func(ctx context.Context) (progress, error) {
+		cluster, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).Get(ctx, u.cluster.Name, metav1.GetOptions{})
+		if err != nil {
+			return progress{}, err
+		}
+		return u.progressOf(ctx, cluster, awaited), nil
+	})
+	if err == nil {
+		fmt.Fprintf(u.Out, "The upgrade of %s is complete after %s.\n", u.resourceName(), took)
+	}
+	return err
+}
+
+// progressOf returns the progress of the awaited upgrades.
+func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.TalosCluster, awaited v1alpha1.UpgradePlanSpec) progress {
+	upgrades := UpgradesOf(cluster)
+	var texts []string
+	for _, target := range []struct{ product, version, spec string }{
+		{"Talos", awaited.TalosVersion, cluster.Spec.Upgrade.TalosVersion},
+		{"Kubernetes", awaited.KubernetesVersion, cluster.Spec.KubernetesVersion},
+	} {
+		title := target.product + " " + target.version
+		i := slices.IndexFunc(upgrades, func(upgrade Upgrade) bool {
+			return strings.HasPrefix(upgrade.Title, target.product) && sameVersion(upgrade.Version, target.version)
+		})
+		switch {
+		case target.version == "":
+		case !sameVersion(target.spec, target.version):
+			return progress{failure: terminal.NewUnfinished(terminal.Clean("the spec of the cluster no longer has "+title),
+				"See the current upgrade: "+pluginCommand(u.Namespace, "upgrade status cluster", cluster.Name))}
+		// The status still shows the former upgrade, or the failure before the last resume.
+		case i < 0, upgrades[i].Failed() && upgrades[i].Attempt < cluster.Spec.Upgrade.Attempt:
+			texts = append(texts, title+": waiting for the server")
+		case upgrades[i].Phase != v1alpha1.UpgradeComplete:
+			current := u.progressOfUpgrade(ctx, upgrades[i])
+			if current.failure != nil {
+				return current
+			}
+			texts = append(texts, current.text)
+		}
+	}
+	return progress{done: len(texts) == 0, text: strings.Join(texts, "; ")}
+}
+
+// progressOfUpgrade returns the step of an unfinished upgrade with the command that helps, or its failure.
+func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade Upgrade) progress {
+	var machine *v1alpha1.TalosMachine
+	if upgrade.MachineName != "" {
+		// The machine only adds its name and a hint, so an error does not matter.
+		machine, _ = getMachine(ctx, u.Target, upgrade.MachineName)
+	}
+	text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+	switch {
+	case upgrade.Failed():
+		return progress{failure: terminal.NewUnfinished(terminal.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
+	case upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && awaitsConsent(machine.Status.Operation):
+		return progress{text: withCommand(text, OperationOf(machine).Command)}
+	default:
+		return progress{text: withCommand(text, upgrade.Command)}
+	}
+}

@@ -277,6 +277,57 @@ func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
 }
 
 // Req: E-02
+func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
+	const completeWhen = `"completeWhen":{"tag":"m/flow","above":1,"for":"5s"}`
+	handover := func(o *runtimeapi.Order) { o.Handover = true }
+	other := func(o *runtimeapi.Order) { o.Writer = "other" }
+	fault := func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsAfterFault }
+	set := func(s *site, address string, value uint16) {
+		s.device("uid-plc").set(address, value)
+		after(1100 * time.Millisecond)
+	}
+	for name, tc := range map[string]struct {
+		play func(s *site)
+		want string
+	}{
+		"HOLD in the same order":     {func(s *site) { s.next(isa88.Holding, handover) }, "21 22 H"},
+		"a fault in the same order":  {func(s *site) { s.next(isa88.Holding, handover, fault) }, "21 22 H"},
+		"the former runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "H"},
+		"an interlock before it":     {func(s *site) { set(s, "level", 93); s.next(isa88.Running, handover) }, "H"},
+		"a hold for that interlock":  {func(s *site) { set(s, "level", 93); s.next(isa88.Holding, handover, fault) }, "H"},
+		"a restart in the sequence": {func(s *site) {
+			s.next(isa88.Holding, handover)
+			after(time.Second)
+			require.NoError(s.t, os.Remove(s.state))
+			s.restartProgram()
+			s.next(isa88.Holding, handover)
+		}, "21 H"},
+		"a handover to a third runtime": {func(s *site) { s.next(isa88.Holding, handover, other); s.next(isa88.Holding) }, "H"},
+		"completeWhen is true, but not for long enough": {func(s *site) {
+			set(s, "flow", 8)
+			s.restartProgram()
+			s.next(isa88.Running, other)
+			after(time.Second)
+			s.next(isa88.Running, handover, func(o *runtimeapi.Order) {
+				o.ArmedCompletion = s.Config().Logic.CompleteWhen.Describe()
+			})
+		}, "61 62 H"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(overfill+","+completeWhen+","+threeSteps(), time.Second)
+				s.replacePod()
+				s.next(isa88.Running, other)
+				after(2 * time.Second)
+				tc.play(s)
+				after(time.Minute)
+				assert.Equal(t, tc.want, commands(plc))
+			})
+		})
+	}
+}
+
+// Req: E-02
 func TestStartStepsNeedFreshOrder(t *testing.T) {
 	slow := `"sequences":{"start":[` + write("command", "1") + `,{"wait":"20s"},` + write("command", "2") + `]}`
 	for name, tc := range map[string]struct {

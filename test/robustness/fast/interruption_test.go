@@ -7,8 +7,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -37,19 +40,71 @@ func TestLostRuntimeRepeatsNoStep(t *testing.T) {
 	}
 }
 
-func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
-	output := i.Plant.Units[0].Tags[0].Point
+// Req: E-02, S-11
+func TestMovingRuntimeEndsItsSequence(t *testing.T) {
+	for _, move := range scenario.Moves() {
+		t.Run(move.Name, func(t *testing.T) {
+			t.Parallel()
+			h, failures := run(t, move.Scenario)
+			for _, failure := range failures {
+				t.Errorf("at %s: %s", failure.Violation.At.Sub(h.From), failure.Violation)
+			}
+			assert.Equal(t, move.Values, stepsAt(h.Devices[0], move), "the steps at the device")
+			var status v1alpha1.UnitStatus
+			for _, version := range h.Versions {
+				if unit, ok := version.Object.(*v1alpha1.Unit); ok {
+					status = unit.Status
+					if sequence := status.Sequence; sequence != nil {
+						assert.NotEqual(t, v1alpha1.SequenceFailed, sequence.Phase, sequence.Describe())
+					}
+				}
+			}
+			end, _ := isa88.Completed(stateWith(move.Sequence))
+			assert.EqualValues(t, end, status.State)
+			assert.Equal(t, fieldpod.SuccessorName(move.Plant.Units[0].Name, firstRuntime(h)), status.RuntimePodName)
+			if t.Failed() {
+				t.Logf("\n%s%s", move.Plant, h.Timeline(h.To))
+			}
+		})
+	}
+}
+
+// stateWith returns the state that begins with a sequence.
+func stateWith(name v1alpha1.SequenceName) isa88.State {
+	states := isa88.States()
+	return states[slices.IndexFunc(states, func(s isa88.State) bool { return v1alpha1.UnitState(s).Sequence() == name })]
+}
+
+// firstRuntime returns the first pod that a Unit names as its runtime.
+func firstRuntime(h *history.History) types.UID {
+	for _, version := range h.Versions {
+		if unit, ok := version.Object.(*v1alpha1.Unit); ok && unit.Status.RuntimePodUID != "" {
+			return unit.Status.RuntimePodUID
+		}
+	}
+	return ""
+}
+
+// stepsAt returns the values of the sequence that have reached a device.
+func stepsAt(device history.Device, i scenario.Interruption) []float64 {
 	arrived := []float64{}
-	var value float64
 	for _, entry := range device.Record {
 		if slices.Contains(i.Values, entry.Requested) {
 			arrived = append(arrived, entry.Requested)
 		}
+	}
+	return arrived
+}
+
+func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
+	output := i.Plant.Units[0].Tags[0].Point
+	var value float64
+	for _, entry := range device.Record {
 		if entry.Point == output {
 			value = entry.Value
 		}
 	}
-	assert.Equal(t, i.Values[:i.Arrived], arrived, "the steps at the device")
+	assert.Equal(t, i.Values[:i.Arrived], stepsAt(device, i), "the steps at the device")
 	assert.EqualValues(t, output, value, "the hold value")
 }
 

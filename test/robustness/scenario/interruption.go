@@ -44,11 +44,10 @@ type trigger struct {
 	signal   string
 }
 
-// Interruptions returns a scenario for each sequence, each moment of it, and each loss of the runtime, with and without the server.
-func Interruptions() (all []Interruption) {
+func triggers() []trigger {
 	type commands = []v1alpha1.UnitCommandName
 	const start = v1alpha1.CommandStart
-	for _, t := range []trigger{
+	return []trigger{
 		{"start", v1alpha1.SequenceStart, commands{start}, ""},
 		{"hold", v1alpha1.SequenceHold, commands{start, v1alpha1.CommandHold}, ""},
 		{"interlock", v1alpha1.SequenceHold, commands{start}, levelTag},
@@ -57,7 +56,21 @@ func Interruptions() (all []Interruption) {
 		{"abort", v1alpha1.SequenceAbort, commands{start, v1alpha1.CommandAbort}, ""},
 		{"complete", v1alpha1.SequenceComplete, commands{start}, stateTag},
 		{"reset", v1alpha1.SequenceReset, commands{start, v1alpha1.CommandStop, v1alpha1.CommandReset}, ""},
-	} {
+	}
+}
+
+// Moves returns a scenario for each sequence, in which the runtime's pod is deleted after the first write. Its successor is ready before
+// the last step ends.
+func Moves() (all []Interruption) {
+	for _, t := range triggers() {
+		all = append(all, t.interrupt(moment{name: "after write 1", arrived: 1}, history.Deleted, false))
+	}
+	return all
+}
+
+// Interruptions returns a scenario for each sequence, each moment of it, and each loss of the runtime, with and without the server.
+func Interruptions() (all []Interruption) {
+	for _, t := range triggers() {
 		for _, moment := range moments() {
 			for _, loss := range []history.DisturbanceKind{history.Killed, history.NodeLost} {
 				all = append(all, t.interrupt(moment, loss, false), t.interrupt(moment, loss, true))

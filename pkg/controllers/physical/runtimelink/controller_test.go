@@ -372,6 +372,38 @@ func TestNewOrderCancelsHangingOrder(t *testing.T) {
 	})
 }
 
+// Req: E-02
+func TestHandoverStaysUntilRuntimeTakesAnOrder(t *testing.T) {
+	for writer, want := range map[string]bool{"p1": true, "p2": false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeRuntime("uid-of-mixer")
+			f.hang = true
+			s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+			last := func() runtimeapi.Order {
+				synctest.Wait()
+				orders := f.taken()
+				return orders[len(orders)-1]
+			}
+			handover := order(1, isa88.Running)
+			handover.Writer = "p1"
+			handover.Handover = true
+			s.c.Tell(mixer(), handover)
+			s.create(podOf("mixer", "192.0.2.1", "p1"))
+			s.await("first order hangs", func() bool { return len(f.taken()) == 1 })
+			f.set(func() { f.hang = false })
+
+			hold := order(2, isa88.Holding)
+			hold.Writer = writer
+			s.c.Tell(mixer(), hold)
+			synctest.Wait()
+			assert.Equal(t, isa88.Holding, f.taken()[1].State)
+			assert.Equal(t, want, f.taken()[1].Handover, "the order that replaces it, for %s", writer)
+			time.Sleep(runtimeapi.KeepAlive)
+			assert.False(t, last().Handover, "its repetition")
+		})
+	}
+}
+
 // Req: P-16b
 func TestRuntimeIsInContact(t *testing.T) {
 	now := time.Unix(1e9, 0)

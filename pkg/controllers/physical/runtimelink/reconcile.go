@@ -111,7 +111,8 @@ func (c *Controller) podsOf(unit types.NamespacedName) (pods map[types.UID]podFa
 		case pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed:
 			ended[pod.UID] = true
 		case pod.Status.Phase == corev1.PodRunning && pod.Status.PodIP != "":
-			facts := podFacts{name: pod.Name, uid: pod.UID, address: pod.Status.PodIP, created: pod.CreationTimestamp.Time}
+			// Facts are compared with ==, which also compares the time zone.
+			facts := podFacts{name: pod.Name, uid: pod.UID, address: pod.Status.PodIP, created: pod.CreationTimestamp.UTC()}
 			if owner := metav1.GetControllerOf(pod); owner != nil {
 				facts.unitUID = owner.UID
 			}

@@ -91,6 +91,10 @@ func (s *session) stop() {
 func (s *session) setOrder(order runtimeapi.Order) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.order != nil && s.order.Handover && s.order.Writer == order.Writer {
+		// The runtime has not taken the order that this one replaces.
+		order.Handover = true
+	}
 	if s.interrupt != nil && s.endingSince.IsZero() && s.order != nil && !s.order.SameTask(&order) {
 		s.interrupt()
 	}
@@ -244,6 +248,9 @@ func (s *session) sendOrder(ctx context.Context) error {
 	s.interrupt = nil
 	if err == nil {
 		s.lastOrderAt = s.clock.Now()
+		if order.Handover && s.order != nil {
+			s.order.Handover = false
+		}
 	}
 	s.mu.Unlock()
 	s.check()

@@ -68,7 +68,7 @@ func (w *alarmWriter) store(ctx context.Context, key types.NamespacedName) (work
 		return work.Again{}, nil
 	}
 	unit := w.cache.newestUnits.latest(cached)
-	r := runtimeOf(w.Runtimes.Report(key), unit.Status.RuntimePodUID, false)
+	r := runtimeOf(w.Runtimes.Report(key), unit, false)
 	if !r.knowsAlarms(unit) {
 		return work.Again{}, nil
 	}

@@ -68,6 +68,10 @@ type runtime struct {
 	pod       string
 	uid       types.UID
 	inContact bool
+	// terminating: the pod is being deleted.
+	terminating bool
+	// handover: this runtime takes over now from a writer that answers.
+	handover bool
 	// lostFor is how long no runtime has answered this process.
 	lostFor time.Duration
 	// formers are former writers that may still run, oldest first. They can write users' values for another contestedFor at most.

@@ -16,7 +16,7 @@ import (
 func logicEvents() []phrase[eventFunc] {
 	level := v1alpha1.TagCondition{Tag: "tank/level", Above: new(90.0)}
 	progress := func(s *scene, phase v1alpha1.SequencePhase) *runtimeapi.Report {
-		report := &s.runtime().Report
+		report := &s.writer().Report
 		report.Sequence = &v1alpha1.SequenceStatus{Name: s.unit.Status.State.Sequence(), Phase: phase, Step: 1, Steps: 1}
 		return report
 	}
@@ -50,10 +50,11 @@ func logicEvents() []phrase[eventFunc] {
 		{"tag of the interlock missing", func(s *scene, _ []string) { s.invalidLogic = []string{"tank/level does not exist"} }},
 		{"completeWhen false", func(s *scene, _ []string) { s.runtime().Report.ArmedCompletion = level.Describe() }},
 		{"completeWhen true", func(s *scene, _ []string) {
-			s.runtime().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
+			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
 		}},
 		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
+		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
 		{"step fails", func(s *scene, _ []string) {
 			if report := progress(s, v1alpha1.SequenceFailed); !report.Sequence.Name.EndsWithHoldValues() {
 				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Sequence: report.Sequence}

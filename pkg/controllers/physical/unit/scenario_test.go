@@ -249,7 +249,7 @@ func (s *scene) facts(live bool) facts {
 		s.episodes++
 		return strconv.Itoa(s.episodes)
 	}}
-	f.runtime = runtimeOf(s.runtimes, s.unit.Status.RuntimePodUID, false)
+	f.runtime = runtimeOf(s.runtimes, s.unit, false)
 	f.runtime.lostFor = s.runtimeLostFor
 	f.runtime.stepsExpired = stepsExpired(s.unit, s.inState, f.now.Time)
 	for _, m := range s.devices {
@@ -332,6 +332,11 @@ func (s *scene) device(name string) *module {
 
 // runtime is the runtime that operates the Unit: the last one that was started.
 func (s *scene) runtime() *runtimelink.Contact { return &s.runtimes[len(s.runtimes)-1] }
+
+// writer is the runtime that the status names.
+func (s *scene) writer() *runtimelink.Contact {
+	return &s.runtimes[slices.IndexFunc(s.runtimes, func(c runtimelink.Contact) bool { return c.UID == s.unit.Status.RuntimePodUID })]
+}
 
 // phrase is something that a scenario can say. Its words have placeholders in capitals.
 type phrase[F any] struct {
@@ -440,6 +445,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		}},
 		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Report.Runtime.UID = "" }},
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Report.Runtime.ConfigError = "no such tag" }},
+		{"runtime deleted", func(s *scene, _ []string) { s.runtime().Terminating = true }},
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("successor") }},
 		{"former runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"former runtime wrote hold values", func(s *scene, _ []string) {

@@ -44,6 +44,9 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 		return ""
 	case stoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
 		return runtimeapi.StepsNone
+	case stuckAfterSteps(unit) && unit.Status.Sequence.Phase == v1alpha1.SequenceDone:
+		// Otherwise a successor would count the steps as missed, and stop the watchdogs.
+		return runtimeapi.StepsNone
 	case isa88.Holds(state) && stepsBegun(unit, r):
 		return runtimeapi.StepsBegun
 	case r.stepsExpired && awaitsSteps(unit):
@@ -61,6 +64,14 @@ func stepsBegun(unit *v1alpha1.Unit, r runtime) bool {
 		return true
 	}
 	return unit.Status.Sequence != nil && unit.Status.Sequence.Name == unit.Status.State.Sequence()
+}
+
+// stuckAfterSteps reports whether the sequence of the stored state has ended, and the hold values after it take too long.
+func stuckAfterSteps(unit *v1alpha1.Unit) bool {
+	sequence := unit.Status.Sequence
+	ended := sequence != nil && sequence.Name == unit.Status.State.Sequence() && sequence.Phase != v1alpha1.SequenceRunning
+	overdue := meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionTransientStateTimeout)
+	return isa88.Holds(stateOf(unit)) && ended && overdue
 }
 
 // stepsExpired reports whether it is too late to begin the sequence of a command. inState is as in facts.
@@ -180,6 +191,7 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 		return false
 	}
 	report := d.runtime.report
-	mayExecute := report.IsWriter && report.Order != nil && !report.Order.Contested
+	// A runtime whose pod is being deleted may end before the last step.
+	mayExecute := report.IsWriter && report.Order != nil && !report.Order.Contested && !d.runtime.terminating
 	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || effective.HasSteps(d.unit, next) && !mayExecute
 }

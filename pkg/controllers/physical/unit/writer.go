@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -30,15 +31,14 @@ type former struct {
 	uid types.UID
 }
 
-// runtimeOf returns the facts of a Unit's writer. named is the writer in the status. young: the controllers have just started, so a silent
-// runtime is not lost yet.
-func runtimeOf(contacts []runtimelink.Contact, named types.UID, young bool) runtime {
-	writer := pickWriter(contacts, named, young)
+// runtimeOf returns the facts of a Unit's writer. young: the controllers have just started, so a silent runtime is not lost yet.
+func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) runtime {
+	writer := pickWriter(contacts, unit, young)
 	r := runtime{awaited: young}
 	if writer != nil {
 		r = runtime{
 			report: writer.Report, pod: writer.Pod, uid: writer.UID, inContact: writer.InContact && !writer.Report.StoodDown,
-			awaited: young && !writer.InContact,
+			awaited: young && !writer.InContact, terminating: writer.Terminating,
 		}
 	}
 	for i := range contacts {
@@ -54,6 +54,9 @@ func runtimeOf(contacts []runtimelink.Contact, named types.UID, young bool) runt
 			if other.Report.Runtime.UID == r.report.Runtime.UID {
 				r.report.Latch = other.Report.Latch
 			}
+		}
+		if other.UID == unit.Status.RuntimePodUID {
+			r.handover = operates(other)
 		}
 		r.formerHolds = r.formerHolds || other.Report.Latch.Holds() && !other.Gone
 		r.doubtful = r.doubtful || other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
@@ -71,34 +74,51 @@ func runtimeOf(contacts []runtimelink.Contact, named types.UID, young bool) runt
 }
 
 // pickWriter returns the writer, or nil if the Unit has no runtime.
-func pickWriter(contacts []runtimelink.Contact, named types.UID, young bool) *runtimelink.Contact {
+func pickWriter(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) *runtimelink.Contact {
 	var writer *runtimelink.Contact
 	for i := range contacts {
 		c := &contacts[i]
 		switch {
 		case c.Gone:
-		case c.UID == named:
+		case c.UID == unit.Status.RuntimePodUID:
 			// It has replaced all older ones.
 			writer = c
 		case c.Report.StoodDown:
-		case writer == nil || follows(c, writer, writer.UID == named, young):
+		case writer == nil || follows(c, writer, unit, young):
 			writer = c
 		}
 	}
 	return writer
 }
 
-// follows reports whether a younger runtime takes over from the writer. named: the status names the writer.
+// follows reports whether a younger runtime takes over from the writer.
 // An older runtime never takes over. So an older one may have been the writer, and a younger one has not.
-func follows(c, writer *runtimelink.Contact, named, young bool) bool {
-	switch {
+func follows(c, writer *runtimelink.Contact, unit *v1alpha1.Unit, young bool) bool {
+	switch named := writer.UID == unit.Status.RuntimePodUID; {
 	case named && young && !writer.InContact:
 		return false
-	case !writer.InContact || writer.Report.StoodDown:
+	case !operates(writer):
 		return c.InContact || !named
 	default:
-		return c.InContact && c.Report.CanReplace(writer.Report)
+		return c.InContact && c.Report.CanReplace(writer.Report) && betweenSequences(unit, writer.Report, c.Report)
 	}
+}
+
+// operates reports whether a runtime answers and has not stood down.
+func operates(c *runtimelink.Contact) bool { return c.InContact && !c.Gone && !c.Report.StoodDown }
+
+// betweenSequences reports whether the writer can change without the loss of a step. The reports are not enough: the writer may be about
+// to begin a sequence, or the status may not have its result yet.
+func betweenSequences(unit *v1alpha1.Unit, writer, successor runtimeapi.Report) bool {
+	if unit.Spec.Sequences == nil {
+		return true
+	}
+	state := stateOf(unit)
+	knowsState := func(r runtimeapi.Report) bool { return r.Order != nil && r.Order.State == state }
+	if !knowsState(writer) || !knowsState(successor) || writer.Latch != nil {
+		return false
+	}
+	return !effective.HasSteps(unit, state) || stoppedFromIdle(unit) || stuckAfterSteps(unit)
 }
 
 // mayWrite reports whether a runtime may still act as the writer.

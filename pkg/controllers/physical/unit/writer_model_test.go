@@ -173,7 +173,7 @@ func (m *writerModel) reconcile(w doubled) doubled {
 		unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: string(podUID(0)), UID: podUID(0)}}
 	}
 	f := facts{unit: unit, live: true, now: *at(0), inState: time.Hour, newEpisode: func() string { return "next" }}
-	f.runtime = runtimeOf(w.contacts(), w.writer, false)
+	f.runtime = runtimeOf(w.contacts(), unit, false)
 	if !f.runtime.inContact {
 		f.runtime.lostFor = time.Hour
 		for i := range w.runtimes {
@@ -442,9 +442,44 @@ func TestPickWriter(t *testing.T) {
 		{"writer stopped writing", []runtimelink.Contact{stoodDown, runtime(1, true)}, false, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			writer := pickWriter(tc.contacts, podUID(0), tc.young)
+			unit := unitIn(isa88.Running)
+			unit.Status.RuntimePodUID = podUID(0)
+			writer := pickWriter(tc.contacts, unit, tc.young)
 			require.NotNil(t, writer)
 			assert.Equal(t, podUID(tc.want), writer.UID)
+		})
+	}
+}
+
+// Req: S-11, E-02
+func TestPlannedMoveWaitsForLateReports(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		change   func(writer, successor *runtimelink.Contact)
+		want     int
+		handover bool
+	}{
+		{"both know the state", func(_, _ *runtimelink.Contact) {}, 1, true},
+		{"writer knows a former state", func(w, _ *runtimelink.Contact) { w.Report.Order.State = isa88.Starting }, 0, false},
+		{"successor knows a former state", func(_, s *runtimelink.Contact) { s.Report.Order.State = isa88.Starting }, 0, false},
+		{"successor has no order", func(_, s *runtimelink.Contact) { s.Report.Order = nil }, 0, false},
+		{"writer holds by itself", func(w, _ *runtimelink.Contact) { w.Report.Latch = &runtimeapi.Latch{ID: "latch"} }, 0, false},
+		{"writer is silent", func(w, _ *runtimelink.Contact) { w.InContact = false }, 1, false},
+		{"writer is gone", func(w, _ *runtimelink.Contact) { w.Gone = true }, 1, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			unit := unitIn(isa88.Running)
+			unit.Spec.Sequences = &v1alpha1.Sequences{Hold: []v1alpha1.Step{{Wait: &metav1.Duration{Duration: time.Second}}}}
+			unit.Status.RuntimePodUID = podUID(0)
+			contacts := make([]runtimelink.Contact, 2)
+			for i := range contacts {
+				contacts[i] = runtimelink.Contact{UID: podUID(i), Created: begin().Add(time.Duration(i) * time.Minute), InContact: true}
+				contacts[i].Report.Order = &runtimeapi.Order{State: isa88.Running, Writer: string(podUID(0))}
+			}
+			tc.change(&contacts[0], &contacts[1])
+			r := runtimeOf(contacts, unit, false)
+			assert.Equal(t, podUID(tc.want), r.uid)
+			assert.Equal(t, tc.handover, orderOf(unit, r).Handover)
 		})
 	}
 }

@@ -48,7 +48,8 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 	if writer && m.holdable() {
 		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
 	}
-	soleWitness := m.soleWitness || writer && latch == nil && m.latch == nil && (verdict.Settled || !isa88.Holdable(m.order.State))
+	settled := verdict.Settled || m.handedOver
+	soleWitness := m.soleWitness || writer && latch == nil && m.latch == nil && (settled || !isa88.Holdable(m.order.State))
 	if soleWitness != m.soleWitness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.
 		g.mu.Lock()

@@ -32,7 +32,11 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 		return refusal
 	}
 	g.recordContact(o.Heard)
+	if previous.isHandedOver(o, g.options.PodUID) {
+		g.update(func(m *mandate) { m.handedOver = true })
+	}
 	// The order is only stored if it changes, and these fields change often.
+	o.Handover = false
 	o.Heard = 0
 	o.Alarms = ""
 	if o.StandsDown(g.options.PodUID, previous.order) {

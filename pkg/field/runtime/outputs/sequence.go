@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A sequence begins only if its goal changes while this pod is the writer. So no step is repeated.
+// A sequence begins only if its goal changes while this pod is the writer, or with a handover to it. So no step is repeated.
 // In every other case the runtime writes only the hold values.
 
 // Why a runtime does not execute a sequence.
@@ -36,6 +36,8 @@ type sequencing struct {
 	executions int
 	// soleWitness is true if no former runtime can have held or completed the present run without the server knowing.
 	soleWitness bool
+	// handedOver is true if this program became the writer by a planned move.
+	handedOver bool
 }
 
 // execution is a sequence and its progress. It is replaced but never changed.
@@ -164,12 +166,20 @@ func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 	m.execution = e.advanced(v1alpha1.SequenceRunning, 1, steps[0].Describe(), now)
 }
 
+// isHandedOver reports whether an order makes this pod the writer, and the former one cannot have begun the order's sequence.
+func (m *mandate) isHandedOver(o runtimeapi.Order, pod string) bool {
+	// The former writer holds the Unit for an interlock without an order.
+	mayHaveHeld := o.Steps == runtimeapi.StepsAfterFault && len(m.verdict.Tripped) > 0
+	// A program without an earlier order may have restarted in the sequence.
+	return o.Handover && o.Writer == pod && m.fresh && !m.names(pod) && !mayHaveHeld
+}
+
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool, now time.Time) string {
 	switch {
 	case m.goal == "":
 		return ""
-	case !before.names(pod), m.goal == v1alpha1.SequenceComplete && !byLatch, m.order.Steps == runtimeapi.StepsBegun:
+	case !before.names(pod) && !m.handedOver, m.goal == v1alpha1.SequenceComplete && !byLatch, m.order.Steps == runtimeapi.StepsBegun:
 		return refusalInherited
 	case !m.goal.EndsWithHoldValues() && !before.fresh:
 		return refusalInherited

@@ -71,6 +71,9 @@ type Order struct {
 	// Writer is the UID of the pod whose runtime may write users' values. All other runtimes write only hold values, and a previous writer
 	// stands down.
 	Writer string `json:"writer,omitempty"`
+	// Handover is true in the first order that reaches the writer after a planned move. The previous writer had no sequence to execute, and
+	// has not been the writer of a later state. So the new one may execute the sequence of this order.
+	Handover bool `json:"handover,omitempty"`
 	// Contested is true while another runtime may still write users' values. The writer must wait.
 	Contested bool `json:"contested,omitempty"`
 	// Doubled is true while a previous writer may still run. The writer then reports outputs that change to their hold value without its

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -50,6 +51,9 @@ type Options struct {
 	// VolumeRefresh is the delay before a changed ConfigMap or Secret reaches the files of pods that mount it. A
 	// changed pod annotation refreshes them at once. The default is 10 s; a kubelet takes up to about 90 s.
 	VolumeRefresh time.Duration
+	// Endpoint is another loopback address of the API, such as the endpoint of a Talos cluster. The first start puts it into the
+	// certificate. The API answers there after ServeEndpoint.
+	Endpoint netip.AddrPort
 	// ExtraArgs are additional flags, by name of component.
 	ExtraArgs map[string][]string
 	// Progress, if set, is called when a step begins (took is zero) and when it ends. Calls do not overlap.
@@ -65,6 +69,10 @@ type Node struct {
 	Labels map[string]string
 	// Network is the pod network of the node. If nil, pods use the network of the cluster.
 	Network *Network
+	// Taints are set when the Node is created.
+	Taints []corev1.Taint
+	// SystemUUID and BootID are reported if they are set. KubeletVersion and OSImage have defaults.
+	SystemUUID, BootID, KubeletVersion, OSImage string
 }
 
 // Network is a network namespace, as `ip netns` names it, and the IPv4 /24 network of its pods. This machine needs a
@@ -231,7 +239,7 @@ func (c *Cluster) prepare(ctx context.Context) error {
 	if err := os.RemoveAll(c.podLogDir()); err != nil {
 		return fmt.Errorf("localcluster: %w", err)
 	}
-	if c.pki, err = preparePKI(c.path("pki")); err != nil {
+	if c.pki, err = preparePKI(c.path("pki"), c.options.Endpoint.Addr()); err != nil {
 		return err
 	}
 	if err := c.choosePorts(); err != nil {

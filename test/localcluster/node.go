@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,11 @@ func (c *Cluster) RemoveNode(ctx context.Context, name string) error {
 		return fmt.Errorf("node %s: not one of this cluster's", name)
 	}
 	n.stop()
+	return c.DeleteNode(ctx, name)
+}
+
+// DeleteNode deletes the objects of a node that does not run: the Node, its Lease and its pods.
+func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
 	// Delete the node first, so that the scheduler binds no more pods to it.
 	if err := c.client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("node %s: %w", name, err)
@@ -147,6 +153,39 @@ func (c *Cluster) RestoreNode(ctx context.Context, name string) error {
 	return c.waitNodeReady(ctx, name, registered)
 }
 
+// StartKubelet is like JoinNode. If the node runs already, its kubelet restarts with the new description, and its pods keep running.
+func (c *Cluster) StartKubelet(ctx context.Context, node Node) error {
+	n := c.node(node.Name)
+	if n == nil {
+		return c.JoinNode(ctx, node)
+	}
+	if err := c.LoseNode(node.Name); err != nil {
+		return err
+	}
+	object := nodeObject(node)
+	object.Status.DaemonEndpoints = n.object.Status.DaemonEndpoints
+	n.mu.Lock()
+	n.object = object
+	n.mu.Unlock()
+	return c.RestoreNode(ctx, node.Name)
+}
+
+// ShutDownNode ends the node's kubelet and then its processes, as a reboot does. Each pod gets its grace period, but at most limit. The
+// API objects are kept, and the pods run again after JoinNode. It does nothing if the node does not run.
+func (c *Cluster) ShutDownNode(name string, limit time.Duration) {
+	c.mu.Lock()
+	n := c.nodes[name]
+	delete(c.nodes, name)
+	c.mu.Unlock()
+	if n == nil {
+		return
+	}
+	n.provider.Partition()
+	n.disconnectNow()
+	n.provider.Stop(limit)
+	n.stop()
+}
+
 func (c *Cluster) node(name string) *virtualNode {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +194,7 @@ func (c *Cluster) node(name string) *virtualNode {
 
 func (c *Cluster) newNode(node Node) (*virtualNode, error) {
 	name := node.Name
-	object := nodeObject(name, node.Labels)
+	object := nodeObject(node)
 	addresses := c.addresses
 	namespace := ""
 	if node.Network != nil {
@@ -327,13 +366,14 @@ func (c *Cluster) waitNodeReady(ctx context.Context, name string, registered <-c
 }
 
 // nodeObject returns the Node that a kubelet would register.
-func nodeObject(name string, labels map[string]string) *corev1.Node {
+func nodeObject(node Node) *corev1.Node {
+	name := node.Name
 	all := map[string]string{
 		corev1.LabelHostname:   name,
 		corev1.LabelOSStable:   "linux",
 		corev1.LabelArchStable: runtime.GOARCH,
 	}
-	maps.Copy(all, labels)
+	maps.Copy(all, node.Labels)
 	// Processes have no resource limits. These amounts only have to be enough for every
 	// test.
 	amounts := corev1.ResourceList{
@@ -348,6 +388,7 @@ func nodeObject(name string, labels map[string]string) *corev1.Node {
 	}
 	return &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: all},
+		Spec:       corev1.NodeSpec{Taints: node.Taints},
 		Status: corev1.NodeStatus{
 			Capacity:    amounts,
 			Allocatable: amounts,
@@ -362,10 +403,12 @@ func nodeObject(name string, labels map[string]string) *corev1.Node {
 				{Type: corev1.NodeHostName, Address: name},
 			},
 			NodeInfo: corev1.NodeSystemInfo{
-				KubeletVersion:          "v1.37.2",
+				SystemUUID:              node.SystemUUID,
+				BootID:                  node.BootID,
+				KubeletVersion:          cmp.Or(node.KubeletVersion, "v1.37.2"),
 				OperatingSystem:         "linux",
 				Architecture:            runtime.GOARCH,
-				OSImage:                 "local processes",
+				OSImage:                 cmp.Or(node.OSImage, "local processes"),
 				ContainerRuntimeVersion: "process://1",
 			},
 		},

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"math/big"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
@@ -41,7 +42,7 @@ type pki struct {
 
 func (p *pki) path(name string) string { return filepath.Join(p.dir, name) }
 
-func preparePKI(dir string) (*pki, error) {
+func preparePKI(dir string, endpoint netip.Addr) (*pki, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("pki: %w", err)
 	}
@@ -54,6 +55,9 @@ func preparePKI(dir string) (*pki, error) {
 		return nil, err
 	}
 	loopback := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback, firstServiceIP}
+	if endpoint.IsValid() {
+		loopback = append(loopback, endpoint.AsSlice())
+	}
 	for _, leaf := range []struct {
 		name   string
 		issuer *authority

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster"
+	"github.com/fieldplane/fieldplane/test/plant/kubelet"
 )
 
 const (
@@ -29,6 +30,8 @@ const (
 	exampleCluster   = "plant"
 	exampleBundle    = "plant-bundle"
 	exampleUnit      = "mixing"
+	// exampleEndpoint is the address in spec.controlPlaneEndpoint of the example's cluster.
+	exampleEndpoint = "127.0.50.1:6443"
 )
 
 // applyExamples creates the secrets bundle of the examples, applies the
@@ -71,6 +74,9 @@ func ensureBundle(ctx context.Context, cluster *localcluster.Cluster) error {
 	}
 	bundle, err := render.GenerateBundle("v1.13")
 	if err != nil {
+		return err
+	}
+	if bundle, err = kubelet.Bundle(cluster, bundle); err != nil {
 		return err
 	}
 	_, err = secrets.Create(ctx, &corev1.Secret{

@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster"
 	"github.com/fieldplane/fieldplane/test/plant"
+	"github.com/fieldplane/fieldplane/test/plant/kubelet"
 )
 
 // startLimit limits the whole start. The slowest step waits until the modules are Online.
@@ -46,6 +49,7 @@ func run(ctx context.Context, paths localPaths) error {
 
 	cluster, err := localcluster.Start(starting, localcluster.Options{
 		Dir: paths.cluster, BinDir: paths.bin, LogDir: paths.logs, Progress: progress,
+		Endpoint: netip.MustParseAddrPort(exampleEndpoint),
 		Nodes: []localcluster.Node{
 			{Name: "node-1", Labels: map[string]string{"zone": "a"}},
 			{Name: "node-2", Labels: map[string]string{"zone": "b"}},
@@ -64,6 +68,14 @@ func run(ctx context.Context, paths localPaths) error {
 		return fmt.Errorf("plant: %w", err)
 	}
 	defer devices.Close()
+	if err := attachMachines(starting, cluster, devices); err != nil {
+		return fmt.Errorf("machines: %w", err)
+	}
+	if stop, err := cluster.ServeEndpoint(); err != nil {
+		fmt.Printf("The simulated machines cannot be drained, because their Kubernetes API has no address: %v\n", err)
+	} else {
+		defer stop()
+	}
 
 	server, err := installation.Start(starting, installation.Options{
 		Cluster: cluster, BinDir: paths.bin, RepoDir: paths.repo, Dir: paths.server, LogDir: paths.logs,
@@ -137,6 +149,27 @@ func startPlant(ctx context.Context, paths localPaths) (*plant.Plant, error) {
 	}()
 	progress("simulated plant", time.Since(began))
 	return devices, nil
+}
+
+// attachMachines makes the machines of the plant join the cluster when they are approved. The plant is new at each start, so it first
+// deletes the Nodes of former machines.
+func attachMachines(ctx context.Context, cluster *localcluster.Cluster, devices *plant.Plant) error {
+	nodes, err := cluster.Client().CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	for _, node := range nodes.Items {
+		if node.Status.NodeInfo.SystemUUID == "" {
+			continue
+		}
+		if err := cluster.DeleteNode(ctx, node.Name); err != nil {
+			return err
+		}
+	}
+	for _, machine := range plant.Example().Talos {
+		kubelet.Attach(devices.Node(machine.Name), cluster)
+	}
+	return nil
 }
 
 // suggestedCommands returns the link of the console, and commands for the user to try. fingerprint belongs to machine control-1.

@@ -4,22 +4,17 @@ package baremachine
 
 import (
 	"bytes"
-	"crypto/x509"
-	"io"
-	"net"
-	"net/url"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	talosx509 "github.com/siderolabs/crypto/x509"
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -160,59 +155,21 @@ func startKubernetes(t *testing.T, node *talosnode.Node) *localcluster.Cluster {
 	config, err := configloader.NewFromBytes(node.Configuration())
 	require.NoError(t, err)
 	ca := config.Cluster().IssuingCA()
-	authority, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(ca)
-	require.NoError(t, err)
-	serving, err := talosx509.NewKeyPair(authority,
-		talosx509.CommonName("kube-apiserver"), talosx509.NotAfter(time.Now().Add(time.Hour)),
-		talosx509.IPAddresses([]net.IP{net.ParseIP(firstAddress), net.IPv4(127, 0, 0, 1)}),
-		talosx509.ExtKeyUsage([]x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}))
-	require.NoError(t, err)
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "pki"), 0o700))
-	for name, content := range map[string][]byte{
-		"ca.crt": ca.Crt, "ca.key": ca.Key, "kube-apiserver.crt": serving.CrtPEM, "kube-apiserver.key": serving.KeyPEM,
-	} {
+	for name, content := range map[string][]byte{"ca.crt": ca.Crt, "ca.key": ca.Key} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "pki", name), content, 0o600))
 	}
 	cluster, err := localcluster.Start(t.Context(), localcluster.Options{
 		Dir: dir, BinDir: binDir(t), Nodes: []localcluster.Node{{Name: node.Hostname()}},
+		Endpoint: netip.MustParseAddrPort(config.Cluster().Endpoint().Host),
 	})
 	require.NoError(t, err)
 	t.Cleanup(cluster.Stop)
-	target, err := url.Parse(cluster.URL())
+	stop, err := cluster.ServeEndpoint()
 	require.NoError(t, err)
-	forward(t, config.Cluster().Endpoint().Host, target.Host)
+	t.Cleanup(stop)
 	return cluster
-}
-
-// forward passes TCP connections to another address.
-func forward(t *testing.T, from, to string) {
-	listener, err := net.Listen("tcp", from)
-	require.NoError(t, err)
-	var group sync.WaitGroup
-	t.Cleanup(func() {
-		listener.Close()
-		group.Wait()
-	})
-	pass := func(target, source net.Conn) {
-		_, _ = io.Copy(target, source)
-		target.Close()
-	}
-	group.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", to)
-			if err != nil {
-				client.Close()
-				continue
-			}
-			group.Go(func() { pass(server, client) })
-			group.Go(func() { pass(client, server) })
-		}
-	})
 }
 
 // startServer does the work of kubelet and kube-proxy, because virtual nodes have neither persistent volumes nor cluster addresses. Before

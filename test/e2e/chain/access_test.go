@@ -2,7 +2,6 @@ package chain
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -24,20 +23,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/plant/kubelet"
 )
 
 // manageHost makes the cell's cluster the host cluster: it gets its Kubernetes CA and its endpoint.
 func (c cell) manageHost(t *testing.T) cell {
 	t.Helper()
-	bundle, err := render.ParseBundle(secretsBundle())
+	bundle, err := kubelet.Bundle(env.Cluster, secretsBundle())
 	require.NoError(t, err)
-	own, err := x509.NewCertificateAndKeyFromFiles(env.Cluster.CAFiles())
-	require.NoError(t, err)
-	encode := base64.StdEncoding.EncodeToString
-	replacer := strings.NewReplacer(encode(bundle.Certs.K8s.Crt), encode(own.Crt), encode(bundle.Certs.K8s.Key), encode(own.Key))
-	c.withBundle(t, []byte(replacer.Replace(string(secretsBundle()))))
+	c.withBundle(t, bundle)
 	c.editCluster(t, fmt.Sprintf(`{"controlPlaneEndpoint":%q}`, env.Cluster.URL()))
 	return c
 }

@@ -34,6 +34,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	"github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
+	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/configuration"
@@ -95,6 +97,14 @@ type Server struct {
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
 	caches      *watchCaches
+	inspector   inspector
+}
+
+// inspector answers requests with the dependencies of the controllers. The stores are opened before these exist, so AddControllers fills
+// it later.
+type inspector struct {
+	taloscluster.Planner
+	talosmachine.RemovalChecker
 }
 
 // New builds a server from its settings.
@@ -147,15 +157,7 @@ func New(settings Settings) (*Server, error) {
 	}
 	generic.ShutdownTimeout = connectionsTimeout
 	server.Generic = generic
-	configurations := configuration.NewReader(server.Client.TalosV1alpha1(), server.bundles, settings.DialMachine)
-	catalogue := channels.NewReader(server.HostClient.CoreV1(), server.Client.PhysicalV1alpha1(), settings.Probes)
-	runtimes := tags.NewRuntimes(server.HostClient.CoreV1(), settings.Runtimes)
-	issuer := &access.Issuer{
-		Client: server.Client.TalosV1alpha1(), Bundles: server.bundles, Events: server.HostClient.CoreV1(), EventSource: EventSource,
-		Clock: settings.Clock,
-	}
-	stores, err := InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock,
-		catalogue, configurations, runtimes, issuer)
+	stores, err := InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, server.subresources(settings))
 	if err != nil {
 		return nil, err
 	}
@@ -168,6 +170,23 @@ func New(settings Settings) (*Server, error) {
 		return nil
 	})
 	return server, nil
+}
+
+func (s *Server) subresources(settings Settings) Subresources {
+	talos := s.Client.TalosV1alpha1()
+	host := s.HostClient.CoreV1()
+	return Subresources{
+		Catalogue: channels.NewReader(host, s.Client.PhysicalV1alpha1(), settings.Probes),
+		Runtimes:  tags.NewRuntimes(host, settings.Runtimes),
+		Issuer:    &access.Issuer{Client: talos, Bundles: s.bundles, Events: host, EventSource: EventSource, Clock: settings.Clock},
+		Planner:   &s.inspector,
+		Machines: talosmachine.Dependencies{
+			Configurations: configuration.NewReader(talos, s.bundles, settings.DialMachine),
+			Removals:       &s.inspector,
+			Events:         host,
+			EventSource:    EventSource,
+		},
+	}
 }
 
 func (s *Server) connectHost(settings Settings, config *genericapiserver.RecommendedConfig) error {

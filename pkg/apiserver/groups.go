@@ -27,12 +27,20 @@ import (
 // installKind adds the resources of a kind to its group.
 type installKind func(object.Group) error
 
-// InstallGroups opens the stores and serves both API groups. catalogue provides the data of iomodules/channels,
-// configurations that of talosmachines/config, and runtimes that of units/tags. issuer signs the certificates of users.
-// It returns the stores by the name of their group.
+// Subresources has the dependencies of the subresources that do more than read and write the store.
+type Subresources struct {
+	// Catalogue provides the data of iomodules/channels, and Runtimes that of units/tags.
+	Catalogue iomodule.Catalogue
+	Runtimes  unit.Runtimes
+	// Issuer signs the certificates of users.
+	Issuer   taloscluster.Issuer
+	Planner  taloscluster.Planner
+	Machines talosmachine.Dependencies
+}
+
+// InstallGroups opens the stores and serves both API groups. It returns the stores by the name of their group.
 func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Scheme, codecs serializer.CodecFactory,
-	options generic.RESTOptionsGetter, clock clock.WithTicker, catalogue iomodule.Catalogue, configurations talosmachine.Configurations,
-	runtimes unit.Runtimes, issuer taloscluster.Issuer,
+	options generic.RESTOptionsGetter, clock clock.WithTicker, subresources Subresources,
 ) (map[string]object.Group, error) {
 	parameters := runtime.NewParameterCodec(scheme)
 	groups := []struct {
@@ -41,13 +49,13 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 	}{
 		{physical.GroupName, physicalv1alpha1.SchemeGroupVersion.Version, []installKind{
 			controller.Install, devicescan.Install, controlmodule.Install, deviceprofile.Install,
-			func(g object.Group) error { return iomodule.Install(g, catalogue) },
+			func(g object.Group) error { return iomodule.Install(g, subresources.Catalogue) },
 			// Units are last, because units/tags needs the kinds that define tags to check writes.
-			func(g object.Group) error { return unit.Install(g, unit.PlantOf(g), runtimes) },
+			func(g object.Group) error { return unit.Install(g, unit.PlantOf(g), subresources.Runtimes) },
 		}},
 		{talos.GroupName, talosv1alpha1.SchemeGroupVersion.Version, []installKind{
-			func(g object.Group) error { return taloscluster.Install(g, issuer) },
-			func(g object.Group) error { return talosmachine.Install(g, configurations) },
+			func(g object.Group) error { return taloscluster.Install(g, subresources.Issuer, subresources.Planner) },
+			func(g object.Group) error { return talosmachine.Install(g, subresources.Machines) },
 		}},
 	}
 	installed := map[string]object.Group{}

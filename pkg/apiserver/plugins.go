@@ -10,6 +10,7 @@ import (
 	validatingwebhook "k8s.io/apiserver/pkg/admission/plugin/webhook/validating"
 
 	"github.com/fieldplane/fieldplane/pkg/admission/accesspermission"
+	"github.com/fieldplane/fieldplane/pkg/admission/consentpermission"
 	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/discoveryranges"
 	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
@@ -47,6 +48,7 @@ func OwnAdmissionPlugins() []string {
 		scanpermission.PluginName,
 		publishpermission.PluginName,
 		accesspermission.PluginName,
+		consentpermission.PluginName,
 		machineapproval.PluginName,
 		machineendpoint.PluginName,
 		machineconfig.PluginName,
@@ -65,6 +67,7 @@ func RegisterAdmissionPlugins(plugins *admission.Plugins) {
 	scanpermission.Register(plugins)
 	publishpermission.Register(plugins)
 	accesspermission.Register(plugins)
+	consentpermission.Register(plugins)
 	machineapproval.Register(plugins)
 	machineendpoint.Register(plugins)
 	machineconfig.Register(plugins)

@@ -60,13 +60,17 @@ func TestRightsOfMachineRoles(t *testing.T) {
 	for role, want := range map[string]granted{
 		"fieldplane-approver": {
 			"talosclusters": reads, "talosmachines": reads, "talosmachines/approval": "get update patch approve",
-			"talosmachines/config": "get",
+			"talosmachines/config": "get", "talosclusters/upgradeplan": "create",
+		},
+		"fieldplane-machine-remover": {
+			"talosclusters": reads, "talosmachines": reads, "talosmachines/reset": "create", "talosmachines/replace": "create",
 		},
 		"fieldplane-talos-operator": {
 			"talosclusters":          reads,
 			"talosmachines":          reads,
 			"talosclusters/discover": "create",
 			"talosmachines/reboot":   "create",
+			"talosmachines/consent":  "create",
 			"talosmachines/config":   "get",
 		},
 		"fieldplane-kubeconfig":      {"talosclusters/kubeconfig": "create"},
@@ -200,6 +204,7 @@ func TestExcessiveRightsAreReported(t *testing.T) {
 			add:  rule(talosGroup, "talosmachines/reboot", "create"),
 			want: "grants create on talosmachines/reboot",
 		},
+		{name: "resets for editors", role: edit, add: rule(talosGroup, "*/reset", "create"), want: "create on talosmachines/reset"},
 		{
 			name: "a machine's status for editors",
 			role: edit,

@@ -194,7 +194,10 @@ func TestNoHandlerRedirects(t *testing.T) {
 // Req: A-03, T-13, T-14, A-10
 func TestAggregatedRolesGrantNoDangerousRights(t *testing.T) {
 	t.Parallel()
-	dangerous := []string{"approval", "endpoint", "config", "command", "discover", "kubeconfig", "talosconfig"}
+	dangerous := []string{
+		"approval", "endpoint", "config", "command", "discover", "kubeconfig", "talosconfig", "reboot", "consent", "reset", "replace",
+		"upgradeplan",
+	}
 	for _, name := range []string{"view", "edit", "admin"} {
 		role, err := env.Host().RbacV1().ClusterRoles().Get(t.Context(), name, metav1.GetOptions{})
 		require.NoError(t, err)

@@ -59,6 +59,10 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"update", "talosmachines/status"},
 		{"get", "talosmachines/config"},
 		{"create", "talosmachines/reboot"},
+		{"create", "talosmachines/consent"},
+		{"create", "talosmachines/reset"},
+		{"create", "talosmachines/replace"},
+		{"create", "talosclusters/upgradeplan"},
 		{"create", "talosclusters/discover"},
 		{"create", "talosclusters/kubeconfig"},
 		{"create", "talosclusters/talosconfig"},
@@ -79,9 +83,10 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"edit":  "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
 		"admin": "list talosmachines, create talosmachines, create units, get units/tags, watch units/tags",
 		"fieldplane-approver": "list talosmachines, approve talosmachines/approval, update talosmachines/approval, " +
-			"get talosmachines/config",
+			"get talosmachines/config, create talosclusters/upgradeplan",
+		"fieldplane-machine-remover": "list talosmachines, create talosmachines/reset, create talosmachines/replace",
 		"fieldplane-talos-operator": "list talosmachines, get talosmachines/config, create talosmachines/reboot, " +
-			"create talosclusters/discover",
+			"create talosmachines/consent, create talosclusters/discover",
 		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",
 		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",

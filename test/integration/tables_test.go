@@ -43,8 +43,8 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 		"Unit": {[]string{"Name", "State", "Since", "Mode", "Hold", "Alarms"}, []string{"Modules", "Step", "Command", "Runtime"},
 			map[string]string{"State": "Idle", "Mode": "Automatic", "Hold": "<none>"}},
 		"TalosCluster": {
-			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Sweep", "Answered"},
-			[]string{"Talos", "Kubernetes", "Weak", "Collisions", "Paused"},
+			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Sweep"},
+			[]string{"Answered", "Talos", "Kubernetes", "Weak", "Collisions", "Paused"},
 			map[string]string{
 				"Endpoint": "https://192.0.2.1:6443", "Talos": "v1.13", "Kubernetes": "v1.36.1", "Paused": "true", "Reason": "Paused",
 			},

@@ -468,9 +468,12 @@ func TestDiscoveryListsVerbsAndSubresources(t *testing.T) {
 			want[k.resource+"/approval"] = "[get patch update]"
 			want[k.resource+"/endpoint"] = "[get patch update]"
 			want[k.resource+"/config"] = "[get]"
-			want[k.resource+"/reboot"] = "[create]"
+			for _, request := range []string{"reboot", "consent", "reset", "replace"} {
+				want[k.resource+"/"+request] = "[create]"
+			}
 		case "TalosCluster":
 			want[k.resource+"/discover"] = "[create]"
+			want[k.resource+"/upgradeplan"] = "[create]"
 			want[k.resource+"/kubeconfig"] = "[create]"
 			want[k.resource+"/talosconfig"] = "[create]"
 		case "IOModule":

@@ -18,8 +18,8 @@ import (
 var (
 	// talosVersion does not need a patch version: the version contract depends only on the minor version.
 	talosVersion = regexp.MustCompile(`^v1\.\d{1,3}(\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?)?$`)
-	// kubernetesVersion needs a patch version, because it is the tag of images.
-	kubernetesVersion = regexp.MustCompile(`^v1\.\d{1,3}\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?$`)
+	// release is a version of Talos or Kubernetes with its patch version, as in the tags of images.
+	release = regexp.MustCompile(`^v1\.\d{1,3}\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?$`)
 	// image is a reference to a container image, with a tag or a digest or both.
 	image = regexp.MustCompile(`^[a-z0-9]+([._:/-]+[a-z0-9]+)*(:[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?(@sha256:[0-9a-f]{64})?$`)
 )
@@ -59,6 +59,7 @@ func validateClusterName(cluster *talos.TalosCluster) field.ErrorList {
 
 func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.ErrorList {
 	errs := validateControlPlaneEndpoint(path.Child("controlPlaneEndpoint"), spec.ControlPlaneEndpoint)
+	errs = append(errs, validateUpgrade(&spec.Upgrade, path.Child("upgrade"))...)
 	errs = append(errs, validateClusterPatches(spec.ConfigPatches, path.Child("configPatches"))...)
 
 	for _, text := range []struct {
@@ -67,7 +68,7 @@ func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.E
 		rule         string
 	}{
 		{"talosVersion", spec.TalosVersion, talosVersion, `must be a Talos version v1.MINOR or v1.MINOR.PATCH, such as "v1.13"`},
-		{"kubernetesVersion", spec.KubernetesVersion, kubernetesVersion, `must be a Kubernetes version v1.MINOR.PATCH, such as "v1.36.2"`},
+		{"kubernetesVersion", spec.KubernetesVersion, release, kubernetesReleaseRule},
 		{"installImage", spec.InstallImage, image, `must be an image reference, such as "ghcr.io/siderolabs/installer:v1.13.9"`},
 	} {
 		if text.value != "" && !text.grammar.MatchString(text.value) {

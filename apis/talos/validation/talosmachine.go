@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // ValidateTalosMachine checks a new TalosMachine.
@@ -148,6 +149,9 @@ func checkMachineAddress(endpoint string) string {
 func validateNodeLabels(spec *talos.TalosMachineSpec, path *field.Path) field.ErrorList {
 	errs := metavalidation.ValidateLabels(spec.NodeLabels, path)
 	for key, value := range spec.NodeLabels {
+		if key == v1alpha1.MaintenanceLabel {
+			errs = append(errs, field.Invalid(path.Key(key), value, "must be absent: the server sets this label when it drains the Node"))
+		}
 		domain, _, _ := strings.Cut(key, "/")
 		if spec.Role == talos.RoleWorker && (domain == "node-role.kubernetes.io" || domain == "node-restriction.kubernetes.io") {
 			errs = append(errs, field.Invalid(path.Key(key), value,

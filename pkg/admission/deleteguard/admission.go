@@ -1,5 +1,6 @@
-// Package deleteguard refuses to delete an approved TalosMachine, a TalosCluster with approved machines, and a DeviceProfile that
-// IOModules use: a running machine would lose its owner, and a device its channels. In a terminating namespace, it allows all deletions.
+// Package deleteguard refuses to delete a TalosMachine that is approved or in an operation, a TalosCluster with approved machines, and a
+// DeviceProfile that IOModules use: a running machine would lose its owner, and a device its channels. In a terminating namespace, it
+// allows all deletions.
 package deleteguard
 
 import (
@@ -12,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/talos"
@@ -83,10 +83,7 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", PluginName, a.GetOldObject()))
 		}
 		name = machine.Name
-		if ptr.Deref(machine.Spec.Approved, false) {
-			refusal = errors.New(
-				"an approved machine cannot be deleted; withdraw the approval first: kubectl fieldplane unapprove machine " + name)
-		}
+		refusal = g.machineInUse(ctx, machine)
 	case talos.Resource("talosclusters"):
 		cluster, ok := a.GetOldObject().(*talos.TalosCluster)
 		if !ok {
@@ -127,6 +124,26 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 			a.GetResource().Resource, name, refusal, a.GetNamespace(), err))
 	}
 	return apierrors.NewForbidden(a.GetResource().GroupResource(), name, refusal)
+}
+
+// machineInUse returns the reason why a machine must stay, or nil.
+func (g *Guard) machineInUse(ctx context.Context, machine *talos.TalosMachine) error {
+	operation := approvedmachines.ServedMachine(machine).Status.Operation
+	switch {
+	case talos.IsApproved(machine):
+		return errors.New(
+			"an approved machine cannot be deleted; withdraw the approval first: kubectl fieldplane unapprove machine " + machine.Name)
+	case !operation.Underway():
+		return nil
+	}
+	// Without the cluster, no controller can end the operation.
+	cluster := machine.Spec.ClusterRef.Name
+	_, err := g.client.TalosV1alpha1().TalosClusters(machine.Namespace).Get(ctx, cluster, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return fmt.Errorf("the operation %s is in step %s, so the Node may be cordoned; wait until status.operation is gone. "+
+		"If the whole cluster is lost, delete TalosCluster %s first", operation.Type, operation.Step, cluster)
 }
 
 // modulesOf returns an error that names the IOModules that use a profile, or nil if there are none.

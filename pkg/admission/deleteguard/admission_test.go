@@ -278,3 +278,22 @@ func TestInitialization(t *testing.T) {
 		assert.Error(t, err, "initialized without %s", name)
 	}
 }
+
+// Req: L-03
+func TestMachineInOperationCannotBeDeleted(t *testing.T) {
+	guard, _ := plant{informed: activeNamespace(), live: activeNamespace(), machines: []runtime.Object{
+		&v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c"}},
+	}}.plugin(t)
+	remove := func(cluster string, step talos.OperationStep) error {
+		return guard.Validate(t.Context(), deletion(&talos.TalosMachine{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "x"},
+			Spec:       talos.TalosMachineSpec{ClusterRef: talos.ClusterReference{Name: cluster}},
+			Status:     talos.TalosMachineStatus{Operation: &talos.MachineOperation{Type: talos.OperationUpgrade, Step: step}},
+		}, "talosmachines", "x", false), nil)
+	}
+	err := remove("c", talos.StepDraining)
+	assert.True(t, apierrors.IsForbidden(err), err)
+	assert.ErrorContains(t, err, "the operation Upgrade is in step Draining, so the Node may be cordoned; wait")
+	assert.NoError(t, remove("c", talos.StepFailed))
+	assert.NoError(t, remove("deleted", talos.StepDraining))
+}

@@ -1,6 +1,6 @@
 // Package machineapproval requires the verb approve for writes that approve or reject a TalosMachine, withdraw an approval,
-// or change a field that the approval covers. It also requires it for changes of a TalosCluster that affect the configuration
-// of approved machines.
+// or change a field that the approval covers. It also requires it for changes of a TalosCluster that affect the configuration,
+// the upgrades or the backups of approved machines.
 package machineapproval
 
 import (
@@ -15,10 +15,12 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 )
@@ -142,6 +144,9 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	}); err != nil {
 		return err
 	}
+	if action.kind == unapproving && !p.server.Is(a.GetUserInfo()) {
+		warnOfOperation(ctx, machine)
+	}
 	// Check this after the permission, because the error contains details of the machine.
 	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware &&
 		(action.kind == approving || action.kind == altering && stored.Spec.AcceptSharedHardware) {
@@ -159,6 +164,14 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 			machine.Spec.ClusterRef.Name))
 	}
 	return nil
+}
+
+// warnOfOperation warns if the end of an approval interrupts an operation. It is no error: users must be able to stop the server.
+func warnOfOperation(ctx context.Context, machine *talos.TalosMachine) {
+	if operation := approvedmachines.ServedMachine(machine).Status.Operation; operation.Underway() {
+		warning.AddWarning(ctx, "", fmt.Sprintf("the operation %s is in step %s. The Node may be cordoned until status.operation is gone",
+			operation.Type, operation.Step))
+	}
 }
 
 // sharedHardware returns the message of the condition SharesHardware, or "" if the machine does not share hardware.

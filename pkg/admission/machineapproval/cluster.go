@@ -15,8 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 )
 
-// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster affects the configuration
-// of approved machines. Otherwise users who may edit clusters could approve machines indirectly.
+// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster affects the configuration,
+// the upgrades or the backups of approved machines. Otherwise users who may edit clusters could approve machines indirectly.
 func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) error {
 	cluster, ok := a.GetObject().(*talos.TalosCluster)
 	if !ok {
@@ -28,7 +28,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		if stored, ok = a.GetOldObject().(*talos.TalosCluster); !ok {
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", PluginName, a.GetOldObject()))
 		}
-		fields := changedFields(&stored.Spec, &cluster.Spec)
+		fields := changedFields(stored, &cluster.Spec)
 		if len(fields) == 0 {
 			return nil
 		}
@@ -76,9 +76,11 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 	return refusal
 }
 
-// changedFields returns the changed fields that affect the configuration of machines. secretsRef and talosVersion also
-// affect it, but are immutable.
-func changedFields(stored, spec *talos.TalosClusterSpec) []string {
+// changedFields returns the changed fields that need the verb. secretsRef and talosVersion are immutable. A pause only stops work, so
+// only its end needs the verb.
+func changedFields(cluster *talos.TalosCluster, spec *talos.TalosClusterSpec) []string {
+	stored := &cluster.Spec
+	resumesUpgrade := stored.Paused && !spec.Paused && approvedmachines.ServedCluster(cluster).UpgradeUnfinished()
 	var fields []string
 	for _, member := range []struct {
 		name string
@@ -88,6 +90,12 @@ func changedFields(stored, spec *talos.TalosClusterSpec) []string {
 		{"spec.kubernetesVersion", stored.KubernetesVersion == spec.KubernetesVersion},
 		{"spec.installImage", stored.InstallImage == spec.InstallImage},
 		{"spec.configPatches", equality.Semantic.DeepEqual(stored.ConfigPatches, spec.ConfigPatches)},
+		{"spec.upgrade.talosVersion", stored.Upgrade.TalosVersion == spec.Upgrade.TalosVersion},
+		{"spec.upgrade.paused", !stored.Upgrade.Paused || spec.Upgrade.Paused},
+		{"spec.upgrade.windows", equality.Semantic.DeepEqual(stored.Upgrade.Windows, spec.Upgrade.Windows)},
+		{"spec.upgrade.attempt", stored.Upgrade.Attempt == spec.Upgrade.Attempt},
+		{"spec.paused (it resumes an upgrade)", !resumesUpgrade},
+		{"spec.backup", equality.Semantic.DeepEqual(stored.Backup, spec.Backup)},
 	} {
 		if !member.same {
 			fields = append(fields, member.name)

@@ -30,6 +30,9 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 	if err != nil {
 		return nil, err
 	}
+	if invalid := validateTalosTarget(&before, &cluster.Spec, machines); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
 	if invalid := validateVersions(before.KubernetesVersion, &cluster.Spec, machines); invalid != nil {
 		return field.ErrorList{invalid}, nil
 	}
@@ -73,6 +76,8 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 func renderedPart(spec v1alpha1.TalosClusterSpec) v1alpha1.TalosClusterSpec {
 	spec.Discovery = v1alpha1.TalosDiscovery{}
 	spec.Paused = false
+	spec.Upgrade = v1alpha1.ClusterUpgrade{TalosVersion: spec.Upgrade.TalosVersion}
+	spec.Backup = nil
 	return spec
 }
 
@@ -83,7 +88,7 @@ func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*
 	}
 	var err error
 	if len(machines) == 0 {
-		err = render.ValidateVersions(spec.TalosVersion, spec.InstallImage, spec.KubernetesVersion)
+		err = render.ValidateVersions(spec.TalosVersion, render.InstallerOf(spec), spec.KubernetesVersion)
 	}
 	for _, machine := range machines {
 		if err == nil && from != spec.KubernetesVersion {

@@ -17,8 +17,8 @@ import (
 type Permission struct {
 	// Verb is the RBAC verb.
 	Verb string
-	// Resource is a resource in the request's group. If empty, it is the request's resource.
-	Resource string
+	// Group, Resource and Namespace are those of the request if they are empty.
+	Group, Resource, Namespace string
 	// Subresource is the subresource of the verb, if it has one.
 	Subresource string
 	// Name is the name of the object. If empty, the user needs the permission for all objects of the namespace. The request's
@@ -38,10 +38,9 @@ type Permission struct {
 // does not respond, it returns a 503, so that the client tries again.
 func Require(ctx context.Context, authz authorizer.UnconditionalAuthorizer, a admission.Attributes, p Permission) error {
 	resource := a.GetResource().GroupResource()
-	if p.Resource != "" {
-		resource.Resource = p.Resource
-	}
-	namespace := a.GetNamespace()
+	resource.Group = cmp.Or(p.Group, resource.Group)
+	resource.Resource = cmp.Or(p.Resource, resource.Resource)
+	namespace := cmp.Or(p.Namespace, a.GetNamespace())
 	scope := fmt.Sprintf("in the namespace %q", namespace)
 	if p.AllNamespaces {
 		namespace = metav1.NamespaceAll
@@ -64,7 +63,7 @@ func Require(ctx context.Context, authz authorizer.UnconditionalAuthorizer, a ad
 		return nil
 	case err != nil:
 		return apierrors.NewServiceUnavailable(fmt.Sprintf("could not check the verb %q on %s in API group %q for %s/%s, try again: %v",
-			p.Verb, checked, resource.Group, a.GetNamespace(), p.Name, err))
+			p.Verb, checked, resource.Group, cmp.Or(p.Namespace, a.GetNamespace()), p.Name, err))
 	}
 
 	var userName string

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// machines withdraws the approvals and reboots that were not executed before the snapshot. It returns the number of changed machines.
+// machines withdraws the approvals, reboots and operations that the snapshot has not completed. It returns the number of changed machines.
 func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 	var names []types.NamespacedName
 	options := metav1.ListOptions{Limit: page}
@@ -27,7 +27,7 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 			return 0, fmt.Errorf("talosmachines: %w", err)
 		}
 		for i := range list.Items {
-			if machine := &list.Items[i]; unacted(machine, mark) || unactedReboot(machine) {
+			if machine := &list.Items[i]; unacted(machine, mark) || unactedReboot(machine) || openOperation(machine) {
 				names = append(names, work.Key(machine))
 			}
 		}
@@ -55,6 +55,30 @@ func unactedReboot(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Reboot != nil && m.Status.Reboot.IntendedAt == nil && m.Status.Reboot.CompletedAt == nil
 }
 
+// openOperation reports whether an operation waits or is underway, or has consent that another attempt could use.
+func openOperation(m *v1alpha1.TalosMachine) bool {
+	operation := m.Status.Operation
+	return operation != nil && (operation.Step != v1alpha1.StepFailed || operation.Consent != nil)
+}
+
+// stopOperation removes an operation that waits, and all consent. One that is underway fails. It returns the message for users.
+func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Time) string {
+	operation := status.Operation
+	operation.Consent = nil
+	switch {
+	case operation.Step == v1alpha1.StepWaiting:
+		status.Operation = nil
+		return fmt.Sprintf("%s and the operation %s had not begun. It is void, and so is its consent", mark, operation.Type)
+	case operation.Underway():
+		operation.Message = fmt.Sprintf("%s and the operation %s was in step %s. Check the machine and its Node, which may be cordoned. "+
+			"Then request it again, or raise spec.upgrade.attempt for an upgrade", mark, operation.Type, operation.Step)
+		operation.Step = v1alpha1.StepFailed
+		operation.StepStartedAt = &now
+		return operation.Message
+	}
+	return fmt.Sprintf("%s, so the consent to the operation %s is void", mark, operation.Type)
+}
+
 func (p *Processor) machine(ctx context.Context, name types.NamespacedName, mark Mark) (changed bool, err error) {
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		did, err := p.takeBack(ctx, name, mark)
@@ -79,7 +103,7 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 	}
 	lapsed := unacted(stored, mark)
 	reboot := unactedReboot(stored)
-	if !lapsed && !reboot {
+	if !lapsed && !reboot && !openOperation(stored) {
 		return false, nil
 	}
 
@@ -88,6 +112,9 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 	if reboot {
 		desired.Status.Reboot = nil
 		message = mark.String() + " and the reboot that " + stored.Status.Reboot.RequestedBy + " requested had not begun. Request it again"
+	}
+	if openOperation(stored) {
+		message = stopOperation(&desired.Status, mark, metav1.NewTime(p.Clock.Now()))
 	}
 	if lapsed {
 		message = lapse(stored, mark)

@@ -1,8 +1,8 @@
 // Package restored processes a store that was restored from a snapshot, before any controller starts.
 //
-// The plant has changed since the snapshot, so the stored state must not trigger any action. Active Units are held. Commands and approvals
-// that were not executed become void, and their users must send them again. The mark in the store shows that this is not done yet. If the
-// process dies, the next one repeats all steps with the same result.
+// The plant has changed since the snapshot, so the stored state must not trigger any action. Active Units are held, and upgrades are
+// paused. Commands, approvals and operations that were not executed become void, and their users must send them again. The mark in the
+// store shows that this is not done yet. If the process dies, the next one repeats all steps with the same result.
 package restored
 
 import (
@@ -73,7 +73,7 @@ type Marks interface {
 
 // Options configure the Processor. Every field is required.
 type Options struct {
-	// Client lists objects and writes the status of Units and TalosMachines and the approval of TalosMachines.
+	// Client lists objects. It writes the status of Units and TalosMachines, the approval of TalosMachines and the pause of upgrades.
 	Client versioned.Interface
 	Marks  Marks
 	// Recorder writes Events into the host cluster.
@@ -104,7 +104,8 @@ func (p *Processor) Process(ctx context.Context) error {
 
 	units, unitsErr := p.units(ctx, *mark)
 	machines, machinesErr := p.machines(ctx, *mark)
-	if err := errors.Join(unitsErr, machinesErr); err != nil {
+	clusters, clustersErr := p.clusters(ctx, *mark)
+	if err := errors.Join(unitsErr, machinesErr, clustersErr); err != nil {
 		return fmt.Errorf("the store was restored. Controllers wait until all objects are checked: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -112,7 +113,7 @@ func (p *Processor) Process(ctx context.Context) error {
 	if err := p.Marks.Remove(ctx, *mark); err != nil {
 		return err
 	}
-	logger.Info("The restored store is ready", "units", units, "machines", machines)
+	logger.Info("The restored store is ready", "units", units, "machines", machines, "clusters", clusters)
 	return nil
 }
 

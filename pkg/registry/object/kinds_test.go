@@ -81,10 +81,10 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 	var all []kind
 	for _, install := range []func(object.Group) error{
 		controller.Install, controlmodule.Install, deviceprofile.Install, devicescan.Install,
-		func(g object.Group) error { return taloscluster.Install(g, nil) },
+		func(g object.Group) error { return taloscluster.Install(g, nil, nil) },
 		func(g object.Group) error { return unit.Install(g, unit.Plant{}, nil) },
 		func(g object.Group) error { return iomodule.Install(g, nil) },
-		func(g object.Group) error { return talosmachine.Install(g, nil) },
+		func(g object.Group) error { return talosmachine.Install(g, talosmachine.Dependencies{}) },
 	} {
 		group := object.NewGroup(scheme, noStorage{}, clocktesting.NewFakeClock(now))
 		require.NoError(t, install(group))
@@ -97,7 +97,7 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
 			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *taloscluster.Access,
-				*talosmachine.Reboot, *talosmachine.Config:
+				*taloscluster.UpgradePlan, *talosmachine.Reboot, *talosmachine.Config, *talosmachine.Consent, *talosmachine.Removal:
 				// These do not write objects by PUT, PATCH or apply.
 			default:
 				t.Fatalf("%s is served by a %T, which no test covers", path, storage)

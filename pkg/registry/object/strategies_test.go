@@ -114,7 +114,7 @@ func derived(k kind, subresource, member string) bool {
 	case k.gvk.Kind == "TalosMachine" && subresource != "status":
 		// No controller processes a machine that is not approved, so each write updates its status.
 		return slices.Contains([]string{
-			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift",
+			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift", "status.operation",
 		}, member)
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.

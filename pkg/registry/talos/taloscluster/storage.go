@@ -9,7 +9,7 @@ import (
 )
 
 // Install adds the resource talosclusters and its subresources to a group.
-func Install(group object.Group, issuer Issuer) error {
+func Install(group object.Group, issuer Issuer, planner Planner) error {
 	err := object.Install(group, object.Kind{
 		Resource:   talos.Resource("talosclusters"),
 		Singular:   talos.Resource("taloscluster"),
@@ -22,9 +22,9 @@ func Install(group object.Group, issuer Issuer) error {
 	if err != nil {
 		return err
 	}
-	group.Served["talosclusters/discover"] = &Discover{
-		status: group.Served["talosclusters/status"].(*object.Subresource), clock: group.Clock,
-	}
+	status := group.Served["talosclusters/status"].(*object.Subresource)
+	group.Served["talosclusters/discover"] = &Discover{status: status, clock: group.Clock}
+	group.Served["talosclusters/upgradeplan"] = &UpgradePlan{clusters: status, planner: planner}
 	for _, subresource := range []string{v1alpha1.SubresourceKubeconfig, v1alpha1.SubresourceTalosconfig} {
 		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer}
 	}

@@ -54,6 +54,11 @@ func newTable(clock clock.PassiveClock) table {
 			Cell:        func(c *talos.TalosCluster) any { return reason(c) },
 		},
 		{
+			Name:        "Upgrade",
+			Description: "Progress of an unfinished upgrade: machines for Talos, steps for Kubernetes.",
+			Cell:        func(c *talos.TalosCluster) any { return upgrade(c.Status.Upgrade) },
+		},
+		{
 			Name:        "Sweep",
 			Description: "Time since the last sweep, or the progress of the current one.",
 			Cell:        func(c *talos.TalosCluster) any { return sweep(table, c) },
@@ -61,6 +66,7 @@ func newTable(clock clock.PassiveClock) table {
 		{
 			Name:        "Answered",
 			Description: "Machines that responded in the last sweep.",
+			Wide:        true,
 			Cell:        func(c *talos.TalosCluster) any { return answered(c) },
 		},
 		{
@@ -109,6 +115,31 @@ func reason(c *talos.TalosCluster) string {
 		}
 	}
 	return ""
+}
+
+// upgrade returns a text such as Talos:3/8:Waiting. If both upgrades are unfinished, it shows Talos, unless only that one waits.
+func upgrade(status *talos.ClusterUpgradeStatus) string {
+	if status == nil {
+		return ""
+	}
+	unfinished := func(progress *talos.UpgradeProgress) bool {
+		return progress != nil && progress.Phase != talos.UpgradeComplete
+	}
+	name := "Talos"
+	shown := status.Talos
+	if !unfinished(shown) ||
+		unfinished(status.Kubernetes) && shown.Phase == talos.UpgradeWaiting && status.Kubernetes.Phase != talos.UpgradeWaiting {
+		name = "Kubernetes"
+		shown = status.Kubernetes
+	}
+	if !unfinished(shown) {
+		return ""
+	}
+	text := fmt.Sprintf("%s:%d/%d", name, shown.Done, shown.Total)
+	if shown.Phase != talos.UpgradeRunning {
+		text += ":" + string(shown.Phase)
+	}
+	return text
 }
 
 func sweep(table table, c *talos.TalosCluster) string {

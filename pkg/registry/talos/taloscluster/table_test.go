@@ -34,8 +34,8 @@ func TestTableOfTalosClusters(t *testing.T) {
 				},
 			}},
 			want: []any{
-				"line2", "https://192.0.2.1:6443", int64(6), int64(2), int64(3), int64(1), "<none>", "20s", "6/254", "v1.13", "v1.36.2",
-				"1", "2", "false", "60m",
+				"line2", "https://192.0.2.1:6443", int64(6), int64(2), int64(3), int64(1), "<none>", "<none>", "20s", "6/254",
+				"v1.13", "v1.36.2", "1", "2", "false", "60m",
 			},
 		},
 		{
@@ -44,8 +44,8 @@ func TestTableOfTalosClusters(t *testing.T) {
 				Discovery: &talos.DiscoveryStatus{StartedAt: ptr.To(metav1.NewTime(now)), Candidates: 254, Asked: 12},
 			}},
 			want: []any{
-				"line2", "https://192.0.2.1:6443", int64(0), int64(0), int64(0), int64(0), "<none>", "12/254", "0/254", "v1.13", "v1.36.2",
-				"0", "0", "false", "60m",
+				"line2", "https://192.0.2.1:6443", int64(0), int64(0), int64(0), int64(0), "<none>", "<none>", "12/254", "0/254",
+				"v1.13", "v1.36.2", "0", "0", "false", "60m",
 			},
 		},
 		{
@@ -54,8 +54,8 @@ func TestTableOfTalosClusters(t *testing.T) {
 				ControlPlaneEndpoint: "https://192.0.2.1", TalosVersion: "v1.13", KubernetesVersion: "v1.36.2", Paused: true,
 			}},
 			want: []any{
-				"line2", "https://192.0.2.1", int64(0), int64(0), int64(0), int64(0), "Paused", "<none>", "<none>", "v1.13", "v1.36.2",
-				"<none>", "<none>", "true", "60m",
+				"line2", "https://192.0.2.1", int64(0), int64(0), int64(0), int64(0), "Paused", "<none>", "<none>", "<none>",
+				"v1.13", "v1.36.2", "<none>", "<none>", "true", "60m",
 			},
 		},
 	} {
@@ -89,5 +89,21 @@ func TestReasonShowsWhatBlocksCluster(t *testing.T) {
 			"NoControlPlane"},
 	} {
 		assert.Equal(t, tc.want, reason(tc.cluster), tc.name)
+	}
+}
+
+// Req: A-08, L-01, L-02
+func TestUpgradeColumnShowsUnfinishedUpgrade(t *testing.T) {
+	in := func(phase talos.UpgradePhase) *talos.UpgradeProgress {
+		return &talos.UpgradeProgress{Phase: phase, Done: 3, Total: 8}
+	}
+	for want, status := range map[string]talos.ClusterUpgradeStatus{
+		"":                      {Talos: in("Complete")},
+		"Talos:3/8":             {Talos: in("Running"), Kubernetes: in("Waiting")},
+		"Talos:3/8:Waiting":     {Talos: in("Waiting"), Kubernetes: in("Complete")},
+		"Kubernetes:3/8":        {Talos: in("Waiting"), Kubernetes: in("Running")},
+		"Kubernetes:3/8:Failed": {Kubernetes: in("Failed")},
+	} {
+		assert.Equal(t, want, upgrade(&status))
 	}
 }

@@ -34,6 +34,10 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	}
 	if wasApproved && !isApproved {
 		removeWatchedConditions(&machine.Status)
+		// Otherwise a later approval could erase or reboot the machine. The controller ends an operation that has begun.
+		if operation := machine.Status.Operation; operation != nil && operation.Step == talos.StepWaiting {
+			machine.Status.Operation = nil
+		}
 	}
 	// A new decision resolves the condition.
 	if isApproved && !wasApproved || machine.Spec.Rejected != nil {
@@ -80,6 +84,9 @@ func resetConfiguration(status *talos.TalosMachineStatus) {
 	status.ConfigHash = ""
 	status.Update = nil
 	status.Reboot = nil
+	status.Operation = nil
+	status.Components = nil
+	status.SourceHash = ""
 	status.Drift = ""
 	status.ClusterNetwork = nil
 	status.KubernetesVersion = ""

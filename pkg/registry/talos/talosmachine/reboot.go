@@ -1,26 +1,21 @@
 package talosmachine
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
-	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // Reboot serves talosmachines/reboot. POST requests that the machine reboots into its waiting configuration.
-type Reboot struct {
-	status *object.Subresource
-	clock  clock.PassiveClock
-}
+type Reboot struct{ operations }
 
 var (
 	_ rest.Storage      = &Reboot{}
@@ -29,9 +24,6 @@ var (
 
 // New returns an empty request.
 func (*Reboot) New() runtime.Object { return &talos.RebootRequest{} }
-
-// Destroy does nothing: the store belongs to the main resource.
-func (*Reboot) Destroy() {}
 
 // Create records the request in the machine's status, where the controller reads it. It refuses the request if no
 // configuration waits for a reboot, or another one than the request names.
@@ -45,17 +37,17 @@ func (r *Reboot) Create(
 	if err := validate(ctx, request.DeepCopy()); err != nil {
 		return nil, err
 	}
-	var user string
-	if info, ok := genericapirequest.UserFrom(ctx); ok {
-		user = info.GetName()
-	}
-	changed, err := r.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
-		return requestReboot(obj.(*talos.TalosMachine), request.Spec, user, r.clock.Now())
+	user := userName(ctx)
+	machine, err := r.change(ctx, name, options, func(machine *talos.TalosMachine) error {
+		return requestReboot(machine, request.Spec, user, r.clock.Now())
 	})
 	if err != nil {
 		return nil, err
 	}
-	machine := changed.(*talos.TalosMachine)
+	if request.Spec.AcceptQuorumLoss {
+		consent := talos.Consent{User: user, AcceptQuorumLoss: true}
+		r.record(ctx, machine, options, v1alpha1.ReasonConsentChanged, describeConsent(talos.OperationReboot, consent))
+	}
 	return &talos.RebootRequest{
 		ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: machine.Name},
 		Spec:       request.Spec,
@@ -68,28 +60,47 @@ func (r *Reboot) Create(
 
 // requestReboot records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
 func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string, now time.Time) error {
-	refuse := func(format string, args ...any) error {
-		return apierrors.NewConflict(talos.Resource("talosmachines"), machine.Name, fmt.Errorf(format, args...))
+	if err := checkManaged(machine); err != nil {
+		return err
 	}
 	update := machine.Status.Update
 	switch {
-	case machine.DeletionTimestamp != nil:
-		return refuse("the machine is being deleted")
-	case !talos.IsApproved(machine):
-		return refuse("the machine is not approved")
 	case update == nil || !update.RebootRequired || update.Hash == "":
-		return refuse("no configuration waits for a reboot (status.update.rebootRequired)")
+		return conflict(machine, "no configuration waits for a reboot (status.update.rebootRequired)")
 	case spec.Hash != "" && spec.Hash != update.Hash:
-		return refuse("the configuration that waits for a reboot now is %s, not %s: check it and request the reboot again",
+		return conflict(machine, "the configuration that waits for a reboot now is %s, not %s: check it and request the reboot again",
 			update.Hash, spec.Hash)
 	}
-	// Keep an active request, because the controller records its progress in it.
-	if !requestActive(machine) {
+	// Keep an active request and its operation, because the controllers record their progress in them.
+	active := requestActive(machine)
+	if !active || !hasOperation(machine, talos.OperationReboot) {
+		if err := checkRebootable(machine); err != nil {
+			return err
+		}
+		setOperation(machine, talos.OperationReboot, user, now)
+	}
+	if !active {
 		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: user, Hash: update.Hash}
 	}
-	if request := machine.Status.Reboot; spec.AcceptQuorumLoss && !request.AcceptQuorumLoss {
-		request.AcceptQuorumLoss = true
-		request.RequestedBy = user
+	if operation := machine.Status.Operation; spec.AcceptQuorumLoss {
+		// An earlier consent keeps its user, who may have more rights than this one.
+		operation.Consent = cmp.Or(operation.Consent, &talos.Consent{User: user})
+		operation.Consent.AcceptQuorumLoss = true
+		machine.Status.Reboot.AcceptQuorumLoss = true
+	}
+	return nil
+}
+
+// checkRebootable returns an error if a new reboot may not replace the operation of a machine.
+func checkRebootable(machine *talos.TalosMachine) error {
+	switch operation := machine.Status.Operation; {
+	case underway(operation):
+		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
+	case operation == nil || operation.Type == talos.OperationReboot:
+	case operation.Step == talos.StepFailed:
+		return conflict(machine, "the operation %s has failed: follow status.operation.message first", operation.Type)
+	case operation.Type != talos.OperationUpgrade:
+		return conflict(machine, "the machine waits for the operation %s, which removes it from its cluster", operation.Type)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package talosmachine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -120,24 +119,9 @@ func TestRebootNeedsWaitingConfiguration(t *testing.T) {
 	}
 }
 
-// Req: L-09
-func TestConsentIsAddedToWaitingReboot(t *testing.T) {
-	machine := pending()
-	machine.Spec.Approved = ptr.To(true)
-	machine.Status.Update = &talos.MachineUpdate{Hash: "h", RebootRequired: true}
-	for _, tc := range []struct {
-		user   string
-		accept bool
-		want   string
-	}{{"ada", false, "ada false"}, {"bob", true, "bob true"}, {"eve", false, "bob true"}} {
-		require.NoError(t, requestReboot(machine, talos.RebootRequestSpec{AcceptQuorumLoss: tc.accept}, tc.user, noon.Now()))
-		assert.Equal(t, tc.want, fmt.Sprint(machine.Status.Reboot.RequestedBy, " ", machine.Status.Reboot.AcceptQuorumLoss))
-	}
-}
-
 // Req: A-04, T-18a. Create refuses these requests before it reads the machine.
 func TestRebootChecksRequestBeforeWriting(t *testing.T) {
-	reboot := &Reboot{clock: noon}
+	reboot := &Reboot{}
 	admitted := errors.New("admission was asked")
 	admit := func(context.Context, runtime.Object) error { return admitted }
 	for name, tc := range map[string]struct {

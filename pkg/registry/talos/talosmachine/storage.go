@@ -5,14 +5,23 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Install adds the resource talosmachines and its subresources to a group. It does not call configurations before
-// the server handles requests.
-func Install(group object.Group, configurations Configurations) error {
+// Dependencies serve the subresources. Nothing calls them before the server handles requests.
+type Dependencies struct {
+	Configurations Configurations
+	Removals       RemovalChecker
+	Events         corev1client.EventsGetter
+	// EventSource is the component that Events name.
+	EventSource string
+}
+
+// Install adds the resource talosmachines and its subresources to a group.
+func Install(group object.Group, deps Dependencies) error {
 	store, err := object.NewREST(object.Kind{
 		Resource:   talos.Resource("talosmachines"),
 		Singular:   talos.Resource("talosmachine"),
@@ -27,13 +36,17 @@ func Install(group object.Group, configurations Configurations) error {
 		return err
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
+	requests := operations{status: status, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
 	maps.Copy(group.Served, map[string]rest.Storage{
 		"talosmachines":          store,
 		"talosmachines/status":   status,
 		"talosmachines/approval": object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...),
 		"talosmachines/endpoint": object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"}),
-		"talosmachines/config":   &Config{machines: store, configurations: configurations},
-		"talosmachines/reboot":   &Reboot{status: status, clock: group.Clock},
+		"talosmachines/config":   &Config{machines: store, configurations: deps.Configurations},
+		"talosmachines/reboot":   &Reboot{operations: requests},
+		"talosmachines/consent":  &Consent{operations: requests},
+		"talosmachines/reset":    &Removal{operations: requests, kind: talos.OperationReset, checker: deps.Removals},
+		"talosmachines/replace":  &Removal{operations: requests, kind: talos.OperationReplace, checker: deps.Removals},
 	})
 	return nil
 }

@@ -1,7 +1,7 @@
 // Package talosmachine stores TalosMachines. Four strategies share one store: the
-// main resource, status, approval and endpoint. Each writes only its own fields. Two
-// more subresources do not write fields of the spec: config returns the machine's
-// configuration, and reboot requests a reboot.
+// main resource, status, approval and endpoint. Each writes only its own fields. The other
+// subresources do not write the spec: config returns the machine's configuration;
+// reboot, reset and replace request an operation; consent accepts its effects.
 package talosmachine
 
 import (

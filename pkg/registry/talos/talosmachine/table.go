@@ -38,7 +38,7 @@ func newTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine] {
 			},
 			{
 				Name:        "Reason",
-				Description: "What the machine waits for, its problem, or why it was rejected.",
+				Description: "Operation and step of the machine, what it waits for, its problem, or why it was rejected.",
 				Cell:        func(m *talos.TalosMachine) any { return reason(m) },
 			},
 			{
@@ -90,8 +90,20 @@ func newTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine] {
 	}
 }
 
-// reason returns the most important problem of the machine. The conditions are in the order in which they block the machine.
+// reason returns the operation of a machine, such as Upgrade:Draining, or its problem. An operation that has begun explains why the
+// machine is not ready. One that waits hides no problem.
 func reason(m *talos.TalosMachine) string {
+	problem := mainProblem(m)
+	operation := m.Status.Operation
+	if operation == nil || !talos.IsApproved(m) ||
+		operation.Step == talos.StepWaiting && problem != "" && problem != v1alpha1.ConditionRebootRequired {
+		return problem
+	}
+	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)
+}
+
+// mainProblem returns the most important problem of the machine. The conditions are in the order in which they block the machine.
+func mainProblem(m *talos.TalosMachine) string {
 	if m.Spec.Rejected != nil {
 		return shortened(m.Spec.Rejected.Reason)
 	}

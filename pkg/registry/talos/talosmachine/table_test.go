@@ -124,3 +124,22 @@ func TestReasonShowsWhatBlocksMachine(t *testing.T) {
 		assert.Equal(t, tc.want, reason(tc.machine), tc.name)
 	}
 }
+
+// Req: A-08, L-01
+func TestReasonShowsOperationAndStep(t *testing.T) {
+	unreachable := metav1.Condition{Type: "Ready", Status: "Unknown", Reason: "Unreachable"}
+	for want, tc := range map[string]struct {
+		operation *talos.MachineOperation
+		condition metav1.Condition
+	}{
+		"Upgrade:Waiting":   {inStep("Upgrade", "Waiting"), metav1.Condition{}},
+		"Unreachable":       {inStep("Upgrade", "Waiting"), unreachable},
+		"Upgrade:Rebooting": {inStep("Upgrade", "Rebooting"), unreachable},
+		"Reset:Failed":      {inStep("Reset", "Failed"), unreachable},
+		"Reboot:Waiting":    {inStep("Reboot", "Waiting"), metav1.Condition{Type: "RebootRequired", Status: "True"}},
+	} {
+		machine := running(tc.operation).machine
+		machine.Status.Conditions = []metav1.Condition{tc.condition}
+		assert.Equal(t, want, reason(machine))
+	}
+}

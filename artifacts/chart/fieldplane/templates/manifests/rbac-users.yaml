@@ -1,7 +1,7 @@
 # Generated from artifacts/deploy/base/rbac-users.yaml by make codegen.
 # Roles for users. The first two are part of the cluster's own roles view, edit and admin. Rights that start machines, move equipment or
-# reach undeclared devices or other clusters (approve, override, command, endpoint, discover, reboot, config, scan, kubeconfig, talosconfig,
-# escalate) are not: bind them by name to the users who are responsible.
+# reach undeclared devices or other clusters (approve, override, command, endpoint, discover, reboot, consent, reset, replace, upgradeplan,
+# config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -79,9 +79,13 @@ rules:
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosmachines/config]
   verbs: [get]
+# To see the plan of an upgrade before starting it.
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters/upgradeplan]
+  verbs: [create]
 ---
-# For users who look after machines. They request a sweep, see configurations, and reboot a machine into a configuration that waits. They
-# cannot approve.
+# For users who look after machines. They request a sweep, see configurations, reboot a machine into a configuration that waits, and give
+# consent to the effects of a reboot. Consent for Units also needs fieldplane-unit-override in their namespaces. They cannot approve.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -94,11 +98,28 @@ rules:
   resources: [talosclusters, talosmachines]
   verbs: [get, list, watch]
 - apiGroups: [talos.fieldplane.dev]
-  resources: [talosclusters/discover, talosmachines/reboot]
+  resources: [talosclusters/discover, talosmachines/reboot, talosmachines/consent]
   verbs: [create]
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosmachines/config]
   verbs: [get]
+---
+# For users who take machines out of their cluster. A reset erases a running machine. A replacement removes a dead one from etcd and
+# Kubernetes.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-machine-remover
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters, talosmachines]
+  verbs: [get, list, watch]
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosmachines/reset, talosmachines/replace]
+  verbs: [create]
 ---
 # For users of the clusters of a namespace. They get a kubeconfig in their own name. RBAC in that cluster decides what it allows.
 apiVersion: rbac.authorization.k8s.io/v1

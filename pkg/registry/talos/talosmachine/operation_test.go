@@ -1,0 +1,340 @@
+package talosmachine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/registry/rest"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+var dryRun = []string{metav1.DryRunAll}
+
+// world has one stored machine, the result of its checks, and its Events.
+type world struct {
+	machine  *talos.TalosMachine
+	effects  v1alpha1.RemovalRequestStatus
+	checkErr error
+	// duringCheck, if set, runs between the check and the write.
+	duringCheck func()
+	admission   error
+	events      []string
+}
+
+// running returns a running machine whose new configuration waits for a reboot.
+func running(operation *talos.MachineOperation) *world {
+	machine := inPhase(approvedBy("bo"), talos.MachineRunning, true)
+	machine.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
+	machine.Status.Operation = operation.DeepCopy()
+	return &world{machine: machine}
+}
+
+func inStep(kind talos.OperationType, step talos.OperationStep) *talos.MachineOperation {
+	return &talos.MachineOperation{
+		Type: kind, Step: step, CreatedAt: earlier, RequestedBy: "bo", Consent: &talos.Consent{SkipDrain: true, User: "bo"},
+	}
+}
+
+// eachOperation calls check for each type in each step.
+func eachOperation(t *testing.T, check func(*testing.T, *talos.MachineOperation)) {
+	for _, kind := range []talos.OperationType{"Upgrade", "Reboot", "Reset", "Replace"} {
+		for _, step := range []talos.OperationStep{"Waiting", "Installing", "Draining", "Rebooting", "Removing", "Failed"} {
+			t.Run(fmt.Sprint(kind, " in ", step), func(t *testing.T) { check(t, inStep(kind, step)) })
+		}
+	}
+}
+
+func requestedNow(kind talos.OperationType) *talos.MachineOperation {
+	return &talos.MachineOperation{Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(now), RequestedBy: "ada"}
+}
+
+func (w *world) Get(context.Context, string, *metav1.GetOptions) (runtime.Object, error) {
+	return w.machine.DeepCopy(), nil
+}
+
+func (w *world) ChangeStatus(_ context.Context, _ string, dryRun []string, change func(runtime.Object) error) (runtime.Object, error) {
+	changed := w.machine.DeepCopy()
+	err := change(changed)
+	if err == nil && len(dryRun) == 0 {
+		w.machine = changed.DeepCopy()
+	}
+	return changed, err
+}
+
+func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ v1alpha1.OperationType) (v1alpha1.RemovalRequestStatus, error) {
+	if _, limited := ctx.Deadline(); !limited {
+		return w.effects, errors.New("the check has no timeout")
+	}
+	if w.duringCheck != nil {
+		w.duringCheck()
+	}
+	return w.effects, w.checkErr
+}
+
+func (w *world) Events(string) corev1client.EventInterface { return eventSink{messages: &w.events} }
+
+type eventSink struct {
+	corev1client.EventInterface
+	messages *[]string
+}
+
+func (s eventSink) Create(_ context.Context, event *corev1.Event, _ metav1.CreateOptions) (*corev1.Event, error) {
+	*s.messages = append(*s.messages, event.Reason+": "+event.Message)
+	return event, nil
+}
+
+func (w *world) operations() operations { return operations{status: w, clock: noon, events: w} }
+
+func (w *world) post(to rest.NamedCreater, body runtime.Object, dryRun []string) (runtime.Object, error) {
+	admit := func(context.Context, runtime.Object) error { return w.admission }
+	return to.Create(as("ada", "create", ""), uuid, body, admit, &metav1.CreateOptions{DryRun: dryRun})
+}
+
+func (w *world) remove(kind talos.OperationType, confirm string, dryRun ...string) (runtime.Object, error) {
+	removal := &Removal{operations: w.operations(), kind: kind, checker: w}
+	return w.post(removal, &talos.RemovalRequest{Spec: talos.RemovalRequestSpec{Confirm: confirm}}, dryRun)
+}
+
+func (w *world) consent(createdAt metav1.Time, consent talos.Consent, dryRun ...string) error {
+	request := &talos.ConsentRequest{Spec: talos.ConsentRequestSpec{OperationCreatedAt: createdAt, Consent: consent}}
+	_, err := w.post(&Consent{w.operations()}, request, dryRun)
+	return err
+}
+
+func (w *world) reboot(spec talos.RebootRequestSpec) error {
+	_, err := w.post(&Reboot{w.operations()}, &talos.RebootRequest{Spec: spec}, nil)
+	return err
+}
+
+// Req: L-06, L-07
+func TestRemovalReplacesOnlyWhatItMay(t *testing.T) {
+	eachOperation(t, func(t *testing.T, former *talos.MachineOperation) {
+		for _, kind := range []talos.OperationType{talos.OperationReset, talos.OperationReplace} {
+			w := running(former)
+			_, err := w.remove(kind, uuid)
+			failed := former.Step == talos.StepFailed
+			switch {
+			case former.Type == kind && !failed:
+				assert.NoError(t, err, kind)
+				assert.Equal(t, former, w.machine.Status.Operation, kind)
+				assert.Empty(t, w.events, kind)
+			case kind == talos.OperationReplace || failed || former.Step == talos.StepWaiting:
+				assert.NoError(t, err, kind)
+				assert.Equal(t, requestedNow(kind), w.machine.Status.Operation, kind)
+				assert.Equal(t, []string{`RemovalRequested: user "ada" requests the operation ` + string(kind)}, w.events)
+			default:
+				assert.True(t, apierrors.IsConflict(err), "%s: %v", kind, err)
+				assert.Equal(t, former, w.machine.Status.Operation, kind)
+			}
+		}
+	})
+}
+
+// Req: L-06, L-07
+func TestRefusedRemovalChangesNothing(t *testing.T) {
+	forbidden := apierrors.NewForbidden(corev1.Resource("pods"), "", errors.New("not for you"))
+	for name, tc := range map[string]struct {
+		prepare func(*world)
+		confirm string
+		matches func(error) bool
+		text    string
+	}{
+		"no confirmation": {func(*world) {}, "", apierrors.IsInvalid, "spec.confirm"},
+		"another name":    {func(*world) {}, "other", apierrors.IsInvalid, "spec.confirm"},
+		"admission":       {func(w *world) { w.admission = forbidden }, uuid, apierrors.IsForbidden, "not for you"},
+		"not approved":    {func(w *world) { w.machine.Spec.Approved = nil }, uuid, apierrors.IsConflict, "not approved"},
+		"not configured":  {func(w *world) { w.machine.Status.Configuration = nil }, uuid, apierrors.IsConflict, "no configuration"},
+		"being deleted":   {func(w *world) { w.machine.DeletionTimestamp = &earlier }, uuid, apierrors.IsConflict, "being deleted"},
+		"failed check":    {func(w *world) { w.checkErr = forbidden }, uuid, apierrors.IsServiceUnavailable, "could not check"},
+		"refusals": {
+			func(w *world) { w.effects.Refusals = []string{"a Unit", "the quorum"} }, uuid, apierrors.IsConflict, "a Unit; the quorum",
+		},
+		"approval withdrawn during the check": {
+			func(w *world) { w.duringCheck = func() { w.machine.Spec.Approved = nil } }, uuid, apierrors.IsConflict, "not approved",
+		},
+	} {
+		for _, kind := range []talos.OperationType{talos.OperationReset, talos.OperationReplace} {
+			w := running(nil)
+			tc.prepare(w)
+			_, err := w.remove(kind, tc.confirm)
+			assert.True(t, tc.matches(err), "%s: %v", name, err)
+			assert.ErrorContains(t, err, tc.text, name)
+			assert.Nil(t, w.machine.Status.Operation, name)
+			assert.Empty(t, w.events, name)
+		}
+	}
+}
+
+// Req: L-06
+func TestDryRunOfRemovalOnlyShowsEffects(t *testing.T) {
+	for _, refusals := range [][]string{nil, {"the quorum"}} {
+		w := running(nil)
+		w.effects = v1alpha1.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}
+		response, err := w.remove(talos.OperationReset, "", dryRun...)
+		require.NoError(t, err)
+		assert.Equal(t, talos.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}, response.(*talos.RemovalRequest).Status)
+		assert.Nil(t, w.machine.Status.Operation)
+		assert.Empty(t, w.events)
+	}
+}
+
+// Req: L-06
+func TestRepeatedRemovalIsNotCheckedAgain(t *testing.T) {
+	w := running(inStep(talos.OperationReset, talos.StepRemoving))
+	w.effects.Refusals = []string{"the machine does not answer"}
+	_, err := w.remove(talos.OperationReset, uuid)
+	assert.NoError(t, err)
+}
+
+// Req: L-03
+func TestConsentNeverFitsTheNextOperation(t *testing.T) {
+	w := running(nil)
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
+	first := w.machine.Status.Operation.CreatedAt
+	require.NoError(t, w.consent(first, talos.Consent{SkipDrain: true}))
+
+	// The clock shows the same second.
+	_, err := w.remove(talos.OperationReset, uuid)
+	require.NoError(t, err)
+	assert.Equal(t, first.Add(time.Second), w.machine.Status.Operation.CreatedAt.Time)
+	assert.Nil(t, w.machine.Status.Reboot)
+	assert.ErrorContains(t, w.consent(first, talos.Consent{SkipDrain: true}), "another operation")
+	assert.Nil(t, w.machine.Status.Operation.Consent)
+}
+
+// Req: L-03, L-06
+func TestConsentByTypeAndStep(t *testing.T) {
+	eachOperation(t, func(t *testing.T, operation *talos.MachineOperation) {
+		for _, consent := range []talos.Consent{{Namespaces: []string{"site-a"}}, {AcceptQuorumLoss: true}, {SkipDrain: true}} {
+			w := running(operation)
+			err := w.consent(earlier, consent)
+			want := operation.DeepCopy()
+			early := slices.Contains([]talos.OperationStep{"Waiting", "Installing", "Draining"}, operation.Step)
+			if early && (operation.Type == "Upgrade" || operation.Type == "Reboot" || operation.Type == "Reset" && consent.SkipDrain) {
+				assert.NoError(t, err, consent)
+				want.Consent = consent.DeepCopy()
+				want.Consent.User = "ada"
+			} else {
+				assert.True(t, apierrors.IsConflict(err), "%v: %v", consent, err)
+			}
+			assert.Equal(t, want, w.machine.Status.Operation, consent)
+		}
+	})
+	assert.ErrorContains(t, running(nil).consent(earlier, talos.Consent{SkipDrain: true}), "no operation")
+}
+
+// Req: L-03
+func TestConsentNamesTheAuthenticatedUser(t *testing.T) {
+	w := running(inStep(talos.OperationUpgrade, talos.StepWaiting))
+	consent := talos.Consent{Namespaces: []string{"a", "b"}, AcceptQuorumLoss: true, Reason: "night shift", User: "the manager"}
+	require.NoError(t, w.consent(earlier, consent, dryRun...))
+	assert.Equal(t, "bo", w.machine.Status.Operation.Consent.User, "dry run")
+	require.NoError(t, w.consent(earlier, consent))
+	assert.Equal(t, "ada", w.machine.Status.Operation.Consent.User)
+	require.NoError(t, w.consent(earlier, talos.Consent{}))
+	assert.Nil(t, w.machine.Status.Operation.Consent)
+	assert.Equal(t, []string{
+		`ConsentChanged: user "ada" accepts for the operation Upgrade: its effects on the Units in a, b; etcd loses its quorum. ` +
+			`Reason: "night shift"`,
+		`ConsentChanged: user "ada" withdraws the consent to the operation Upgrade`,
+	}, w.events)
+}
+
+// Req: L-03, A-04
+func TestInvalidConsentIsRefusedBeforeAdmission(t *testing.T) {
+	operation := inStep(talos.OperationUpgrade, talos.StepWaiting)
+	w := running(operation)
+	w.admission = errors.New("admission was asked")
+	for text, consent := range map[string]talos.Consent{
+		// For an empty namespace, admission would check that of the machine.
+		"namespaces[0]: Invalid":   {Namespaces: []string{""}},
+		"namespaces[1]: Duplicate": {Namespaces: []string{"a", "a"}},
+		"namespaces: Too many":     {Namespaces: make([]string, 257)},
+		"reason: Too long":         {Reason: strings.Repeat("x", 257)},
+		"reason: Invalid":          {Reason: "a\nb"},
+		"admission was asked":      {Namespaces: []string{"a"}},
+	} {
+		assert.ErrorContains(t, w.consent(earlier, consent), text)
+	}
+	assert.ErrorContains(t, w.consent(metav1.Time{}, talos.Consent{}), "spec.operationCreatedAt: Required")
+	assert.Equal(t, operation, w.machine.Status.Operation)
+}
+
+// Req: T-18a, L-03
+func TestRebootReplacesOnlyWhatItMay(t *testing.T) {
+	eachOperation(t, func(t *testing.T, former *talos.MachineOperation) {
+		for _, active := range []bool{false, true} {
+			w := running(former)
+			if active {
+				w.machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &earlier, RequestedBy: "bo", Hash: "h2"}
+			}
+			before := w.machine.DeepCopy()
+			err := w.reboot(talos.RebootRequestSpec{})
+			switch state := fmt.Sprint(former.Type, " ", former.Step); {
+			case active && former.Type == talos.OperationReboot && former.Step != talos.StepFailed:
+				assert.NoError(t, err)
+				assert.Equal(t, before, w.machine)
+			case state == "Upgrade Waiting", state == "Reboot Waiting", state == "Reboot Failed":
+				assert.NoError(t, err)
+				assert.Equal(t, requestedNow(talos.OperationReboot), w.machine.Status.Operation)
+				assert.NotNil(t, w.machine.Status.Reboot)
+			default:
+				assert.True(t, apierrors.IsConflict(err), err)
+				assert.Equal(t, before, w.machine)
+			}
+		}
+	})
+}
+
+// Req: L-09, L-03
+func TestRebootAddsQuorumLossToTheConsent(t *testing.T) {
+	w := running(nil)
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
+	assert.Equal(t, requestedNow(talos.OperationReboot), w.machine.Status.Operation)
+	for _, accept := range []bool{true, false} {
+		require.NoError(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: accept}))
+		assert.Equal(t, &talos.Consent{AcceptQuorumLoss: true, User: "ada"}, w.machine.Status.Operation.Consent)
+	}
+	assert.Equal(t, []string{`ConsentChanged: user "ada" accepts for the operation Reboot: etcd loses its quorum`}, w.events)
+
+	w.machine.Status.Operation.Consent = &talos.Consent{Namespaces: []string{"a"}, User: "bo"}
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: true}))
+	assert.Equal(t, &talos.Consent{Namespaces: []string{"a"}, AcceptQuorumLoss: true, User: "bo"}, w.machine.Status.Operation.Consent)
+}
+
+// Req: L-06, T-13
+func TestRequestsEndWithTheApproval(t *testing.T) {
+	eachOperation(t, func(t *testing.T, operation *talos.MachineOperation) {
+		stored := running(operation).machine
+		withdrawn := stored.DeepCopy()
+		withdrawn.Spec.Approved = ptr.To(false)
+		recordApproval(t.Context(), noon, withdrawn, stored)
+		var want *talos.MachineOperation
+		if operation.Step != talos.StepWaiting {
+			want = operation
+		}
+		assert.Equal(t, want, withdrawn.Status.Operation)
+
+		// A new installation does not continue the operation of the former one.
+		withdrawn.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
+		again := withdrawn.DeepCopy()
+		again.Spec.Approved = ptr.To(true)
+		recordApproval(t.Context(), noon, again, withdrawn)
+		assert.Nil(t, again.Status.Operation)
+	})
+}

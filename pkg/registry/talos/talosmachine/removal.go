@@ -1,0 +1,129 @@
+package talosmachine
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/util/dryrun"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// RemovalChecker reports the effects of a reset or replacement, and the reasons against it. It changes nothing.
+type RemovalChecker interface {
+	CheckRemoval(ctx context.Context, namespace, machine string, kind v1alpha1.OperationType) (v1alpha1.RemovalRequestStatus, error)
+}
+
+// Removal serves talosmachines/reset or talosmachines/replace. POST requests that the machine leaves its cluster.
+type Removal struct {
+	operations
+	kind    talos.OperationType
+	checker RemovalChecker
+}
+
+var (
+	_ rest.Storage      = &Removal{}
+	_ rest.NamedCreater = &Removal{}
+)
+
+// New returns an empty request.
+func (*Removal) New() runtime.Object { return &talos.RemovalRequest{} }
+
+// Create records the request in the machine's status, where the controller reads it, and returns the effects.
+func (r *Removal) Create(
+	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	request, err := object.Request[*talos.RemovalRequest]("RemovalRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	dryRun := dryrun.IsDryRun(options.DryRun)
+	if confirm := request.Spec.Confirm; confirm != name && (!dryRun || confirm != "") {
+		return nil, apierrors.NewInvalid(talos.Kind("RemovalRequest"), name, field.ErrorList{
+			field.Invalid(field.NewPath("spec", "confirm"), confirm, "must be the name of the machine"),
+		})
+	}
+	if err := validate(ctx, request.DeepCopy()); err != nil {
+		return nil, err
+	}
+	stored, err := r.status.Get(ctx, name, &metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	machine := stored.(*talos.TalosMachine)
+	if err := checkRemovable(machine, r.kind); err != nil {
+		return nil, err
+	}
+
+	response := &talos.RemovalRequest{ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: name}, Spec: request.Spec}
+	if hasOperation(machine, r.kind) && !dryRun {
+		// The checks may no longer pass, because the first request has changed the machine.
+		return response, nil
+	}
+	if response.Status, err = r.effects(ctx, machine); err != nil || dryRun {
+		return response, err
+	}
+	if refusals := response.Status.Refusals; len(refusals) > 0 {
+		return nil, conflict(machine, "%s is refused: %s", r.kind, strings.Join(refusals, "; "))
+	}
+	user := userName(ctx)
+	changed, err := r.change(ctx, name, options, func(current *talos.TalosMachine) error {
+		return requestRemoval(current, r.kind, user, r.clock.Now())
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.record(ctx, changed, options, v1alpha1.ReasonRemovalRequested, fmt.Sprintf("user %q requests the operation %s", user, r.kind))
+	return response, nil
+}
+
+func (r *Removal) effects(ctx context.Context, machine *talos.TalosMachine) (talos.RemovalRequestStatus, error) {
+	var effects talos.RemovalRequestStatus
+	served, err := object.Inspect(ctx, "check the removal", func(ctx context.Context) (v1alpha1.RemovalRequestStatus, error) {
+		return r.checker.CheckRemoval(ctx, machine.Namespace, machine.Name, v1alpha1.OperationType(r.kind))
+	})
+	if err == nil {
+		err = v1alpha1.Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(&served, &effects, nil)
+	}
+	return effects, err
+}
+
+// checkRemovable returns an error if the state of a machine does not allow a removal.
+func checkRemovable(machine *talos.TalosMachine, kind talos.OperationType) error {
+	if err := checkManaged(machine); err != nil {
+		return err
+	}
+	operation := machine.Status.Operation
+	switch {
+	case machine.Status.Configuration == nil || machine.Status.Configuration.AppliedAt == nil:
+		return conflict(machine, "the machine has no configuration, so it is not in the cluster: withdraw its approval instead")
+	// A machine can die during any operation, so Replace is always possible.
+	case underway(operation) && operation.Type != kind && kind != talos.OperationReplace:
+		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
+	}
+	return nil
+}
+
+// requestRemoval gives a machine the operation, unless it has it already.
+func requestRemoval(machine *talos.TalosMachine, kind talos.OperationType, user string, now time.Time) error {
+	if err := checkRemovable(machine, kind); err != nil {
+		return err
+	}
+	if !hasOperation(machine, kind) {
+		setOperation(machine, kind, user, now)
+	}
+	// A reboot that has not begun has lost its operation.
+	if reboot := machine.Status.Reboot; reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil {
+		machine.Status.Reboot = nil
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package integration
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Req: L-01, L-10, T-13
+func TestUpgradeNeedsApproveOnEveryPath(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t)
+	m.approved(t)
+	m.grant(t, "get,create,patch,delete", "talosclusters,talosclusters/status")
+	clusters := env.As(t, m.user).TalosV1alpha1().TalosClusters(m.namespace)
+	patch := func(text string, subresource ...string) error {
+		_, err := clusters.Patch(t.Context(), "cluster", types.MergePatchType, []byte(text), metav1.PatchOptions{}, subresource...)
+		return err
+	}
+	const start = `{"spec":{"upgrade":{"talosVersion":"v1.13.9"}}}`
+	m.checkForbidden(t, "start", patch(start), "spec.upgrade.talosVersion")
+	revoke := m.grant(t, "approve", "talosmachines/approval")
+	require.NoError(t, patch(start))
+	revoke()
+
+	m.checkForbidden(t, "end of the cluster's pause", patch(`{"spec":{"paused":false}}`), "spec.paused")
+	require.NoError(t, patch(`{"spec":{"upgrade":{"paused":true}}}`))
+	m.checkForbidden(t, "resume", patch(`{"spec":{"upgrade":{"paused":null}}}`), "spec.upgrade.paused")
+	assert.ErrorContains(t, patch(`{"status":{"upgrade":null}}`, "status"), "written only by the server")
+	assert.ErrorContains(t, clusters.Delete(t.Context(), "cluster", metav1.DeleteOptions{}), "approved machines")
+
+	plan := &v1alpha1.UpgradePlan{Spec: v1alpha1.UpgradePlanSpec{TalosVersion: "v1.13"}}
+	_, err := clusters.PlanUpgrade(t.Context(), "cluster", plan, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsForbidden(err), err)
+	m.grant(t, "create", "talosclusters/upgradeplan")
+	_, err = clusters.PlanUpgrade(t.Context(), "cluster", plan, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsInvalid(err), err)
+	// The cluster has no secrets bundle, so the server cannot ask its machines.
+	plan.Spec.TalosVersion = "v1.13.9"
+	_, err = clusters.PlanUpgrade(t.Context(), "cluster", plan, metav1.CreateOptions{})
+	assert.ErrorContains(t, err, "could not plan the upgrade")
+}
+
+// Req: L-06, L-07, A-03
+func TestRemovalNeedsItsOwnRight(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t)
+	name := m.approved(t).Name
+	request := &v1alpha1.RemovalRequest{Spec: v1alpha1.RemovalRequestSpec{Confirm: name}}
+	m.grant(t, "create,update,delete,approve", "talosmachines,talosmachines/approval,talosmachines/reboot,talosmachines/consent")
+	_, err := m.alice.RequestReplace(t.Context(), name, request, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsForbidden(err), err)
+
+	m.grant(t, "create", "talosmachines/replace")
+	_, err = m.alice.RequestReset(t.Context(), name, request, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsForbidden(err), err)
+	_, err = m.alice.RequestReplace(t.Context(), name, request, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsConflict(err), err)
+	assert.ErrorContains(t, err, "no configuration")
+}
+
+// Req: L-03, A-03
+func TestConsentNeedsOverrideWhereTheUnitsAre(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t)
+	units := env.Namespace(t)
+	name := m.approved(t).Name
+	writeStatus(t, m.kind, m.namespace, name, fields{"update": fields{"hash": "h2", "rebootRequired": true}})
+	m.grant(t, "create,override", "talosmachines/reboot,talosmachines/consent,units/command")
+	_, err := m.alice.RequestReboot(t.Context(), name, &v1alpha1.RebootRequest{}, metav1.CreateOptions{})
+	require.NoError(t, err)
+	operation := m.read(t, name).Status.Operation
+	require.NotNil(t, operation)
+	consent := func() error {
+		_, err := m.alice.GiveConsent(t.Context(), name, &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{
+			OperationCreatedAt: operation.CreatedAt, Consent: v1alpha1.Consent{Namespaces: []string{m.namespace, units}, Reason: "agreed"},
+		}}, metav1.CreateOptions{})
+		return err
+	}
+	const refusal = `needs the verb "override" on resource "units/command"`
+	assert.ErrorContains(t, consent(), refusal)
+	assert.Nil(t, m.read(t, name).Status.Operation.Consent)
+
+	revoke := grant(t, units, m.user, rule("override", "units/command"))
+	require.NoError(t, consent())
+	assert.Equal(t, &v1alpha1.Consent{Namespaces: []string{m.namespace, units}, Reason: "agreed", User: m.user},
+		m.read(t, name).Status.Operation.Consent)
+	events, err := env.Host().CoreV1().Events(m.namespace).List(t.Context(),
+		metav1.ListOptions{FieldSelector: "reason=" + v1alpha1.ReasonConsentChanged})
+	require.NoError(t, err)
+	require.Len(t, events.Items, 1)
+	assert.Contains(t, events.Items[0].Message, m.user)
+
+	revoke()
+	assert.ErrorContains(t, consent(), refusal)
+}

@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
 )
 
 // Controller runs until its context ends. Run returns after all goroutines that it started have stopped.
@@ -63,6 +64,7 @@ func list() []entry {
 		{networkprobe.Name, Supervisor, newNetworkProbe},
 		{nodebinding.Name, Optional, newNodeBinding},
 		{nodetaints.Name, Optional, newNodeTaints},
+		{operation.Name, Optional, newOperation},
 		{runtimelink.Name, Supervisor, func(w *wiring) Controller { return w.runtimeLink }},
 		{unit.Name, Supervisor, newUnit},
 		{unitruntime.Name, Supervisor, newUnitRuntime},

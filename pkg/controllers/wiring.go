@@ -28,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -202,6 +203,16 @@ func newMachineConfiguration(w *wiring) Controller {
 
 func newMachineState(w *wiring) Controller {
 	return machinestate.New(machinestate.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial})
+}
+
+func newOperation(w *wiring) Controller { return operation.New(operationOptions(w.shared)) }
+
+// operationOptions uses only s.Dependencies.
+func operationOptions(s *shared) operation.Options {
+	return operation.Options{
+		Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial, Connect: operation.ConnectKubernetes,
+		Host: s.Host, HostNodes: caches.Of(s.HostInformers.Core().V1().Nodes()), Namespace: s.Namespace, Plant: newPlant(s.Dependencies),
+	}
 }
 
 func newBootstrap(w *wiring) Controller {

@@ -13,3 +13,20 @@ func (o *MachineOperation) Underway() bool {
 func (o *MachineOperation) Removes() bool {
 	return o != nil && (o.Type == OperationReset || o.Type == OperationReplace)
 }
+
+// RebootRequested reports whether a requested reboot waits or is in progress. A request that has failed, or that is older than the
+// approval or the change, does not count.
+func (m *TalosMachine) RebootRequested() bool {
+	update := m.Status.Update
+	request := m.Status.Reboot
+	approval := m.Status.Approval
+	switch {
+	case update == nil || request == nil || request.Hash != update.Hash || request.RequestedAt == nil || request.CompletedAt != nil:
+		return false
+	case update.IntendedAt != nil:
+		return true
+	case request.IntendedAt != nil:
+		return false
+	}
+	return !request.RequestedAt.Before(update.Since) && (approval == nil || !request.RequestedAt.Before(&approval.Time))
+}

@@ -108,6 +108,7 @@ const (
 	ReasonNetworkChanged   = "NetworkChanged"
 	ReasonImagePullFailed  = "ImagePullFailed"
 	ReasonQuorumAtRisk     = "QuorumAtRisk"
+	ReasonWaitingForDrain  = "WaitingForDrain"
 	ReasonTalosDiffers     = "TalosDiffers"
 )
 

@@ -149,8 +149,13 @@ type Image struct {
 	System bool
 }
 
-// StageRunning is the stage of a node that has started completely.
-const StageRunning = "running"
+// The stages of a node that is up.
+const (
+	// StageBooting is the stage before all services run. Without etcd a control plane stays in it.
+	StageBooting = "booting"
+	// StageRunning is the stage of a node that has started completely.
+	StageRunning = "running"
+)
 
 // Mode defines how a node applies a configuration.
 type Mode string

@@ -10,6 +10,8 @@ import (
 // Plant is the process that runs on the Nodes of the host cluster. Runtimes and probes leave a Node by themselves when it is cordoned or
 // has the label v1alpha1.MaintenanceLabel of the group talos.
 type Plant interface {
+	// Synced reports whether all caches are filled. Until then, On and Active may miss Units.
+	Synced() bool
 	// On returns what a Node does for the plant now. It reads only caches, and works on every replica of the server.
 	On(node string) Usage
 	// Active returns all Units that are not at rest, sorted.

@@ -114,7 +114,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 		return
 	}
 	// Other machines may wait for this one.
-	if after == nil || holdsTurn(before) && !holdsTurn(after) {
+	if after == nil || machines.HoldsTurn(before) && !machines.HoldsTurn(after) {
 		for _, peer := range machines.Of(clusterOf(before), c.Machines) {
 			if peer.Name != before.Name && peer.Status.Update != nil {
 				c.enqueue(peer)
@@ -136,7 +136,15 @@ func concerns(before, after *v1alpha1.TalosMachine) bool {
 		!equality.Semantic.DeepEqual(before.Spec, after.Spec) || !maps.Equal(before.Labels, after.Labels) ||
 		!equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) ||
 		!equality.Semantic.DeepEqual(before.Status.Configuration, after.Status.Configuration) ||
+		stepOf(before) != stepOf(after) ||
 		reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil && !equality.Semantic.DeepEqual(before.Status.Reboot, reboot)
+}
+
+func stepOf(m *v1alpha1.TalosMachine) v1alpha1.OperationStep {
+	if m.Status.Operation == nil {
+		return ""
+	}
+	return m.Status.Operation.Step
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {

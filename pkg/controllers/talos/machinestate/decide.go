@@ -112,11 +112,8 @@ type configurations struct {
 
 // steady reports whether the machine can take a configuration. Without etcd a control plane stays in stage booting.
 func (s observedState) steady() bool {
-	return s.contactProblem == nil && s.statusProblem == nil && (s.status.Stage == machine.StageRunning || s.status.Stage == stageBooting)
+	return s.contactProblem == nil && s.statusProblem == nil && (s.status.Stage == machine.StageRunning || s.status.Stage == machine.StageBooting)
 }
-
-// stageBooting is the stage before all services run.
-const stageBooting = "booting"
 
 // healthy reports whether the machine is ready.
 func (s observedState) healthy() bool {

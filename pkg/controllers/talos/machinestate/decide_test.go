@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -53,7 +54,10 @@ func waitingForReboot(p *input) {
 func asked(p *input) {
 	waitingForReboot(p)
 	p.machine.Status.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: at(-time.Second), RequestedBy: "ada", Hash: newHash}
+	p.machine.Status.Operation = drained()
 }
+
+func etcdOf(a, b uint64) []machine.EtcdMember { return []machine.EtcdMember{{ID: a}, {ID: b}} }
 
 // begun is an update that was started some time ago.
 func begun(ago time.Duration) func(*input) {
@@ -293,7 +297,7 @@ func TestRebootHappensOnceForItsConfiguration(t *testing.T) {
 			stepNone, "reboot", false},
 		{"reboot requested, state of the other machines not read yet", after(asked, func(p *input) { p.peerHealth = nil }), "",
 			stepAskPeers, "reboot", false},
-		{"reboot requested, etcd not healthy", after(asked, func(p *input) { p.peerHealth.etcd = []etcdView{{problem: "no"}} }),
+		{"reboot requested, etcd not healthy", after(asked, func(p *input) { p.peerHealth.etcd = []machines.EtcdView{{Problem: "no"}} }),
 			v1alpha1.ReasonWaitingForHealth, stepNone, "reboot", false},
 
 		{"staged", after(asked, func(p *input) {
@@ -477,8 +481,8 @@ func TestTurnOfTheCluster(t *testing.T) {
 	}
 	unready := func(m *v1alpha1.TalosMachine) { m.Status.Conditions[0].Status = unknown }
 	notBootstrapped := func(p *input) { p.cluster.Status.Bootstrap = nil }
-	whole := []etcdView{{machine: "a", members: []uint64{1, 2}}, {machine: "b", members: []uint64{2, 1}}}
-	none := []etcdView{{machine: "a", neverRan: true}, {machine: "b", neverRan: true}}
+	whole := []machines.EtcdView{{Machine: "a", Members: etcdOf(1, 2)}, {Machine: "b", Members: etcdOf(2, 1)}}
+	none := []machines.EtcdView{{Machine: "a", NeverRan: true}, {Machine: "b", NeverRan: true}}
 	for _, c := range []struct {
 		name  string
 		self  *v1alpha1.TalosMachine
@@ -540,20 +544,24 @@ func TestTurnOfTheCluster(t *testing.T) {
 		{"worker, another worker waits", worker(1), []peer{{worker(2, changed), newHash}}, nil, v1alpha1.ReasonUpdating},
 		{"etcd healthy", worker(1), nil, func(p *input) { p.peerHealth.etcd = whole }, v1alpha1.ReasonUpdating},
 		{"etcd does not answer", worker(1), nil,
-			func(p *input) { p.peerHealth.etcd = []etcdView{whole[0], {machine: "b", problem: "no"}} }, v1alpha1.ReasonWaitingForHealth},
+			func(p *input) { p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Problem: "no"}} }, v1alpha1.ReasonWaitingForHealth},
 		{
 			"etcd member missing", worker(1), nil,
-			func(p *input) { p.peerHealth.etcd = []etcdView{whole[0], whole[1], {machine: "c", neverRan: true}} },
+			func(p *input) {
+				p.peerHealth.etcd = []machines.EtcdView{whole[0], whole[1], {Machine: "c", NeverRan: true}}
+			},
 			v1alpha1.ReasonWaitingForHealth,
 		},
 		{"unexpected etcd member", worker(1), nil, func(p *input) { p.peerHealth.etcd = whole[:1] }, v1alpha1.ReasonWaitingForHealth},
 		{
 			"different etcd member lists", worker(1), nil,
-			func(p *input) { p.peerHealth.etcd = []etcdView{whole[0], {machine: "b", members: []uint64{2, 3}}} },
+			func(p *input) {
+				p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Members: etcdOf(2, 3)}}
+			},
 			v1alpha1.ReasonWaitingForHealth,
 		},
 		{"etcd member is a learner", worker(1), nil, func(p *input) {
-			p.peerHealth.etcd = []etcdView{whole[0], {machine: "b", members: []uint64{1, 2}, learners: 1}}
+			p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Members: []machine.EtcdMember{{ID: 1}, {ID: 2, Learner: true}}}}
 		}, v1alpha1.ReasonWaitingForHealth},
 		{"no etcd", worker(1), nil, func(p *input) { p.peerHealth.etcd = none }, v1alpha1.ReasonWaitingForHealth},
 		{"no etcd, no machine ready", worker(1), []peer{{controlPlane(2, unready), oldHash}}, func(p *input) {
@@ -566,7 +574,7 @@ func TestTurnOfTheCluster(t *testing.T) {
 		}, v1alpha1.ReasonWaitingForHealth},
 		{"etcd on some control planes only", worker(1), nil, func(p *input) {
 			notBootstrapped(p)
-			p.peerHealth = &peerHealth{etcd: []etcdView{none[0], whole[1]}}
+			p.peerHealth = &peerHealth{etcd: []machines.EtcdView{none[0], whole[1]}}
 		}, v1alpha1.ReasonWaitingForHealth},
 	} {
 		t.Run(c.name, func(t *testing.T) {

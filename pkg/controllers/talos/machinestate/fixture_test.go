@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	"k8s.io/client-go/tools/cache"
 	clientretry "k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -285,6 +286,11 @@ func (w *fixture) controller() func() {
 		Render:  rendered,
 	})
 
+	end := func(object any) { w.endOperations(nil, object) }
+	_, err = factory.Talos().V1alpha1().TalosMachines().Informer().
+		AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: end, UpdateFunc: w.endOperations})
+	require.NoError(w.t, err)
+
 	factory.Start(ctx.Done())
 	done := make(chan error, 1)
 	go func() { done <- controller.Run(ctx) }()
@@ -338,14 +344,26 @@ func (w *fixture) retried(write func() error) {
 	require.NoError(w.t, clientretry.RetryOnConflict(clientretry.DefaultRetry, write))
 }
 
-// askReboot requests a reboot into the waiting configuration, like the subresource.
+// drained returns the operation of a machine whose Node is drained for a requested reboot.
+func drained() *v1alpha1.MachineOperation {
+	return &v1alpha1.MachineOperation{Type: v1alpha1.OperationReboot, Step: v1alpha1.StepRebooting}
+}
+
+// askReboot requests a reboot into the waiting configuration, like the subresource. The Node is drained at once.
 func (w *fixture) askReboot(n int) {
 	w.t.Helper()
 	w.editStatus(n, func(s *v1alpha1.TalosMachineStatus) {
-		s.Reboot = &v1alpha1.MachineRebootStatus{
-			RequestedAt: ptr.To(metav1.Now()), RequestedBy: "ada", Hash: s.Update.Hash, AcceptQuorumLoss: true,
-		}
+		s.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: ptr.To(metav1.Now()), RequestedBy: "ada", Hash: s.Update.Hash}
+		s.Operation = drained()
 	})
+}
+
+// endOperations removes each operation whose request has ended, like package operation.
+func (w *fixture) endOperations(_, object any) {
+	if m := object.(*v1alpha1.TalosMachine).DeepCopy(); m.Status.Operation != nil && !m.RebootRequested() {
+		m.Status.Operation = nil
+		_, _ = w.api.Fake.TalosV1alpha1().TalosMachines(namespace).UpdateStatus(context.Background(), m, metav1.UpdateOptions{})
+	}
 }
 
 // acceptDrift accepts the difference that the status shows, like an approver.

@@ -69,7 +69,7 @@ func (d *decision) identified() {
 		d.status.TalosVersion = status.TalosVersion
 	}
 	// A control plane stays in stage booting until etcd runs.
-	waits := status.Stage == stageBooting && d.machine.Spec.Role == v1alpha1.RoleControlPlane && !bootstrapped(d.cluster)
+	waits := status.Stage == machine.StageBooting && d.machine.Spec.Role == v1alpha1.RoleControlPlane && !bootstrapped(d.cluster)
 	switch {
 	case status.Stage == machine.StageRunning && status.Ready:
 		d.set(v1alpha1.ReasonReady, "the machine is ready")

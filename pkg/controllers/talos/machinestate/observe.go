@@ -211,7 +211,7 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 	out := &peerHealth{}
 	if in.machine.Spec.Role == v1alpha1.RoleControlPlane && hasRun(in.machine) {
 		_, view := c.askPeer(ctx, in.machine, bundle)
-		view.exempt = view.problem != "" && !in.observed.healthy() && bootstrapped(in.cluster)
+		view.Exempt = view.Problem != "" && !in.observed.healthy() && bootstrapped(in.cluster)
 		out.etcd = append(out.etcd, *view)
 	}
 	for _, controlPlanes := range []bool{true, false} {
@@ -228,7 +228,7 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 				out.unready = unready
 			}
 			// One problem is enough.
-			if view != nil && view.problem != "" || view == nil && unready != "" {
+			if view != nil && view.Problem != "" || view == nil && unready != "" {
 				return out
 			}
 		}
@@ -237,9 +237,9 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 }
 
 // askPeer asks a machine whether it is ready, and a control plane also for etcd.
-func (c *Controller) askPeer(ctx context.Context, m *v1alpha1.TalosMachine, bundle *secrets.Bundle) (unready string, view *etcdView) {
+func (c *Controller) askPeer(ctx context.Context, m *v1alpha1.TalosMachine, bundle *secrets.Bundle) (unready string, view *machines.EtcdView) {
 	if m.Spec.Role == v1alpha1.RoleControlPlane {
-		view = &etcdView{machine: m.Name, problem: "TalosMachine " + m.Name + " does not answer"}
+		view = new(machines.SilentEtcd(m.Name))
 	}
 	unready = "TalosMachine " + m.Name + " does not answer"
 	for _, addr := range addresses.Of(m) {
@@ -259,23 +259,7 @@ func (c *Controller) askPeer(ctx context.Context, m *v1alpha1.TalosMachine, bund
 		if view == nil {
 			return unready, nil
 		}
-		members, err := session.EtcdMembers(ctx)
-		switch {
-		case nodeerror.ClassOf(err) == nodeerror.NotBootstrapped:
-			view.problem = ""
-			view.neverRan = true
-		case err != nil:
-			view.problem = "etcd of TalosMachine " + m.Name + " does not answer"
-		default:
-			view.problem = ""
-			for _, member := range members {
-				view.members = append(view.members, member.ID)
-				if member.Learner {
-					view.learners++
-				}
-			}
-		}
-		return unready, view
+		return unready, new(machines.AskEtcd(ctx, session, m.Name))
 	}
 	return unready, view
 }

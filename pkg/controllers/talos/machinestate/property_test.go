@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -59,7 +60,7 @@ func (h *history) watch(n int) {
 
 		assert.False(h.t, h.cluster().Spec.Paused, "machine %d: have a configuration request while the cluster is paused", n)
 		for _, other := range h.machines {
-			if other != n && holdsTurn(h.machine(other)) {
+			if other != n && machines.HoldsTurn(h.machine(other)) {
 				h.t.Errorf("machine %d: have a configuration request while machine %d has the turn", n, other)
 			}
 		}
@@ -88,6 +89,10 @@ func (h *history) cluster() *v1alpha1.TalosCluster {
 }
 
 func (h *history) command(n int) {
+	// Package operation drains one Node at a time.
+	if slices.ContainsFunc(h.machines, func(other int) bool { return other != n && h.machine(other).Status.Operation != nil }) {
+		return
+	}
 	if update := h.machine(n).Status.Update; update != nil && update.RebootRequired {
 		h.commands[n]++
 		h.askReboot(n)

@@ -97,11 +97,11 @@ func meanings() map[string]meaning {
 		v1alpha1.ReasonDriftNotAccepted: {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		v1alpha1.ReasonNetworkChanged:   {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonImagePullFailed:  {v1alpha1.ConditionUpToDate, no, warning, retryLater},
-		v1alpha1.ReasonQuorumAtRisk:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonTalosDiffers:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		// The update waits.
 		v1alpha1.ReasonNotAnswering:     {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		v1alpha1.ReasonMachineBusy:      {v1alpha1.ConditionUpToDate, no, "", retrySoon},
+		v1alpha1.ReasonWaitingForDrain:  {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForTurn:   {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForHealth: {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonUpdating:         {v1alpha1.ConditionUpToDate, no, normal, retrySoon},

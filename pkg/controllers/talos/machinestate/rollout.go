@@ -1,13 +1,10 @@
 package machinestate
 
 import (
-	"fmt"
-	"slices"
-	"strings"
-
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
 // peer is another machine of the cluster.
@@ -22,28 +19,24 @@ type peerHealth struct {
 	// unready is the first other machine that is not ready, with the reason, or "".
 	unready string
 	// etcd has the view of each control plane that ran.
-	etcd []etcdView
-}
-
-// etcdView is the state of etcd according to one control plane.
-type etcdView struct {
-	machine string
-	members []uint64
-	// learners is the number of members that cannot vote yet.
-	learners int
-	// neverRan is true if etcd has never run there.
-	neverRan bool
-	// problem is set if the control plane did not answer.
-	problem string
-	// exempt is true if this is the machine to update, and it and its etcd have failed. An update cannot cost a vote then.
-	exempt bool
+	etcd []machines.EtcdView
 }
 
 // mayUpdate reports whether it is this machine's turn: no other machine has it, workers come first, all other machines are ready, and etcd
-// is healthy. A requested reboot does not wait for workers, but needs a quorum.
+// is healthy. A requested reboot does not wait for workers, but for the drain of its Node.
 func (d *decision) mayUpdate(askedFor bool) bool {
 	if d.turnProblem != nil {
 		d.set(d.turnProblem.reason, d.turnProblem.message)
+		return false
+	}
+	op := d.status.Operation
+	drained := op != nil && op.Type == v1alpha1.OperationReboot && op.Step == v1alpha1.StepRebooting
+	switch {
+	case askedFor && !drained:
+		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits until the Node is drained. See status.operation")
+		return false
+	case !askedFor && op.Underway():
+		d.set(v1alpha1.ReasonWaitingForTurn, "the update waits for the end of the machine's operation")
 		return false
 	}
 	if holder := turnHolder(d.peers); holder != "" {
@@ -74,7 +67,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.step = stepAskPeers
 		return false
 	}
-	running, problem := checkEtcd(d.peerHealth.etcd, bootstrapped(d.cluster))
+	running, problem := machines.CheckEtcd(d.peerHealth.etcd, bootstrapped(d.cluster))
 	if problem == "" && running && !repair && d.peerHealth.unready != "" {
 		problem = d.peerHealth.unready
 	}
@@ -83,21 +76,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForHealth, "the update waits until all machines of the cluster are ready: "+problem)
 		return false
 	}
-	return !askedFor || !controlPlane || !running || d.quorumKept()
-}
-
-// quorumKept reports whether etcd keeps its quorum while this control plane reboots, or the user has accepted the loss. All other members
-// are healthy.
-func (d *decision) quorumKept() bool {
-	const minMembers = 3
-	members := len(d.peerHealth.etcd)
-	if members >= minMembers || d.status.Reboot.AcceptQuorumLoss {
-		return true
-	}
-	d.set(v1alpha1.ReasonQuorumAtRisk, fmt.Sprintf(
-		"the reboot waits: etcd would lose its quorum with %d of %d members, and the Kubernetes API would be down. "+
-			"Request it again with --accept-quorum-loss", members-1, members))
-	return false
+	return true
 }
 
 func turnTaken(holder string) string {
@@ -106,7 +85,7 @@ func turnTaken(holder string) string {
 
 func turnHolder(peers []peer) string {
 	for _, p := range peers {
-		if holdsTurn(p.machine) {
+		if machines.HoldsTurn(p.machine) {
 			return p.machine.Name
 		}
 	}
@@ -142,39 +121,3 @@ func unreadyPeer(peers []peer, needed func(peer) bool) string {
 	}
 	return ""
 }
-
-// checkEtcd reports whether etcd runs, and its problem. All control planes must answer and report the same members. All members must vote,
-// one for each control plane.
-func checkEtcd(views []etcdView, bootstrapped bool) (running bool, problem string) {
-	controlPlanes := len(views)
-	views = slices.DeleteFunc(slices.Clone(views), func(v etcdView) bool { return v.exempt })
-	none := 0
-	for _, v := range views {
-		if v.problem != "" {
-			return true, v.problem
-		}
-		if v.neverRan {
-			none++
-		}
-	}
-
-	if none == len(views) && !bootstrapped {
-		return false, ""
-	}
-	for _, v := range views {
-		switch {
-		case v.neverRan:
-			return true, "etcd does not run on TalosMachine " + v.machine
-		case v.learners > 0:
-			return true, "an etcd member cannot vote yet, reports TalosMachine " + v.machine
-		case len(v.members) != controlPlanes:
-			return true, fmt.Sprintf("etcd has %d members, reports TalosMachine %s, but %d control planes run",
-				len(v.members), v.machine, controlPlanes)
-		case !slices.Equal(sorted(v.members), sorted(views[0].members)):
-			return true, "TalosMachines " + strings.Join([]string{views[0].machine, v.machine}, " and ") + " report different etcd members"
-		}
-	}
-	return true, ""
-}
-
-func sorted(ids []uint64) []uint64 { return slices.Sorted(slices.Values(ids)) }

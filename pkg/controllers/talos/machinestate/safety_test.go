@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -289,25 +288,30 @@ func TestUpToDateShowsOnlyWhatIsObserved(t *testing.T) {
 	})
 }
 
-// Req: L-09
-func TestRebootThatStopsEtcdNeedsConsent(t *testing.T) {
-	for members := 1; members <= 3; members++ {
+// Req: L-03
+func TestRebootWaitsForTheDrain(t *testing.T) {
+	for _, op := range []*v1alpha1.MachineOperation{
+		nil,
+		{Type: v1alpha1.OperationReboot, Step: v1alpha1.StepWaiting},
+		{Type: v1alpha1.OperationReboot, Step: v1alpha1.StepDraining},
+		{Type: v1alpha1.OperationReboot, Step: v1alpha1.StepFailed},
+		{Type: v1alpha1.OperationUpgrade, Step: v1alpha1.StepRebooting},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := start(t, controlPlanes(members)...)
+			w := start(t, controlPlanes(3)...)
 			w.node(1).NeedsReboot(needsReboot)
 			w.edit(1, label)
 			w.settle()
 			w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) {
 				s.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: new(metav1.Now()), Hash: s.Update.Hash}
+				s.Operation = op
 			})
-			w.pass(5 * time.Minute)
-			if members < 3 {
-				w.expect(1, v1alpha1.ReasonQuorumAtRisk)
-				assert.Contains(t, w.published(1), fmt.Sprintf("%d of %d members", members-1, members))
-				w.expectEffects()
-				w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) { s.Reboot.AcceptQuorumLoss = true })
-				w.pass(shortInterval)
-			}
+			w.pass(time.Minute)
+			w.expect(1, v1alpha1.ReasonWaitingForDrain)
+			w.expectEffects()
+
+			w.editStatus(1, func(s *v1alpha1.TalosMachineStatus) { s.Operation = drained() })
+			w.pass(shortInterval)
 			assert.Equal(t, 1, w.node(1).Boots())
 		})
 	}

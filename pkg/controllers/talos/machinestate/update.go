@@ -31,10 +31,6 @@ type dryRunResult struct {
 	problem *problem
 }
 
-// holdsTurn reports whether a machine has the turn of its cluster: a configuration was or may have been sent, and the machine is not
-// healthy with it yet. The record survives a crash and a new leader.
-func holdsTurn(m *v1alpha1.TalosMachine) bool { return isManaged(m) && underway(m.Status.Update) }
-
 func underway(u *v1alpha1.MachineUpdate) bool { return u != nil && u.IntendedAt != nil }
 
 // perhapsSent reports whether an attempt has an unknown result.

@@ -264,7 +264,7 @@ func (w *fixture) oneAtATime(machines ...int) {
 			mu.Lock()
 			defer mu.Unlock()
 			for other := range sent {
-				if other != n && holdsTurn(w.machine(other)) {
+				if other != n && underway(w.machine(other).Status.Update) {
 					w.t.Errorf("machine %d: have a configuration request while machine %d has the turn", n, other)
 				}
 			}

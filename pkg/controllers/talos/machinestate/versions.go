@@ -21,7 +21,7 @@ func (d *decision) current(message string) {
 		d.set(v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("kubelets get Kubernetes %s after all API servers: TalosMachine %s comes first",
 			d.cluster.Spec.KubernetesVersion, d.desired.kubeletWaitsFor))
 	case difference != "":
-		d.set(v1alpha1.ReasonTalosDiffers, difference+". Upgrade the machine with talosctl upgrade, or correct the installer image")
+		d.set(v1alpha1.ReasonTalosDiffers, difference)
 	default:
 		d.set(v1alpha1.ReasonUpToDate, message)
 	}
@@ -59,20 +59,23 @@ func (in input) awaitsAPIServer() bool {
 	return running != "" && configured != "" && running != configured
 }
 
-// talosDifference returns how the running Talos differs from the installer image that a user has chosen, or "". A new installer image
-// has no effect until the machine is installed or upgraded.
+// talosDifference returns how the running Talos differs from the one that a user has chosen, and what to do, or "". A new installer image
+// has no effect on an installed machine.
 func (in input) talosDifference() string {
-	image := in.desired.summary.InstallImage
-	if in.cluster.Spec.InstallImage == "" && image == render.DefaultInstaller(in.cluster.Spec.TalosVersion) {
-		return ""
-	}
 	differ := func(running, wanted string) bool { return running != "" && wanted != "" && running != wanted }
+	image := in.desired.summary.InstallImage
 	status := in.observed.status
+	target := in.cluster.Spec.Upgrade.TalosVersion
 	switch {
+	case differ(status.TalosVersion, target):
+		return fmt.Sprintf("the machine runs Talos %s, not %s yet. See status.operation", status.TalosVersion, target)
+	case target != "", in.cluster.Spec.InstallImage == "" && image == render.DefaultInstaller(in.cluster.Spec.TalosVersion):
+		return ""
 	case differ(status.TalosVersion, render.ImageVersion(image)):
-		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s", status.TalosVersion, render.ImageVersion(image))
+		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",
+			status.TalosVersion, render.ImageVersion(image))
 	case differ(status.Schematic, render.ImageSchematic(image)):
-		return "the machine runs another schematic of Talos than its installer image has"
+		return "the machine runs another schematic of Talos than its installer image has. Use talosctl upgrade, or correct the image"
 	}
 	return ""
 }

@@ -27,6 +27,13 @@ func Configured(machine *v1alpha1.TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
 
+// HoldsTurn reports whether a machine has the turn of its cluster: it has an operation underway, or it may have got a configuration and is
+// not healthy with it yet. The record survives a crash and a new leader.
+func HoldsTurn(machine *v1alpha1.TalosMachine) bool {
+	update := machine.Status.Update
+	return Approved(machine) && Configured(machine) && (update != nil && update.IntendedAt != nil || machine.Status.Operation.Underway())
+}
+
 // Of returns the machines of a cluster from the cache.
 func Of(cluster types.NamespacedName, cached caches.TalosMachines) []*v1alpha1.TalosMachine {
 	return slices.DeleteFunc(cached.In(cluster.Namespace), func(machine *v1alpha1.TalosMachine) bool {

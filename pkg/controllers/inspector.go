@@ -1,0 +1,48 @@
+package controllers
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
+)
+
+// Inspector answers what the controllers would do with a cluster or a machine. It changes nothing, and works on every replica.
+type Inspector struct {
+	operations operation.Options
+}
+
+// NewInspector returns an Inspector. The caller starts the informers.
+func NewInspector(d Dependencies) *Inspector {
+	s := &shared{Dependencies: d}
+	return &Inspector{operations: operationOptions(s)}
+}
+
+// PlanUpgrade returns the plan of an upgrade. Its errors have no secrets.
+func (i *Inspector) PlanUpgrade(
+	ctx context.Context, namespace, name string, spec v1alpha1.UpgradePlanSpec,
+) (plan v1alpha1.UpgradePlanStatus, err error) {
+	cluster, err := i.operations.Client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err == nil && spec.TalosVersion != "" {
+		plan.Machines, err = operation.PlanUpgrade(ctx, i.operations, cluster, spec.TalosVersion)
+	}
+	return plan, err
+}
+
+// CheckRemoval returns the effects of a reset or a replacement, and why it is refused. Its errors have no secrets.
+func (i *Inspector) CheckRemoval(
+	ctx context.Context, namespace, name string, kind v1alpha1.OperationType,
+) (v1alpha1.RemovalRequestStatus, error) {
+	client := i.operations.Client.TalosV1alpha1()
+	machine, err := client.TalosMachines(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return v1alpha1.RemovalRequestStatus{}, err
+	}
+	cluster, err := client.TalosClusters(namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
+	if err != nil {
+		return v1alpha1.RemovalRequestStatus{}, err
+	}
+	return operation.CheckRemoval(ctx, i.operations, cluster, name, kind)
+}

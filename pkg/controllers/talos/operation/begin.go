@@ -1,0 +1,81 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+)
+
+// waitsForTurn does not name the other machine, so that a long rollout does not rewrite all waiting machines at each step.
+const waitsForTurn = "waits for its turn"
+
+// begin starts an operation that waits, or stores what it waits for. Later machines can pass a machine that waits for a user.
+func (r run) begin(ctx context.Context, m *member) error {
+	op := m.Status.Operation.DeepCopy()
+	if op == nil || op.Step != v1alpha1.StepWaiting || r.isObsolete(m, op) {
+		return nil
+	}
+	op.Impact = new(r.impactOf(m, op.Type, r.usageOf(m)))
+	if o := r.obstacleBeforeStart(m, op); o.message != "" {
+		return r.wait(ctx, m, op, o)
+	}
+	switch op.Type {
+	case v1alpha1.OperationReplace:
+		return r.step(ctx, m, op, v1alpha1.StepRemoving, removing)
+	case v1alpha1.OperationUpgrade:
+		return r.beginUpgrade(ctx, m, op)
+	default:
+		return r.takeTurn(ctx, m, op, v1alpha1.StepDraining, draining)
+	}
+}
+
+func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obstacle {
+	if op.Type == v1alpha1.OperationUpgrade {
+		if failed := r.firstUpgrade(func(other *v1alpha1.MachineOperation) bool { return other.Step == v1alpha1.StepFailed }); failed != nil {
+			return obstacle{message: "the upgrade has stopped, because TalosMachine " + failed.Name + " has failed"}
+		}
+		if _, message := r.cluster.Spec.Upgrade.Obstacle(r.Clock.Now()); message != "" {
+			return obstacle{message: message}
+		}
+	}
+	// A replacement takes no turn. It stops nothing that runs, and the machine with the turn may wait for it.
+	otherHasTurn := slices.ContainsFunc(r.members, func(other *member) bool { return machines.HoldsTurn(other.TalosMachine) })
+	if otherHasTurn && op.Type != v1alpha1.OperationReplace {
+		return obstacle{message: waitsForTurn}
+	}
+	return r.obstacleOf(m, op)
+}
+
+// firstUpgrade returns the first machine with an upgrade that matches, or nil.
+func (r run) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {
+	for _, m := range r.members {
+		if op := m.Status.Operation; op != nil && op.Type == v1alpha1.OperationUpgrade && matches(op) {
+			return m
+		}
+	}
+	return nil
+}
+
+// takeTurn stores the first step, which claims the turn of the cluster. Then it looks for other claims, and withdraws its own if it finds
+// one. Package machinestate does the same, so at most one machine continues.
+func (r run) takeTurn(ctx context.Context, m *member, op *v1alpha1.MachineOperation, step v1alpha1.OperationStep, message string) error {
+	waiting := op.DeepCopy()
+	if err := r.step(ctx, m, op, step, message); err != nil {
+		return err
+	}
+	all, err := r.liveMachines(ctx, r.cluster)
+	if err != nil || !slices.ContainsFunc(all, m.competesWith) {
+		return err
+	}
+	return r.wait(ctx, m, waiting, obstacle{message: waitsForTurn})
+}
+
+// competesWith reports whether another operation or a change of a configuration has claimed the turn.
+func (m *member) competesWith(other *v1alpha1.TalosMachine) bool {
+	if other.Name == m.Name {
+		return sendsUpdate(other)
+	}
+	return machines.HoldsTurn(other) && !(other.Status.Operation.Underway() && other.Status.Operation.Type == v1alpha1.OperationReplace)
+}

@@ -1,0 +1,90 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+// etcdPeer returns another control plane whose etcd answers and votes, or nil.
+func (s *survey) etcdPeer(m *member) *member {
+	for _, other := range s.controlPlanes() {
+		if other != m && s.votes(other, other.etcd.Members) {
+			return other
+		}
+	}
+	return nil
+}
+
+// votes reports whether the etcd of a machine answers, and is a member that has a vote. A learner has none.
+func (s *survey) votes(m *member, members []machine.EtcdMember) bool {
+	own, found := s.etcdMemberOf(m, members)
+	return found && !own.Learner && len(m.etcd.Members) > 0
+}
+
+// etcdMemberOf finds the member of a machine by its host name or address. Addresses move, so a member with the host name of another
+// running machine belongs to that machine.
+func (s *survey) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.EtcdMember, bool) {
+	names := []string{m.observed.Hostname, m.Status.NodeName}
+	if m.node != nil {
+		names = append(names, m.node.Name)
+	}
+	if m.Spec.Network != nil {
+		names = append(names, m.Spec.Network.Hostname)
+	}
+	isOwn := func(address netip.Addr) bool { return slices.Contains(addresses.Of(m.TalosMachine), address) }
+	for _, candidate := range members {
+		named := candidate.Hostname != ""
+		belongsToOther := named && slices.ContainsFunc(s.members, func(other *member) bool {
+			return other != m && other.observed.Hostname == candidate.Hostname
+		})
+		if !belongsToOther && (named && slices.Contains(names, candidate.Hostname) || slices.ContainsFunc(candidate.Addresses, isOwn)) {
+			return candidate, true
+		}
+	}
+	return machine.EtcdMember{}, false
+}
+
+// etcdRefusal returns why etcd needs a machine, or "". etcd must have a quorum before and after the removal.
+func (s *survey) etcdRefusal(m *member) string {
+	if !m.controlPlane() || !s.bootstrapped() && len(m.etcd.Members) == 0 {
+		return ""
+	}
+	const restore = "If etcd is lost, restore a backup"
+	peer := s.etcdPeer(m)
+	if peer == nil {
+		return "no other control plane has a working etcd. Add one first. " + restore
+	}
+	members := peer.etcd.Members
+	own, found := s.etcdMemberOf(m, members)
+	switch {
+	case !found && len(members) >= len(s.controlPlanes()):
+		return "no member of etcd has the machine's host name or address. Remove its member with talosctl etcd remove-member"
+	case !found || own.Learner:
+		return ""
+	}
+	voters := len(slices.DeleteFunc(slices.Clone(members), func(candidate machine.EtcdMember) bool { return candidate.Learner }))
+	working := len(slices.DeleteFunc(s.controlPlanes(), func(other *member) bool { return !s.votes(other, members) }))
+	remaining := working
+	if s.votes(m, members) {
+		remaining--
+	}
+	if working < quorumOf(voters) || remaining < quorumOf(voters-1) {
+		return fmt.Sprintf("etcd would have no quorum: %d of its other %d voting members work. Repair them first. %s",
+			remaining, voters-1, restore)
+	}
+	return ""
+}
+
+func quorumOf(voters int) int { return voters/2 + 1 }
+
+// handOverLeadership spares etcd an election when a control plane leaves. If that fails, etcd elects a leader within seconds.
+func (s *survey) handOverLeadership(ctx context.Context, m *member) {
+	if len(m.etcd.Members) > 1 {
+		_ = s.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error { return session.ForfeitLeadership(ctx) })
+	}
+}

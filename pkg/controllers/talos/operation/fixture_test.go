@@ -1,0 +1,636 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	kubeinformers "k8s.io/client-go/informers"
+	"k8s.io/client-go/kubernetes"
+	kubefake "k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/client-go/util/retry"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+)
+
+func TestMain(m *testing.M) {
+	// The watch of the fake clientset panics if more events than this wait.
+	watch.DefaultChanSize = 1 << 12
+	klog.SetLogger(klog.Logger{})
+	os.Exit(m.Run())
+}
+
+const (
+	namespace       = "site-a"
+	serverNamespace = "fieldplane-system"
+
+	// The upgrade from oldTalos uses the former API, and that from midTalos the new one.
+	oldTalos = "v1.12.11"
+	midTalos = "v1.13.2"
+	newTalos = "v1.13.9"
+
+	bootTime = 5 * time.Second
+	moveTime = 3 * time.Second
+)
+
+var bundleYAML = sync.OnceValues(rendertest.GenerateBundle)
+
+func name(n int) string      { return fmt.Sprintf("6f7a1c52-3b1e-4d8f-9a60-0cc47ab01%03d", n) }
+func address(n int) string   { return fmt.Sprint("192.0.2.", n) }
+func nodeName(n int) string  { return fmt.Sprint("node-", n) }
+func schematic(n int) string { return fmt.Sprintf("%064x", n) }
+
+// site is a cluster that hosts fieldplane and a plant, in a synctest bubble. Its machines have the numbers from 1, control planes first.
+// It checks the promises of the controller whenever a machine goes down.
+type site struct {
+	t                       *testing.T
+	controlPlanes, machines int
+	api                     *fakeapi.API
+	kube                    *kubefake.Clientset
+	net                     *machinetest.Network
+	events                  *kubekit.Events
+	bundle                  *secrets.Bundle
+	// withUpdates also runs the controller that changes configurations.
+	withUpdates bool
+	options     Options
+	stop        func()
+	timers      sync.WaitGroup
+
+	mu    sync.Mutex
+	units []*unit
+	// down has the machines that reboot now. rebooted lists all reboots, and held all Units that were held.
+	down     map[int]bool
+	rebooted []int
+	held     []string
+	// afterBoot changes a machine before it answers again.
+	afterBoot map[int]func()
+	// onEffect is called after each change that the controller makes.
+	onEffect func()
+	apiDown  bool
+}
+
+// unit is an active Unit.
+type unit struct {
+	name, node, obstacle string
+	// since is the start of its move or its hold.
+	since time.Time
+	holds bool
+}
+
+func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
+	data, err := bundleYAML()
+	require.NoError(t, err)
+	s := &site{
+		t: t, controlPlanes: controlPlanes, machines: controlPlanes + workers, net: machinetest.NewNetwork(), events: &kubekit.Events{},
+		down: map[int]bool{}, afterBoot: map[int]func(){}, stop: func() {},
+	}
+	s.bundle, err = render.ParseBundle(data)
+	require.NoError(t, err)
+	s.kube = kubefake.NewSimpleClientset(&corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: serverNamespace, Name: "b", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"}},
+		Data:       map[string][]byte{bundle.Key: data},
+	})
+	s.kube.PrependReactor("create", "pods", s.evict)
+	s.kube.PrependReactor("patch", "nodes", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		defer s.effect()
+		return clienttesting.ObjectReaction(s.kube.Tracker())(action)
+	})
+
+	past := new(metav1.NewTime(time.Now().Add(-time.Hour)))
+	objects := []runtime.Object{&v1alpha1.TalosCluster{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c", Generation: 1},
+		Spec: v1alpha1.TalosClusterSpec{
+			ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "b"},
+			TalosVersion: "v1.12", KubernetesVersion: "v1.35.2",
+		},
+		Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: past}},
+	}}
+	var members []machine.EtcdMember
+	for n := 1; n <= s.machines; n++ {
+		role := v1alpha1.RoleWorker
+		if n <= controlPlanes {
+			role = v1alpha1.RoleControlPlane
+			members = append(members, machine.EtcdMember{
+				ID: uint64(n), Hostname: nodeName(n), Addresses: []netip.Addr{netip.MustParseAddr(address(n))},
+			})
+		}
+		objects = append(objects, &v1alpha1.TalosMachine{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name(n), Generation: 1},
+			Spec: v1alpha1.TalosMachineSpec{
+				ClusterRef: v1alpha1.ClusterReference{Name: "c"}, Identity: v1alpha1.MachineIdentity{UUID: name(n)},
+				Role: role, Approved: new(true), Endpoint: address(n), Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+			},
+			Status: v1alpha1.TalosMachineStatus{
+				Phase: v1alpha1.MachineRunning, TalosVersion: talos, NodeName: nodeName(n),
+				Configuration: &v1alpha1.MachineConfiguration{AppliedAt: past},
+			},
+		})
+		s.addMachine(n, talos)
+	}
+	s.setEtcd(members)
+	s.api = fakeapi.New(objects...)
+	s.api.After(func(_ context.Context, call fakeapi.Call) error {
+		if call.Verb == "updatestatus" && call.Resource == "talosmachines" {
+			s.effect()
+		}
+		return nil
+	})
+	t.Cleanup(func() {
+		s.timers.Wait()
+		s.stop()
+		s.timers.Wait()
+	})
+	return s
+}
+
+func (s *site) addMachine(n int, talos string) {
+	node := s.node(n).SetHardware(maintenance.Hardware{UUID: name(n)}).SetStatus(machine.Status{
+		Stage: machine.StageRunning, Ready: true, TalosVersion: talos, Schematic: schematic(n), Hostname: nodeName(n),
+	})
+	for _, op := range []machine.Op{machine.OpPowerCycle, machine.OpUpgrade, machine.OpReboot, machine.OpReset} {
+		node.After(op, func(context.Context, machinetest.Call) error {
+			s.checkPromises(n, op)
+			s.reboot(n)
+			s.effect()
+			return nil
+		})
+	}
+	for _, op := range []machine.Op{machine.OpInstall, machine.OpPull} {
+		node.After(op, func(context.Context, machinetest.Call) error {
+			s.effect()
+			return nil
+		})
+	}
+	node.After(machine.OpRemoveEtcdMember, func(_ context.Context, call machinetest.Call) error {
+		session, err := s.net.Dial(context.Background(), call.Address, machine.Access{Bundle: s.bundle, Role: machine.RoleReader})
+		require.NoError(s.t, err)
+		members, _ := session.EtcdMembers(context.Background())
+		s.setEtcd(members)
+		s.node(int(call.Member)).Fail(machine.OpEtcdMembers, nodeerror.NodeError)
+		s.effect()
+		return nil
+	})
+	require.NoError(s.t, s.kube.Tracker().Add(&corev1.Node{
+		ObjectMeta: metav1.ObjectMeta{Name: nodeName(n), UID: types.UID(nodeName(n))},
+		Status:     corev1.NodeStatus{NodeInfo: corev1.NodeSystemInfo{SystemUUID: name(n)}},
+	}))
+	s.setNodeReady(n, true)
+	s.addPod("default", fmt.Sprint("app-", n), n, nil)
+	s.addPod("kube-system", fmt.Sprint("daemon-", n), n, func(pod *corev1.Pod) {
+		pod.OwnerReferences = []metav1.OwnerReference{{Kind: "DaemonSet", Controller: new(true)}}
+	})
+}
+
+func (s *site) setEtcd(members []machine.EtcdMember) {
+	for _, member := range members {
+		s.node(int(member.ID)).SetEtcd(members...)
+	}
+}
+
+func (s *site) addPod(namespace, name string, n int, edit func(*corev1.Pod)) {
+	pod := &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
+		Spec:       corev1.PodSpec{NodeName: nodeName(n)},
+		Status:     corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}},
+	}
+	if edit != nil {
+		edit(pod)
+	}
+	require.NoError(s.t, s.kube.Tracker().Add(pod))
+}
+
+// addServer puts a replica of fieldplane's server on a machine.
+func (s *site) addServer(n int) {
+	s.addPod(serverNamespace, fmt.Sprint("server-", n), n, func(pod *corev1.Pod) {
+		pod.Labels = map[string]string{"app.kubernetes.io/name": "fieldplane-apiserver"}
+	})
+}
+
+func (s *site) addUnit(name string, n int, obstacle string) {
+	s.locked(func() { s.units = append(s.units, &unit{name: name, node: nodeName(n), obstacle: obstacle}) })
+}
+
+func (s *site) locked(do func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	do()
+}
+
+func (s *site) effect() {
+	var hook func()
+	s.locked(func() { hook = s.onEffect })
+	if hook != nil {
+		hook()
+	}
+}
+
+// evict deletes a pod, unless its name shows that a budget protects it.
+func (s *site) evict(action clienttesting.Action) (bool, runtime.Object, error) {
+	eviction := action.(clienttesting.CreateAction).GetObject().(*policyv1.Eviction)
+	if strings.HasPrefix(eviction.Name, "protected") {
+		return true, nil, apierrors.NewTooManyRequests("budget", 0)
+	}
+	assert.NotContains(s.t, eviction.Name, "daemon")
+	return true, nil, s.kube.Tracker().Delete(action.GetResource(), eviction.Namespace, eviction.Name)
+}
+
+func (s *site) kubeNode(name string) *corev1.Node {
+	object, _ := s.kube.Tracker().Get(corev1.SchemeGroupVersion.WithResource("nodes"), "", name)
+	node, _ := object.(*corev1.Node)
+	return node
+}
+
+func (s *site) setNodeReady(n int, ready bool) {
+	status := map[bool]string{true: "True", false: "Unknown"}[ready]
+	patch := fmt.Appendf(nil, `{"status":{"conditions":[{"type":"Ready","status":%q}]}}`, status)
+	_, _, _ = clienttesting.ObjectReaction(s.kube.Tracker())(
+		clienttesting.NewRootPatchAction(corev1.SchemeGroupVersion.WithResource("nodes"), nodeName(n), types.MergePatchType, patch))
+}
+
+func (s *site) podsOn(n int) []string {
+	list, err := s.kube.CoreV1().Pods("").List(context.Background(), metav1.ListOptions{})
+	require.NoError(s.t, err)
+	var names []string
+	for _, pod := range list.Items {
+		if pod.Spec.NodeName == nodeName(n) && !strings.HasPrefix(pod.Name, "daemon") {
+			names = append(names, pod.Name)
+		}
+	}
+	return names
+}
+
+// checkPromises checks that a machine may go down now.
+func (s *site) checkPromises(n int, op machine.Op) {
+	operation := s.machine(n).Status.Operation
+	if !assert.True(s.t, operation.Underway(), "%s of machine %d has no stored intent", op, n) {
+		return
+	}
+	consent := cmp.Or(operation.Consent, &v1alpha1.Consent{})
+	for _, u := range s.On(nodeName(n)).Units {
+		assert.True(s.t, u.Safe, "machine %d goes down under Unit %s", n, u.Name)
+	}
+	s.locked(func() { assert.Empty(s.t, s.down, "machine %d goes down while others are down", n) })
+	if n <= s.controlPlanes && s.controlPlanes < 3 && op != machine.OpReset {
+		assert.True(s.t, consent.AcceptQuorumLoss, "etcd loses its quorum")
+	}
+	if consent.SkipDrain {
+		return
+	}
+	node := s.kubeNode(nodeName(n))
+	assert.Contains(s.t, node.Labels, v1alpha1.MaintenanceLabel)
+	if pods := s.podsOn(n); slices.Equal(pods, []string{fmt.Sprint("server-", n)}) {
+		assert.False(s.t, node.Spec.Unschedulable, "the server cannot start on a cordoned Node")
+		assert.True(s.t, len(s.Active()) == 0 || slices.Contains(consent.Namespaces, namespace), "Units lose the server")
+	} else {
+		assert.Empty(s.t, pods, "machine %d is not drained", n)
+		assert.True(s.t, node.Spec.Unschedulable)
+	}
+}
+
+// reboot keeps a machine away for bootTime.
+func (s *site) reboot(n int) {
+	s.locked(func() {
+		s.down[n] = true
+		s.rebooted = append(s.rebooted, n)
+	})
+	s.switchOff(n)
+	s.timers.Go(func() {
+		time.Sleep(bootTime)
+		s.switchOn(n)
+		var hook func()
+		s.locked(func() {
+			delete(s.down, n)
+			hook = s.afterBoot[n]
+		})
+		if hook != nil {
+			hook()
+		}
+	})
+}
+
+func (s *site) switchOff(n int) {
+	s.node(n).Fail(machine.OpDial, nodeerror.Unreachable)
+	s.setNodeReady(n, false)
+}
+
+func (s *site) switchOn(n int) {
+	s.node(n).Recover(machine.OpDial)
+	s.setNodeReady(n, true)
+}
+
+func (s *site) Synced() bool { return true }
+
+// On moves each Unit that can move, moveTime after its Node got the label.
+func (s *site) On(node string) (usage evacuation.Usage) {
+	object := s.kubeNode(node)
+	marked := object != nil && object.Labels[v1alpha1.MaintenanceLabel] != ""
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range s.units {
+		moves := u.node == node && marked && u.obstacle == ""
+		if moves && u.since.IsZero() {
+			u.since = time.Now()
+		}
+		if moves && time.Since(u.since) >= moveTime {
+			*u = unit{name: u.name, node: nodeName(s.machines)}
+			if node == u.node {
+				u.node = nodeName(1)
+			}
+		}
+		if u.node == node {
+			usage.Units = append(usage.Units, evacuation.Unit{
+				NamespacedName: types.NamespacedName{Namespace: namespace, Name: u.name},
+				Obstacle:       u.obstacle, Safe: u.holds && time.Since(u.since) >= moveTime,
+			})
+		}
+	}
+	return usage
+}
+
+func (s *site) Active() (names []types.NamespacedName) {
+	s.locked(func() {
+		for _, u := range s.units {
+			names = append(names, types.NamespacedName{Namespace: namespace, Name: u.name})
+		}
+	})
+	return names
+}
+
+func (s *site) Hold(_ context.Context, name types.NamespacedName, _ string) error {
+	s.locked(func() {
+		for _, u := range s.units {
+			if u.name == name.Name && !u.holds {
+				u.holds = true
+				u.since = time.Now()
+				s.held = append(s.held, u.name)
+			}
+		}
+	})
+	s.effect()
+	return nil
+}
+
+func (s *site) connect(
+	context.Context, *v1alpha1.TalosCluster, []*v1alpha1.TalosMachine, *secrets.Bundle, time.Time,
+) (client kubernetes.Interface, err error) {
+	s.locked(func() {
+		if s.apiDown {
+			err = errors.New("the Kubernetes API does not answer")
+		}
+	})
+	return s.kube, err
+}
+
+func (s *site) start() {
+	s.launch()
+	synctest.Wait()
+}
+
+// launch starts a server, and returns a function that kills it without waiting.
+func (s *site) launch() (kill func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	factory := informers.NewSharedInformerFactory(s.api.Fake, 0)
+	hostFactory := kubeinformers.NewSharedInformerFactory(s.kube, 0)
+	bundles, err := bundle.NewStore(s.kube.CoreV1(), serverNamespace)
+	require.NoError(s.t, err)
+	s.options = Options{
+		Dependencies: fleet.Dependencies{
+			Client: s.api, Recorder: s.events, Clock: clock.RealClock{},
+			Clusters: caches.Of(factory.Talos().V1alpha1().TalosClusters()), Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
+		},
+		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s,
+		Host: s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
+	}
+	runs := []func(context.Context) error{New(s.options).Run}
+	if s.withUpdates {
+		runs = append(runs, machinestate.New(machinestate.Options{Dependencies: s.options.Dependencies, Bundles: bundles, Dial: s.net.Dial}).Run)
+	}
+	factory.Start(ctx.Done())
+	hostFactory.Start(ctx.Done())
+	var running sync.WaitGroup
+	for _, run := range runs {
+		running.Go(func() {
+			if err := run(ctx); ctx.Err() == nil {
+				assert.Fail(s.t, "a controller has ended", err)
+			}
+		})
+	}
+	s.stop = func() {
+		cancel()
+		running.Wait()
+		factory.Shutdown()
+		hostFactory.Shutdown()
+	}
+	return cancel
+}
+
+func (s *site) pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// until lets time pass until a condition is true, for at most two hours.
+func (s *site) until(what string, done func() bool) {
+	s.t.Helper()
+	for end := time.Now().Add(2 * time.Hour); !done(); s.pass(time.Second) {
+		require.True(s.t, time.Now().Before(end), "%s: %+v\n%s", what, s.progress(), strings.Join(s.events.Lines(), "\n"))
+	}
+}
+
+func (s *site) untilPhase(phase v1alpha1.UpgradePhase) {
+	s.t.Helper()
+	s.until(string(phase), func() bool { return s.progress().Phase == phase })
+}
+
+// untilMessage waits until the operation of a machine has a text in its message.
+func (s *site) untilMessage(n int, text string) {
+	s.t.Helper()
+	s.until(text, func() bool { return strings.Contains(s.operation(n).Message, text) })
+}
+
+func (s *site) node(n int) *machinetest.Node { return s.net.Node(address(n) + ":50000") }
+
+func (s *site) machine(n int) *v1alpha1.TalosMachine {
+	m, err := s.api.Fake.TalosV1alpha1().TalosMachines(namespace).Get(context.Background(), name(n), metav1.GetOptions{})
+	require.NoError(s.t, err)
+	return m
+}
+
+func (s *site) operation(n int) v1alpha1.MachineOperation {
+	return *cmp.Or(s.machine(n).Status.Operation, &v1alpha1.MachineOperation{})
+}
+
+func (s *site) cluster() *v1alpha1.TalosCluster {
+	cluster, err := s.api.Fake.TalosV1alpha1().TalosClusters(namespace).Get(context.Background(), "c", metav1.GetOptions{})
+	require.NoError(s.t, err)
+	return cluster
+}
+
+func (s *site) progress() v1alpha1.UpgradeProgress {
+	return *cmp.Or(progressOf(s.cluster()), &v1alpha1.UpgradeProgress{})
+}
+
+func (s *site) reboots() (numbers []int) {
+	s.locked(func() { numbers = slices.Clone(s.rebooted) })
+	return numbers
+}
+
+func (s *site) editCluster(change func(*v1alpha1.TalosClusterSpec)) {
+	require.NoError(s.t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		cluster := s.cluster()
+		change(&cluster.Spec)
+		_, err := s.api.Fake.TalosV1alpha1().TalosClusters(namespace).Update(context.Background(), cluster, metav1.UpdateOptions{})
+		return err
+	}))
+	synctest.Wait()
+}
+
+func (s *site) upgrade() {
+	s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = newTalos })
+}
+
+func (s *site) resume() {
+	s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Attempt++ })
+}
+
+func (s *site) editSpec(n int, change func(*v1alpha1.TalosMachineSpec)) {
+	m := s.machine(n)
+	change(&m.Spec)
+	_, err := s.api.Fake.TalosV1alpha1().TalosMachines(namespace).Update(context.Background(), m, metav1.UpdateOptions{})
+	require.NoError(s.t, err)
+	synctest.Wait()
+}
+
+func (s *site) editStatus(n int, change func(*v1alpha1.TalosMachineStatus)) {
+	require.NoError(s.t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		m := s.machine(n)
+		change(&m.Status)
+		_, err := s.api.Fake.TalosV1alpha1().TalosMachines(namespace).UpdateStatus(context.Background(), m, metav1.UpdateOptions{})
+		return err
+	}))
+}
+
+// consent accepts what the operation of a machine shows, like the plugin.
+func (s *site) consent(n int) {
+	s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) {
+		impact := status.Operation.Impact
+		status.Operation.Consent = &v1alpha1.Consent{
+			Namespaces: impact.Namespaces, AcceptQuorumLoss: impact.QuorumLoss, SkipDrain: impact.DrainProblem != "", User: "ada",
+		}
+	})
+}
+
+// request requests an operation, like its subresource.
+func (s *site) request(n int, kind v1alpha1.OperationType) {
+	s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) {
+		now := metav1.Now().Rfc3339Copy()
+		status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepWaiting, CreatedAt: now, RequestedBy: "ada"}
+		if kind == v1alpha1.OperationReboot {
+			status.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: new(metav1.Now()), Hash: status.Update.Hash}
+		}
+	})
+}
+
+// setTalos changes the status that a machine reports.
+func (s *site) setTalos(n int, change func(*machine.Status)) {
+	status := s.node(n).Status()
+	change(&status)
+	s.node(n).SetStatus(status)
+}
+
+// expectUpgraded checks that each machine runs the new Talos with its schematic, and is in service.
+func (s *site) expectUpgraded() {
+	s.t.Helper()
+	for n := 1; n <= s.machines; n++ {
+		assert.Equal(s.t, newTalos, s.node(n).Status().TalosVersion, "machine %d", n)
+		assert.Equal(s.t, schematic(n), s.node(n).Status().Schematic, "machine %d", n)
+		s.expectInService(n)
+	}
+}
+
+func (s *site) expectInService(n int) {
+	s.t.Helper()
+	assert.Nil(s.t, s.machine(n).Status.Operation, "machine %d", n)
+	s.expectReleased(n)
+}
+
+func (s *site) expectReleased(n int) {
+	s.t.Helper()
+	assert.False(s.t, s.kubeNode(nodeName(n)).Spec.Unschedulable, "Node %d", n)
+	assert.NotContains(s.t, s.kubeNode(nodeName(n)).Labels, v1alpha1.MaintenanceLabel, "Node %d", n)
+}
+
+// atEachEffect runs a scenario once for each change that the controller makes in it. After that change it calls interrupt. It ends with
+// the first scenario that has fewer changes.
+func atEachEffect(t *testing.T, scenario func(t *testing.T, arm func(s *site, interrupt func()))) {
+	for at, reached := 1, true; reached; at++ {
+		reached = false
+		count := 0
+		ok := t.Run(fmt.Sprint(at), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				scenario(t, func(s *site, interrupt func()) {
+					s.locked(func() {
+						s.onEffect = func() {
+							if count++; count == at {
+								reached = true
+								interrupt()
+							}
+						}
+					})
+				})
+			})
+		})
+		require.True(t, ok)
+		require.True(t, reached || at > 3, "the scenario has nearly no effects")
+	}
+}
+
+// restartOnKill starts a server, and returns a function that kills it. Another server starts some seconds later.
+func (s *site) restartOnKill() func() {
+	kill := s.launch()
+	synctest.Wait()
+	return func() {
+		kill()
+		s.timers.Go(func() {
+			s.stop()
+			time.Sleep(3 * time.Second)
+			s.launch()
+		})
+	}
+}

@@ -1,0 +1,35 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// verifyReboot follows a requested reboot. In this step, package machinestate sends the configuration and reboots the machine.
+func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
+	request := m.Status.Reboot
+	completed := request != nil && request.CompletedAt != nil
+	switch {
+	case m.RebootRequested() && !sendsUpdate(m.TalosMachine) && r.stepLasts(op, reactionTime):
+		// Units may have started since the drain.
+		return r.step(ctx, m, op, v1alpha1.StepDraining, "the reboot has not begun. See the condition UpToDate")
+	case m.RebootRequested():
+		if !r.stepLasts(op, returnTime) {
+			return nil
+		}
+	case completed && r.unready(m) == "" && m.nodeProblem == "":
+		return r.end(ctx, m, "The machine has rebooted into its new configuration")
+	case r.unready(m) == "":
+		return r.end(ctx, m, "")
+	case !r.stepLasts(op, returnTime) && (sendsUpdate(m.TalosMachine) || m.Status.Update == nil):
+		return nil
+	}
+	// A failed operation frees the turn, so that a user can repair the machine with another configuration.
+	return r.fail(ctx, m, op, "the machine is not ready after the reboot. See its conditions Ready and UpToDate")
+}
+
+// sendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
+func sendsUpdate(m *v1alpha1.TalosMachine) bool {
+	return m.Status.Update != nil && m.Status.Update.IntendedAt != nil
+}

@@ -1,0 +1,182 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+// removedMembers returns the ids of the members that any machine has removed from etcd.
+func (s *site) removedMembers() (ids []uint64) {
+	for n := 1; n <= s.controlPlanes; n++ {
+		for _, call := range s.node(n).Calls(machine.OpRemoveEtcdMember) {
+			ids = append(ids, call.Member)
+		}
+	}
+	return ids
+}
+
+func (s *site) untilRemoved(n int) {
+	s.t.Helper()
+	s.until("removed", func() bool { return s.machine(n).Status.Operation == nil })
+	m := s.machine(n)
+	assert.False(s.t, *m.Spec.Approved)
+	assert.Equal(s.t, v1alpha1.MachinePending, m.Status.Phase)
+	assert.Nil(s.t, m.Status.Configuration)
+	assert.Nil(s.t, s.kubeNode(nodeName(n)))
+}
+
+// Req: L-06, L-10
+func TestKilledServerFinishesTheRemoval(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReset, v1alpha1.OperationReplace} {
+		atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
+			s := newSite(t, 3, 1, newTalos)
+			s.addUnit("mixer", 2, "")
+			if kind == v1alpha1.OperationReplace {
+				s.switchOff(2)
+			}
+			arm(s, s.restartOnKill())
+			s.request(2, kind)
+			s.untilRemoved(2)
+			assert.Equal(t, []uint64{2}, s.removedMembers())
+			assert.Equal(t, kind == v1alpha1.OperationReset, len(s.reboots()) == 1)
+			assert.Empty(t, s.held)
+		})
+	}
+}
+
+// Req: L-06, L-10
+func TestNeededMachineIsNotRemoved(t *testing.T) {
+	t.Parallel()
+	const reset, replace = v1alpha1.OperationReset, v1alpha1.OperationReplace
+	for _, c := range []struct {
+		refusal string
+		kind    v1alpha1.OperationType
+		members int
+		prepare func(*site)
+	}{
+		{"site-a/mixer: no other node", reset, 3, func(s *site) { s.addUnit("mixer", 1, "no other node") }},
+		{"its store", reset, 3, func(s *site) { s.addServer(1) }},
+		{"no other control plane", reset, 1, func(*site) {}},
+		{"no quorum", reset, 3, func(s *site) { s.switchOff(2) }},
+		{"does not answer", reset, 3, func(s *site) { s.switchOff(1) }},
+		{"still answers", replace, 3, func(*site) {}},
+		{"still ready", replace, 3, func(s *site) { s.node(1).Fail(machine.OpDial, nodeerror.Unreachable) }},
+		{"no quorum", replace, 2, func(s *site) { s.switchOff(1) }},
+		{"cannot check", replace, 3, func(s *site) {
+			s.switchOff(1)
+			s.apiDown = true
+		}},
+		{"no quorum", replace, 3, func(s *site) { // talos#7903
+			s.switchOff(1)
+			s.setEtcd([]machine.EtcdMember{{ID: 1, Hostname: "node-1"}, {ID: 2, Hostname: "node-2"}, {ID: 3, Hostname: "node-3", Learner: true}})
+		}},
+		{"no member of etcd has", replace, 3, func(s *site) { // omni#750
+			s.switchOff(1)
+			s.setEtcd([]machine.EtcdMember{{ID: 1, Hostname: "stranger"}, {ID: 2, Hostname: "node-2"}, {ID: 3, Hostname: "node-3"}})
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, c.members, 1, newTalos)
+			c.prepare(s)
+			s.start()
+			check, err := CheckRemoval(t.Context(), s.options, s.cluster(), name(1), c.kind)
+			require.NoError(t, err)
+			assert.Contains(t, strings.Join(check.Refusals, "\n"), c.refusal)
+
+			// The state may change after the check of the request.
+			s.request(1, c.kind)
+			s.pass(time.Minute)
+			assert.Contains(t, s.operation(1).Message, c.refusal)
+			assert.Empty(t, s.reboots())
+			assert.Empty(t, s.removedMembers())
+			s.expectReleased(1)
+		})
+	}
+}
+
+// Req: L-10
+func TestRemovalKeepsAQuorumInEveryCluster(t *testing.T) {
+	t.Parallel()
+	for members := 1; members <= 5; members++ {
+		for dead := 1; dead <= members; dead++ {
+			t.Run(fmt.Sprint(dead, " of ", members), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := newSite(t, members, 0, newTalos)
+					for n := 1; n <= dead; n++ {
+						s.switchOff(n)
+					}
+					s.start()
+					s.request(1, v1alpha1.OperationReplace)
+					s.pass(time.Minute)
+					hasQuorum := 2*(members-dead) > members
+					assert.Equal(t, hasQuorum, len(s.removedMembers()) == 1)
+					assert.Equal(t, hasQuorum, s.machine(1).Status.Operation == nil)
+				})
+			})
+		}
+	}
+}
+
+// omni#1995
+//
+// Req: L-06
+func TestMemberWithBrokenEtcdLeavesThroughAPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		s.node(1).Fail(machine.OpEtcdMembers, nodeerror.NodeError)
+		s.setTalos(1, func(status *machine.Status) { status.Ready = false })
+		s.start()
+		s.request(1, v1alpha1.OperationReset)
+		s.untilRemoved(1)
+		assert.Equal(t, []uint64{1}, s.removedMembers())
+	})
+}
+
+// Req: L-06
+func TestResetCountsOnlyWhenMachineIsErased(t *testing.T) {
+	for message, after := range map[string]func(*site){
+		"still has its configuration": func(s *site) { s.node(2).Reboot() },
+		"is not in maintenance mode":  func(s *site) { s.switchOff(2) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.node(2).Before(machine.OpReset, func(context.Context, machinetest.Call) error {
+				after(s)
+				return &nodeerror.Error{Class: nodeerror.OutcomeUnknown}
+			})
+			s.start()
+			s.request(2, v1alpha1.OperationReset)
+			s.untilMessage(2, message)
+			assert.Equal(t, v1alpha1.StepFailed, s.operation(2).Step)
+			assert.True(t, *s.machine(2).Spec.Approved)
+		})
+	}
+}
+
+// Req: L-10
+func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 2, midTalos)
+		s.afterBoot[4] = func() { s.switchOff(4) }
+		s.start()
+		s.upgrade()
+		s.untilPhase(v1alpha1.UpgradeFailed)
+		s.request(4, v1alpha1.OperationReplace)
+		s.untilRemoved(4)
+		s.untilPhase(v1alpha1.UpgradeComplete)
+		assert.Equal(t, []int{1, 2, 3, 4, 5}, s.reboots())
+	})
+}

@@ -31,10 +31,10 @@ import (
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
 	"github.com/fieldplane/fieldplane/pkg/admission/exempt"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
 	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -102,10 +102,7 @@ type Server struct {
 
 // inspector answers requests with the dependencies of the controllers. The stores are opened before these exist, so AddControllers fills
 // it later.
-type inspector struct {
-	taloscluster.Planner
-	talosmachine.RemovalChecker
-}
+type inspector struct{ *controllers.Inspector }
 
 // New builds a server from its settings.
 func New(settings Settings) (*Server, error) {

@@ -77,6 +77,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 
 	deps := s.controllerDependencies(settings, recorder)
 	deps.RequestInformers()
+	s.inspector.Inspector = controllers.NewInspector(deps)
 
 	plant := newPlantMetrics(s.Informers, settings.Clock.Now)
 	settings.Metrics.MustRegister(plant)

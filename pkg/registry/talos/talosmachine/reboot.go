@@ -86,7 +86,6 @@ func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, us
 		// An earlier consent keeps its user, who may have more rights than this one.
 		operation.Consent = cmp.Or(operation.Consent, &talos.Consent{User: user})
 		operation.Consent.AcceptQuorumLoss = true
-		machine.Status.Reboot.AcceptQuorumLoss = true
 	}
 	return nil
 }
@@ -105,19 +104,8 @@ func checkRebootable(machine *talos.TalosMachine) error {
 	return nil
 }
 
-// requestActive reports whether the controller processes, or will process, a request for the waiting configuration. A request
-// that failed, or that is older than the approval or the change, is not active. The user must be able to repeat it.
+// requestActive reports whether the controller processes, or will process, a request for the waiting configuration.
 func requestActive(machine *talos.TalosMachine) bool {
-	update := machine.Status.Update
-	request := machine.Status.Reboot
-	approval := machine.Status.Approval
-	switch {
-	case request == nil || request.Hash != update.Hash || request.RequestedAt == nil || request.CompletedAt != nil:
-		return false
-	case update.IntendedAt != nil:
-		return true
-	case request.IntendedAt != nil:
-		return false
-	}
-	return !request.RequestedAt.Before(update.Since) && (approval == nil || !request.RequestedAt.Before(&approval.Time))
+	var served v1alpha1.TalosMachine
+	return v1alpha1.Convert_talos_TalosMachine_To_v1alpha1_TalosMachine(machine, &served, nil) == nil && served.RebootRequested()
 }

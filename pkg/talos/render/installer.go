@@ -55,7 +55,7 @@ func UpgradeImage(configured string, running Build, target string) (string, erro
 	customized := running.Schematic != "" && running.Schematic != vanillaSchematic
 	const advice = "Set machine.install.image in a patch of this machine"
 	switch {
-	case running.Schematic != "" && !schematic.MatchString("/"+running.Schematic+":"):
+	case running.Schematic != "" && ImageSchematic("/"+running.Schematic+":") != running.Schematic:
 		return "", errors.New("the machine reports an invalid schematic")
 	case fromFactory && running.Schematic != "":
 		repository = strings.Replace(repository, named, running.Schematic, 1)

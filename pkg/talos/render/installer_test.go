@@ -1,0 +1,76 @@
+package render
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Req: L-02
+func TestUpgradeImageKeepsTheBuild(t *testing.T) {
+	const (
+		factory = "factory.talos.dev/metal-installer"
+		target  = "v1.13.9"
+	)
+	own := strings.Repeat("a", 64)
+	other := strings.Repeat("b", 64)
+	digest := "@sha256:" + strings.Repeat("c", 64)
+	for _, c := range []struct {
+		configured string
+		running    Build
+		// want is the image, or a part of the error.
+		want string
+	}{
+		{DefaultInstaller("v1.12"), Build{Schematic: own}, factory + "/" + own + ":" + target},
+		{DefaultInstaller("v1.12"), Build{}, DefaultInstaller(target)},
+		{"mirror:5000/installer/" + other + ":v1.12.3" + digest, Build{Schematic: own}, "mirror:5000/installer/" + own + ":" + target},
+		{"mirror:5000/installer/" + other, Build{Schematic: own}, "mirror:5000/installer/" + own + ":" + target},
+		{factory + "/" + own + ":" + target + digest, Build{Schematic: own}, factory + "/" + own + ":" + target + digest},
+		{factory + "/" + other + ":" + target + digest, Build{Schematic: own}, factory + "/" + own + ":" + target},
+		{DefaultInstaller("v1.12"), Build{Schematic: own, SecureBoot: true}, factory + "-secureboot/" + own + ":" + target},
+		{factory + "-secureboot/" + own + ":v1.12.3", Build{Schematic: own, SecureBoot: true}, factory + "-secureboot/" + own + ":" + target},
+		{"registry.example/rk1:v1.12.3", Build{Extensions: []string{"iscsi"}}, "registry.example/rk1:" + target},
+		{plainInstaller + ":v1.12.3", Build{Schematic: vanillaSchematic}, plainInstaller + ":" + target},
+		{plainInstaller + ":v1.12.3", Build{Schematic: own}, "lacks the machine's schematic"},
+		{plainInstaller + ":v1.12.3", Build{SecureBoot: true}, "not signed for Secure Boot"},
+		{DefaultInstaller("v1.12"), Build{Extensions: []string{"iscsi"}}, "lacks the extension iscsi"},
+		{DefaultInstaller("v1.12"), Build{Schematic: "evil/" + own}, "invalid schematic"},
+	} {
+		image, err := UpgradeImage(c.configured, c.running, target)
+		if err != nil {
+			assert.ErrorContains(t, err, c.want, c.configured)
+			assert.NotContains(t, c.want, ":", c.configured)
+		} else {
+			assert.Equal(t, c.want, image, c.configured)
+		}
+	}
+}
+
+func TestNewMachinesInstallTheVersionOfTheUpgrade(t *testing.T) {
+	spec := &v1alpha1.TalosClusterSpec{TalosVersion: "v1.12", InstallImage: "mirror:5000/installer:v1.12.3"}
+	assert.Equal(t, spec.InstallImage, InstallerOf(spec))
+	spec.Upgrade.TalosVersion = "v1.13.9"
+	assert.Equal(t, "mirror:5000/installer:v1.13.9", InstallerOf(spec))
+}
+
+// Req: L-02
+func TestTalosGoesAtMostOneMinorVersionUp(t *testing.T) {
+	for from := 10; from <= 14; from++ {
+		for to := 10; to <= 14; to++ {
+			for kubernetes := 28; kubernetes <= 38; kubernetes++ {
+				machine := &v1alpha1.TalosMachine{Status: v1alpha1.TalosMachineStatus{
+					TalosVersion: fmt.Sprintf("v1.%d.3", from), Configuration: &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}},
+				}}
+				// Talos 1.12 runs Kubernetes 1.30 to 1.35.
+				supported := kubernetes >= to+18 && kubernetes <= to+23
+				err := ValidateTalosUpgrade(fmt.Sprintf("v1.%d.1", to), fmt.Sprintf("v1.%d.0", kubernetes), machine)
+				assert.Equal(t, supported && (to == from || to == from+1), err == nil, "%d to %d with %d: %v", from, to, kubernetes, err)
+			}
+		}
+	}
+}

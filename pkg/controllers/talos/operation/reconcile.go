@@ -104,7 +104,7 @@ func (r run) tidy(ctx context.Context, m *member) error {
 func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	policy := r.cluster.Spec.Upgrade
 	switch {
-	case !machines.Configured(m.TalosMachine) || op.CreatedAt.Before(m.Status.Configuration.AppliedAt):
+	case !machines.Configured(m.TalosMachine) || op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt):
 		return true // The machine was installed again.
 	case op.Step == v1alpha1.StepRemoving:
 		return false // It ends with the withdrawal of the approval.

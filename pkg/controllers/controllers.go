@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
@@ -59,6 +60,7 @@ func list() []entry {
 		{failurestatus.Name, Mandatory, newFailureStatus},
 		{heartbeat.Name, Optional, newHeartbeat},
 		{iomodule.Name, Supervisor, func(w *wiring) Controller { return w.ioModule }},
+		{kubernetesupgrade.Name, Optional, newKubernetesUpgrade},
 		{machineconfiguration.Name, Optional, newMachineConfiguration},
 		{machinestate.Name, Optional, newMachineState},
 		{networkprobe.Name, Supervisor, newNetworkProbe},

@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
@@ -213,6 +214,14 @@ func operationOptions(s *shared) operation.Options {
 		Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial, Connect: operation.ConnectKubernetes,
 		Host: s.Host, HostNodes: caches.Of(s.HostInformers.Core().V1().Nodes()), Namespace: s.Namespace, Plant: newPlant(s.Dependencies),
 	}
+}
+
+func kubernetesUpgradeOptions(s *shared) kubernetesupgrade.Options {
+	return kubernetesupgrade.Options{Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial}
+}
+
+func newKubernetesUpgrade(w *wiring) Controller {
+	return kubernetesupgrade.New(kubernetesUpgradeOptions(w.shared))
 }
 
 func newBootstrap(w *wiring) Controller {

@@ -36,6 +36,11 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 	if invalid := validateVersions(before.KubernetesVersion, &cluster.Spec, machines); invalid != nil {
 		return field.ErrorList{invalid}, nil
 	}
+	if version := cluster.Spec.KubernetesVersion; stored != nil && before.KubernetesVersion != version {
+		if err := render.ValidateRetarget(stored, version, machines); err != nil {
+			return field.ErrorList{field.Invalid(field.NewPath("spec", "kubernetesVersion"), version, err.Error())}, nil
+		}
+	}
 
 	examples := []*v1alpha1.TalosMachine{
 		example(cluster, v1alpha1.RoleControlPlane, machines), example(cluster, v1alpha1.RoleWorker, machines),

@@ -103,13 +103,6 @@ func (r *Reader) input(ctx context.Context, namespace, name string) (render.Inpu
 	if in.Secrets, err = r.bundles.Patches(ctx, in.Cluster, in.Machine); err != nil {
 		return in, unavailable(ctx, err, "the patches could not be read")
 	}
-	list, err := r.client.TalosMachines(namespace).List(ctx, metav1.ListOptions{})
-	if err != nil {
-		return in, unavailable(ctx, err, "the cluster's machines could not be read")
-	}
-	for i := range list.Items {
-		in.Machines = append(in.Machines, &list.Items[i])
-	}
 	return in, nil
 }
 

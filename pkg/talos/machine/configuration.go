@@ -38,14 +38,7 @@ func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]b
 		return nil, nil
 	}
 	if err != nil {
-		// Keep only the error code, because the text of a decoding error may contain the configuration.
-		return nil, &nodeerror.Error{
-			Class:   s.class(ctx, err, errorRules{}),
-			Address: s.address,
-			Op:      string(op),
-			Detail:  client.StatusCode(err).String(),
-			Cause:   nodeerror.CauseOf(ctx, nil),
-		}
+		return nil, s.secretReadError(ctx, op, err)
 	}
 
 	refuse := func(why string) ([]byte, error) {

@@ -77,7 +77,7 @@ func TestStatusShowsOnlyReadyAPIServer(t *testing.T) {
 		n.put(t, pod)
 		have, err := n.session(t, Access{Bundle: theCluster(), Role: RoleReader}).Status(t.Context())
 		require.NoError(t, err, tc.name)
-		assert.Equal(t, tc.want, have.APIServerImage, tc.name)
+		assert.Equal(t, tc.want, have.ControlPlaneImages[k8s.APIServerID], tc.name)
 	}
 }
 

@@ -61,7 +61,7 @@ const (
 // Role returns the lowest role that an operation needs.
 func (o Op) Role() Role {
 	switch o {
-	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap,
+	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap, OpArguments, OpManifests,
 		OpBootID, OpInstall, OpUpgrade, OpPowerCycle, OpReset, OpForfeitLeadership, OpRemoveEtcdMember:
 		return RoleAdmin
 	case OpReboot, OpPull:
@@ -89,6 +89,7 @@ type Factory func(ctx context.Context, address string, access Access) (Client, e
 // results contain no secrets, except the configurations.
 type Client interface {
 	Lifecycle
+	Kubernetes
 	// Identity reads SMBIOS data, links and disks. With an error of nodeerror.IdentityAbsent, it returns the data that it could
 	// read. Needs RoleReader.
 	Identity(ctx context.Context) (maintenance.Hardware, error)
@@ -137,9 +138,9 @@ type Status struct {
 	Extensions []string
 	// SecureBoot is true if the node has booted with Secure Boot.
 	SecureBoot bool
-	// APIServerImage is the image of the kube-apiserver container that runs on the node and is ready, or "" if there is none.
-	// The node updates it every 15 seconds. An image that is configured with a digest may appear without its tag.
-	APIServerImage string
+	// ControlPlaneImages has the images of kube-apiserver, kube-controller-manager and kube-scheduler by these names, if they run and are
+	// ready. The node updates them every 15 seconds. An image that is configured with a digest may appear without its tag.
+	ControlPlaneImages map[string]string
 }
 
 // Image is a container image on a node.

@@ -2,10 +2,8 @@ package machine
 
 import (
 	"context"
-	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
-	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -58,7 +56,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 	} else if !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
-	status.APIServerImage, err = s.apiServerImage(ctx)
+	status.ControlPlaneImages, err = s.controlPlaneImages(ctx)
 	if err != nil && !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
@@ -99,28 +97,4 @@ func (s *session) extensions(ctx context.Context) (schematic string, names []str
 		}
 	}
 	return schematic, names, nil
-}
-
-// apiServerImage returns the image of the API server's container if that is ready.
-func (s *session) apiServerImage(ctx context.Context) (string, error) {
-	pods, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, s.cosi)
-	if err != nil {
-		return "", err
-	}
-	for pod := range pods.All() {
-		if !strings.HasPrefix(pod.Metadata().ID(), "kube-system/kube-apiserver-") {
-			continue
-		}
-		containers, _ := pod.TypedSpec().PodStatus["containerStatuses"].([]any)
-		for _, item := range containers {
-			container, _ := item.(map[string]any)
-			name, _ := container["name"].(string)
-			ready, _ := container["ready"].(bool)
-			image, _ := container["image"].(string)
-			if name == "kube-apiserver" && ready {
-				return remark.Clean(image), nil
-			}
-		}
-	}
-	return "", nil
 }

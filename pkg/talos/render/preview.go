@@ -21,12 +21,13 @@ type PreviewResult struct {
 }
 
 // Preview renders a configuration without the cluster's bundle. It leaves out patches whose Secret is not available.
-// It ignores in.Machines, so that the result has the final version of the kubelet.
+// During an upgrade of Kubernetes, the result has the final versions.
 func Preview(in Input) (PreviewResult, error) {
 	patches := slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
 		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
 	})
-	result, err := render(Input{Cluster: in.Cluster, Machine: in.Machine, Secrets: in.Secrets, Bundle: placeholderBundle()}, patches)
+	cluster := AfterUpgrade(in.Cluster, in.Cluster.Spec.KubernetesVersion)
+	result, err := render(Input{Cluster: cluster, Machine: in.Machine, Secrets: in.Secrets, Bundle: placeholderBundle()}, patches)
 	if err != nil {
 		return PreviewResult{}, err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/generate"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
-	"github.com/siderolabs/talos/pkg/machinery/constants"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/panics"
@@ -32,8 +31,7 @@ type Input struct {
 	Machine *v1alpha1.TalosMachine
 	// Bundle is the cluster's secrets bundle, from ParseBundle.
 	Bundle *secrets.Bundle
-	// Machines are all machines of the cluster, including this one. While one of their API servers is older than the cluster's
-	// Kubernetes version, kubelets stay at its version.
+	// Machines are the machines that Duplicate compares. Render does not use them.
 	Machines []*v1alpha1.TalosMachine
 	// Secrets has the patches that the cluster and the machine take from Secrets.
 	Secrets SecretPatches
@@ -251,12 +249,8 @@ func generateConfig(in Input, contract *config.VersionContract, role machine.Typ
 	if err != nil {
 		return nil, err
 	}
-	lagging := Behind(in.Cluster, in.Machines)
-	if lagging == nil {
-		return generated, nil
-	}
-	return merge(generated,
-		fmt.Appendf(nil, "machine: {kubelet: {image: %q}}", constants.KubeletImage+":"+lagging.Status.KubernetesVersion))
+	setVersions(generated, VersionsOf(in.Cluster))
+	return generated, nil
 }
 
 // metalMode is the runtime mode of machines that install Talos on a disk.

@@ -17,6 +17,8 @@ import (
 type Summary struct {
 	// KubernetesVersion is the version of the API server on a control plane, otherwise of the kubelet. It is "" if the image has none.
 	KubernetesVersion string
+	// Components has the image of each component of Kubernetes that the configuration enables.
+	Components map[Component]string
 	// InstallImage is the installer image.
 	InstallImage string
 	// Images are the images of Kubernetes and etcd that Talos runs.
@@ -45,6 +47,7 @@ func Summarize(config []byte) Summary {
 	cluster := provider.Cluster()
 	summary := Summary{
 		KubernetesVersion: ImageVersion(node.Kubelet().Image()),
+		Components:        componentImages(provider),
 		InstallImage:      node.Install().Image(),
 		Images:            []Image{{Name: node.Kubelet().Image(), System: true}},
 		Network: &v1alpha1.ClusterNetwork{

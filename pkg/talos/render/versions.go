@@ -12,7 +12,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/gendata"
 	"k8s.io/apimachinery/pkg/util/version"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -167,26 +166,19 @@ func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machin
 			"upgrade to v%d.%d first, and wait until every machine runs it",
 			running, machine.Name, current.Major(), current.Minor()+1)
 	}
-	return nil
+	return validateSkew(wanted.Minor(), machine)
 }
 
-// Behind returns the control plane machine with the oldest API server, if that is older than the cluster's version, otherwise nil. A
-// kubelet must not be newer than an API server, so this machine must be upgraded before the kubelets.
-func Behind(cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
-	lowest, err := version.ParseSemantic(cluster.Spec.KubernetesVersion)
-	if err != nil {
+// validateSkew checks that no other component of a machine is left more than one minor version behind.
+func validateSkew(minor uint, machine *v1alpha1.TalosMachine) error {
+	if machine.Status.Components == nil || !configured(machine) {
 		return nil
 	}
-	var lagging *v1alpha1.TalosMachine
-	for _, machine := range machines {
-		if machine.Spec.ClusterRef.Name != cluster.Name || machine.Namespace != cluster.Namespace ||
-			machine.Spec.Role != v1alpha1.RoleControlPlane || !ptr.Deref(machine.Spec.Approved, false) || !configured(machine) {
-			continue
-		}
-		if current, err := version.ParseSemantic(machine.Status.KubernetesVersion); err == nil && current.LessThan(lowest) {
-			lowest = current
-			lagging = machine
+	for _, component := range []Component{ControllerManager, Scheduler, Kubelet} {
+		if running := *component.In(machine.Status.Components); running != "" && minor > MinorOf(running)+1 {
+			return fmt.Errorf("must be at most one minor version above %s %s, which TalosMachine %s runs: upgrade that first",
+				component, running, machine.Name)
 		}
 	}
-	return lagging
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -83,25 +82,5 @@ func TestInstalledTalosLimitsKubernetes(t *testing.T) {
 		{"v1.15", "", "v1.37.0", false},
 	} {
 		assert.Equal(t, tc.ok, ValidateVersions(tc.talos, tc.image, tc.kubernetes) == nil, tc)
-	}
-}
-
-// Req: T-18a
-func TestKubeletsWaitForOldestAPIServer(t *testing.T) {
-	in := newInput(newBundle(t), func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-		c.KubernetesVersion = "v1.36.2"
-		m.Role = v1alpha1.RoleControlPlane
-	})
-	for _, tc := range []struct {
-		oldest, kubelet string
-	}{{"", "v1.36.2"}, {"v1.36.2", "v1.36.2"}, {"v1.35.1", "v1.35.1"}} {
-		other := running(v1alpha1.RoleControlPlane, tc.oldest, "v1.13.9")
-		other.Namespace = in.Cluster.Namespace
-		other.Spec.ClusterRef.Name = in.Cluster.Name
-		in.Machines = []*v1alpha1.TalosMachine{other}
-		config, err := Render(in)
-		require.NoError(t, err)
-		assert.Contains(t, string(config), "kubelet:"+tc.kubelet, "an API server at %q", tc.oldest)
-		assert.Equal(t, "v1.36.2", Summarize(config).KubernetesVersion, "an API server at %q", tc.oldest)
 	}
 }

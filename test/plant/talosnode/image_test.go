@@ -61,7 +61,7 @@ func TestMissingImageMakesNodeUnready(t *testing.T) {
 	configure(t, node, bundle, v1alpha1.RoleControlPlane)
 
 	admin := session(t, node, bundle, machine.RoleAdmin)
-	assert.Empty(t, statusOf(t, admin).APIServerImage, "without etcd")
+	assert.Empty(t, statusOf(t, admin).ControlPlaneImages, "without etcd")
 	require.NoError(t, admin.Bootstrap(timeoutContext(t)))
 
 	original := node.Configuration()
@@ -76,7 +76,7 @@ func TestMissingImageMakesNodeUnready(t *testing.T) {
 		require.NoError(t, err, tc.patch)
 
 		status := statusOf(t, admin)
-		assert.Equal(t, tc.image, status.APIServerImage, tc.patch)
+		assert.Equal(t, tc.image, status.ControlPlaneImages["kube-apiserver"], tc.patch)
 		assert.Equal(t, tc.unmet == "", status.Ready, tc.patch)
 		assert.Contains(t, strings.Join(status.Unmet, "\n"), tc.unmet, tc.patch)
 	}

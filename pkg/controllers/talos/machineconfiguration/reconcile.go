@@ -112,8 +112,8 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	if bundleProblem != nil {
 		return stop(bundleProblem.Reason, "%s", bundleProblem.Message)
 	}
-	in := render.Input{Cluster: cluster, Machine: machine, Bundle: bundle, Machines: c.Machines.In(machine.Namespace)}
-	earlier := slices.DeleteFunc(slices.Clone(in.Machines), func(other *v1alpha1.TalosMachine) bool {
+	in := render.Input{Cluster: cluster, Machine: machine, Bundle: bundle}
+	earlier := slices.DeleteFunc(c.Machines.In(machine.Namespace), func(other *v1alpha1.TalosMachine) bool {
 		return !machines.Approved(other) || !approvedBefore(other, machine)
 	})
 	if in.Secrets, err = c.Bundles.Patches(ctx, cluster, append(earlier, machine)...); err != nil {

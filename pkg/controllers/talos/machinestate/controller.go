@@ -50,7 +50,7 @@ const (
 	fieldManager = "fieldplane-machinestate"
 )
 
-// Options configure the controller. Every field except Render is required.
+// Options configure the controller. Every field except Render and KubernetesAPI is required.
 type Options struct {
 	fleet.Dependencies
 	// Bundles reads the clusters' secrets bundles.
@@ -59,6 +59,8 @@ type Options struct {
 	Dial machine.Factory
 	// Render replaces render.Render in tests.
 	Render func(render.Input) ([]byte, error)
+	// KubernetesAPI replaces machines.KubernetesAPI in tests.
+	KubernetesAPI machines.KubernetesDialer
 }
 
 // Controller follows configured machines.
@@ -78,6 +80,9 @@ type Controller struct {
 func New(o Options) *Controller {
 	if o.Render == nil {
 		o.Render = render.Render
+	}
+	if o.KubernetesAPI == nil {
+		o.KubernetesAPI = machines.KubernetesAPI
 	}
 	c := &Controller{
 		Options: o,
@@ -121,11 +126,6 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 			}
 		}
 	}
-	// Kubelets may wait for the new version of this API server.
-	if after != nil && after.Spec.Role == v1alpha1.RoleControlPlane &&
-		before.Status.KubernetesVersion != "" && before.Status.KubernetesVersion != after.Status.KubernetesVersion {
-		c.enqueue(machines.Of(clusterOf(after), c.Machines)...)
-	}
 }
 
 // concerns reports whether a change of a machine needs a reconcile at once. The controller's own writes do not: they would end every delay.
@@ -149,7 +149,7 @@ func stepOf(m *v1alpha1.TalosMachine) v1alpha1.OperationStep {
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil || before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
-		before.Status.BundleHash == after.Status.BundleHash && bootstrapped(before) == bootstrapped(after) {
+		before.Status.BundleHash == after.Status.BundleHash && bootstrapped(before) == bootstrapped(after) && sameUpgrade(before, after) {
 		return
 	}
 	c.enqueue(machines.Of(work.Key(after), c.Machines)...)

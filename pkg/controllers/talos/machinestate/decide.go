@@ -51,6 +51,8 @@ type input struct {
 	bundleHash string
 	desired    desiredConfig
 	observed   observedState
+	// node is empty unless needsNode is true.
+	node nodeState
 	// differences and stagedDifferences end the messages about drift. They name the paths at which the running and the staged
 	// configuration differ from the rendered one.
 	differences, stagedDifferences string
@@ -78,8 +80,8 @@ type desiredConfig struct {
 	hash    string
 	problem *problem
 	summary render.Summary
-	// kubeletWaitsFor is the control plane whose API server must be upgraded before any kubelet, if any.
-	kubeletWaitsFor string
+	// sourceHash identifies the values from which the configuration was rendered.
+	sourceHash string
 }
 
 // observedState is the state that a machine reports.

@@ -98,6 +98,9 @@ func meanings() map[string]meaning {
 		v1alpha1.ReasonNetworkChanged:   {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonImagePullFailed:  {v1alpha1.ConditionUpToDate, no, warning, retryLater},
 		v1alpha1.ReasonTalosDiffers:     {v1alpha1.ConditionUpToDate, no, warning, retryLater},
+		// The server holds the change back.
+		v1alpha1.ReasonRenderingChanged:  {v1alpha1.ConditionUpToDate, yes, normal, retryLater},
+		v1alpha1.ReasonWaitingForUpgrade: {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		// The update waits.
 		v1alpha1.ReasonNotAnswering:     {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		v1alpha1.ReasonMachineBusy:      {v1alpha1.ConditionUpToDate, no, "", retrySoon},

@@ -59,27 +59,31 @@ func (c *Controller) gather(ctx context.Context, m *v1alpha1.TalosMachine) (inpu
 		in.blocker = &problem{v1alpha1.ReasonBundleInvalid, err.Error()}
 		return in, nil, nil
 	}
-	source := render.Input{Cluster: cluster, Machine: m, Bundle: secrets, Machines: c.Machines.In(m.Namespace)}
+	source := render.Input{Cluster: cluster, Machine: m, Bundle: secrets}
 	if source.Secrets, err = c.Bundles.Patches(ctx, cluster, m); err != nil {
 		return in, nil, err
 	}
 	in.desired = c.renderDesired(source)
 	in.observed = c.observe(ctx, m, secrets)
 	in.compare(secrets)
+	if in.needsNode() {
+		in.node = c.readNode(ctx, in, secrets)
+	}
 
 	// Only a control plane with a change waits for workers.
+	all := c.Machines.In(m.Namespace)
 	waitsForWorkers := m.Spec.Role == v1alpha1.RoleControlPlane && in.desired.hash != in.observed.configHash
 	if waitsForWorkers {
-		if source.Secrets, err = c.Bundles.Patches(ctx, cluster, source.Machines...); err != nil {
+		if source.Secrets, err = c.Bundles.Patches(ctx, cluster, all...); err != nil {
 			return in, nil, err
 		}
 	}
-	in.peers = peersAmong(source.Machines, m, func(other *v1alpha1.TalosMachine) string {
+	in.peers = peersAmong(all, m, func(other *v1alpha1.TalosMachine) string {
 		if !waitsForWorkers || other.Spec.Role == v1alpha1.RoleControlPlane {
 			return ""
 		}
 		source.Machine = other
-		return c.renderDesired(source).hash
+		return c.renderDesired(source).targetHash(&other.Status)
 	})
 	in.now = c.Clock.Now()
 	return in, secrets, nil
@@ -108,11 +112,9 @@ func (c *Controller) renderDesired(source render.Input) desiredConfig {
 	if err != nil {
 		return desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, notice.Redacted(err.Error(), source.Bundle)}}
 	}
-	out := desiredConfig{config: config, hash: render.HashOf(config), summary: render.Summarize(config)}
-	if lagging := render.Behind(source.Cluster, source.Machines); lagging != nil {
-		out.kubeletWaitsFor = lagging.Name
+	return desiredConfig{
+		config: config, hash: render.HashOf(config), summary: render.Summarize(config), sourceHash: render.SourceHash(source),
 	}
-	return out
 }
 
 // proceed decides and acts until no step is left.

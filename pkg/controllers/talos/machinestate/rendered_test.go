@@ -27,14 +27,10 @@ type rendering struct {
 var onceRenderings = sync.OnceValue(func() *renderings { return &renderings{made: map[[sha256.Size]byte]rendering{}} })
 
 // rendered is render.Render with a cache. The result depends only on the specifications, the labels, the name of the cluster, its Secrets
-// and the kubelet version.
+// and the versions of the components.
 func rendered(in render.Input) ([]byte, error) {
-	kubelet := ""
-	if behind := render.Behind(in.Cluster, in.Machines); behind != nil {
-		kubelet = behind.Status.KubernetesVersion
-	}
 	text, err := json.Marshal([]any{
-		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, kubelet, fmt.Sprint(in.Secrets),
+		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, render.VersionsOf(in.Cluster), fmt.Sprint(in.Secrets),
 	})
 	if err != nil {
 		return nil, err

@@ -100,7 +100,8 @@ func waitingWorker(peers []peer) string {
 			continue
 		}
 		switch reasonOf(&m.Status, v1alpha1.ConditionUpToDate) {
-		case v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonBundleRotated, v1alpha1.ReasonDriftNotAccepted, v1alpha1.ReasonNetworkChanged:
+		case v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonBundleRotated, v1alpha1.ReasonDriftNotAccepted, v1alpha1.ReasonNetworkChanged,
+			v1alpha1.ReasonWaitingForUpgrade:
 			continue
 		case v1alpha1.ReasonRefused, v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRebootFailed:
 			// The reason must belong to this change.

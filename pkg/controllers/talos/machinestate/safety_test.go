@@ -228,7 +228,9 @@ func TestVersionWithoutImagesIsNotSent(t *testing.T) {
 func TestKubeletsWaitForTheRunningAPIServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, newCluster(), controlPlane(1), worker(2))
-		w.node(1).SetStatus(machine.Status{Stage: "running", Ready: true, APIServerImage: "registry.k8s.io/kube-apiserver:v1.36.2"})
+		w.node(1).SetStatus(machine.Status{Stage: "running", Ready: true, ControlPlaneImages: map[string]string{
+			"kube-apiserver": "registry.k8s.io/kube-apiserver:v1.36.2",
+		}})
 		w.settle()
 		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
 		w.pass(5 * time.Minute)

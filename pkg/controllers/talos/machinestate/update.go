@@ -39,7 +39,7 @@ func perhapsSent(u *v1alpha1.MachineUpdate) bool { return underway(u) && u.Appli
 // settle determines the result of an attempt from the running configuration.
 func (d *decision) settle() {
 	s := d.status
-	s.KubernetesVersion = cmp.Or(d.runningKubernetes(), s.KubernetesVersion)
+	d.recordComponents()
 	s.ClusterNetwork = cmp.Or(d.observed.summary.Network, s.ClusterNetwork)
 	switch u := s.Update; {
 	case d.observed.configHash == "":
@@ -57,6 +57,7 @@ func (d *decision) settle() {
 	if s.Update != nil && !underway(s.Update) && d.desired.hash != "" && s.Update.Hash != d.desired.hash {
 		s.Update = nil // The waiting update is no longer needed.
 	}
+	d.recordSource()
 	d.settleReboot()
 }
 
@@ -70,7 +71,7 @@ func (d *decision) updateApplied(u *v1alpha1.MachineUpdate) {
 	if d.now.Sub(u.AppliedAt.Time) < minHealthyTime {
 		return
 	}
-	healthy := d.observed.healthy() && !d.awaitsAPIServer() || d.observed.steady() && !bootstrapped(d.cluster)
+	healthy := d.observed.healthy() && d.awaitedComponent() == "" || d.observed.steady() && !bootstrapped(d.cluster)
 	// The next update may repair an unhealthy machine. The other machines wait for it.
 	if healthy || d.desired.hash != "" && d.desired.hash != u.Hash {
 		d.status.Update = nil
@@ -109,12 +110,14 @@ func (d *decision) update() {
 	case d.desired.hash == d.observed.configHash && s.Drift == "":
 		s.Update = nil
 		d.current("the machine runs the current configuration")
-	case d.desired.hash == s.ConfigHash && d.observed.configHash == "":
+	case d.desired.targetHash(s) == s.ConfigHash && d.observed.configHash == "":
 		d.set(v1alpha1.ReasonNotObserved, "the server cannot read the machine's configuration")
 	case s.Configuration.BundleHash != d.bundleHash:
 		d.set(v1alpha1.ReasonBundleRotated, fmt.Sprintf(
 			"the machine was configured with another bundle than that in Secret %s. Restore the former bundle",
 			d.cluster.Spec.SecretsRef.Name))
+	case d.desired.targetHash(s) == d.observed.configHash && s.Drift == "":
+		d.renderingChanged()
 	case d.observed.contactProblem != nil:
 		d.set(v1alpha1.ReasonNotAnswering, "the update waits until the machine answers")
 	case s.Drift != "" && !d.driftAccepted():
@@ -140,7 +143,7 @@ func (d *decision) advance() {
 		d.set(v1alpha1.ReasonNetworkChanged, "the configuration is not sent: "+err.Error()+". Set it in a patch")
 		return
 	}
-	if !d.dryRunPassed() || !d.imagesPulled() {
+	if !d.versionsAllowed() || !d.dryRunPassed() || !d.imagesPulled() {
 		return
 	}
 	if d.status.Update.RebootRequired {
@@ -248,6 +251,7 @@ func (d *decision) afterSending(u *v1alpha1.MachineUpdate) {
 	case !d.sendResult.failed:
 		u.AppliedAt = d.stamp()
 		d.status.ConfigHash = u.Hash
+		d.recordSource()
 		d.set(v1alpha1.ReasonUpdating, notSeenYet)
 	case d.sendResult.failure == changeRefused:
 		d.releaseTurn(u.RebootRequired)

@@ -1,7 +1,6 @@
 package machinestate
 
 import (
-	"cmp"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -14,12 +13,8 @@ import (
 // also runs the software that the configuration names.
 func (d *decision) current(message string) {
 	switch difference := d.talosDifference(); {
-	case d.awaitsAPIServer():
-		d.set(v1alpha1.ReasonUpdating, fmt.Sprintf("the machine has the configuration, but its API server still runs Kubernetes %s",
-			d.runningKubernetes()))
-	case d.desired.kubeletWaitsFor != "":
-		d.set(v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("kubelets get Kubernetes %s after all API servers: TalosMachine %s comes first",
-			d.cluster.Spec.KubernetesVersion, d.desired.kubeletWaitsFor))
+	case d.awaitedComponent() != "":
+		d.set(v1alpha1.ReasonUpdating, d.awaitedComponent())
 	case difference != "":
 		d.set(v1alpha1.ReasonTalosDiffers, difference)
 	default:
@@ -35,28 +30,6 @@ func (d *decision) notObserved(why string) {
 	if reasonOf(d.status, v1alpha1.ConditionDrifted) != "" {
 		d.unknownDrift(why)
 	}
-}
-
-// runningKubernetes returns the version of the API server on a control plane, and of the kubelet on a worker. It is "" if it is unknown.
-func (in input) runningKubernetes() string {
-	switch {
-	case in.machine.Spec.Role == v1alpha1.RoleControlPlane && in.observed.status.APIServerImage == "":
-		return ""
-	case in.machine.Spec.Role == v1alpha1.RoleControlPlane:
-		// The name of a running image has no version if the configuration also has its digest.
-		return cmp.Or(render.ImageVersion(in.observed.status.APIServerImage), in.observed.summary.KubernetesVersion)
-	case in.observed.healthy():
-		// Talos does not report the version of the kubelet, but the machine is ready only if the kubelet runs.
-		return in.observed.summary.KubernetesVersion
-	}
-	return ""
-}
-
-// awaitsAPIServer reports whether the API server of the former configuration still runs.
-func (in input) awaitsAPIServer() bool {
-	running := in.runningKubernetes()
-	configured := in.observed.summary.KubernetesVersion
-	return running != "" && configured != "" && running != configured
 }
 
 // talosDifference returns how the running Talos differs from the one that a user has chosen, and what to do, or "". A new installer image

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/config"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -119,6 +119,10 @@ type Node struct {
 	hasData  bool
 	warnings []string
 	missing  []string
+	crashing []string
+	// parsed is the last configuration that was parsed, and parsedText its text.
+	parsed     config.Provider
+	parsedText string
 	// installed is the installer image of the next boot, or "".
 	installed string
 	// erased is true after a reset.
@@ -161,8 +165,8 @@ func (n *Node) SetHardware(hardware maintenance.Hardware) *Node {
 	return n.set(func() { n.hardware = hardware })
 }
 
-// SetStatus sets the result of Status. If its APIServerImage is empty, Status returns the image in the running configuration of a
-// control plane, unless that image is missing.
+// SetStatus sets the result of Status. If its ControlPlaneImages are nil, Status returns the images in the running configuration of a
+// control plane, except those that are missing or crash.
 func (n *Node) SetStatus(status machine.Status) *Node { return n.set(func() { n.status = status }) }
 
 // SetConfiguration sets the running configuration.
@@ -255,19 +259,6 @@ func (n *Node) rebootLocked() {
 	}
 	n.bootInstalled()
 	n.boot++
-}
-
-// apiServerImage returns the image of the API server that the running configuration starts, or "". The caller must hold the lock.
-func (n *Node) apiServerImage() string {
-	config, err := configloader.NewFromBytes(n.config)
-	if err != nil || config.RawV1Alpha1() == nil || !config.Machine().Type().IsControlPlane() {
-		return ""
-	}
-	image := config.Cluster().APIServer().Image()
-	if slices.Contains(n.missing, image) {
-		return ""
-	}
-	return image
 }
 
 // trusts reports whether the node accepts a bundle. The caller must hold the lock.

@@ -256,6 +256,6 @@ func TestMissingImageIsNeitherPulledNorRun(t *testing.T) {
 		node.SetConfiguration(fmt.Appendf(nil, config, tc.role, tc.image))
 		status, err := client.Status(t.Context())
 		require.NoError(t, err)
-		assert.Equal(t, tc.want, status.APIServerImage, tc)
+		assert.Equal(t, tc.want, status.ControlPlaneImages["kube-apiserver"], tc)
 	}
 }

@@ -83,8 +83,8 @@ func (s *session) Status(ctx context.Context) (status machine.Status, err error)
 	err = s.do(ctx, Call{Op: machine.OpStatus}, func() error {
 		status = s.node.status
 		status.Unmet = slices.Clone(status.Unmet)
-		if status.APIServerImage == "" {
-			status.APIServerImage = s.node.apiServerImage()
+		if status.ControlPlaneImages == nil {
+			status.ControlPlaneImages = s.node.controlPlaneImages()
 		}
 		return nil
 	})

@@ -20,6 +20,11 @@ import (
 // endpointTimeout bounds the check of one endpoint of the Kubernetes API.
 const endpointTimeout = 3 * time.Second
 
+// KubernetesDialer is the type of KubernetesAPI.
+type KubernetesDialer func(
+	ctx context.Context, cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine, bundle *secrets.Bundle, now time.Time,
+) (*rest.Config, error)
+
 // KubernetesAPI returns an administrator's access to the Kubernetes API of a cluster. If the cluster's endpoint does not answer, it tries
 // each control plane, because a virtual address moves while a machine reboots. The error has no secrets.
 func KubernetesAPI(

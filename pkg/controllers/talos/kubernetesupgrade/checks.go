@@ -1,0 +1,161 @@
+package kubernetesupgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/cosi-project/runtime/pkg/state"
+	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
+	"github.com/siderolabs/go-kubernetes/kubernetes/upgrade"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// checks runs the step Checks.
+func (s *subject) checks(ctx context.Context) outcome {
+	if drifted := s.drifted(); !drifted.done() {
+		return drifted
+	}
+	problems, err := s.findProblems(ctx)
+	switch {
+	case err != nil:
+		return waiting("", "%v", err)
+	case len(problems) > 0:
+		return failed("", shortlist.JoinWith(problems, maxListed, "; "), "Correct this, or go back to the former version")
+	}
+	return outcome{}
+}
+
+// drifted returns the outcome for the first machine that would get no configuration, if any.
+func (s *subject) drifted() outcome {
+	for _, m := range s.members {
+		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift {
+			return waiting(m.Name, "TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.Name)
+		}
+	}
+	return outcome{}
+}
+
+// findProblems returns the findings that stop an upgrade. An error means that the check is not possible now. It has no secrets.
+func (s *subject) findProblems(ctx context.Context) ([]string, error) {
+	problems := s.skewProblems()
+	from := render.VersionsOf(s.cluster).APIServer
+	// Patch versions remove nothing. So they need no Kubernetes API, and can repair an API server that does not start.
+	if render.MinorOf(from) == render.MinorOf(s.version) {
+		return problems, nil
+	}
+	path, err := upgrade.NewPath(from, s.version)
+	if err != nil || !path.IsSupported() {
+		// The library would pass such a path without any check.
+		return append(problems, fmt.Sprintf("this version of fieldplane has no checks for the change from %s to %s", from, s.version)), nil
+	}
+	removed, err := s.findRemoved(ctx, path)
+	return append(problems, removed...), err
+}
+
+// skewProblems finds API servers that a patch keeps at an older minor version. No other component may be newer than they are.
+func (s *subject) skewProblems() []string {
+	var problems []string
+	for _, m := range s.members {
+		if pinned := m.target.Version(render.APIServer); pinned != "" && render.MinorOf(pinned) < render.MinorOf(s.version) {
+			problems = append(problems, fmt.Sprintf("a patch keeps kube-apiserver of TalosMachine %s at %s, and kubelets must not be newer",
+				m.Name, pinned))
+		}
+	}
+	return problems
+}
+
+// findRemoved finds flags, feature gates, admission plugins and objects that the new version no longer has.
+func (s *subject) findRemoved(ctx context.Context, path *upgrade.Path) ([]string, error) {
+	states := map[string]state.State{}
+	var controlPlanes, workers []string
+	for _, m := range s.members {
+		var err error
+		if states[m.Name], err = s.readState(ctx, m); err != nil {
+			return nil, err
+		}
+		if m.isControlPlane() {
+			controlPlanes = append(controlPlanes, m.Name)
+		} else {
+			workers = append(workers, m.Name)
+		}
+	}
+	config, err := s.kubernetes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	provider := func(_ context.Context, name string) (state.State, error) { return states[name], nil }
+	checks, err := upgrade.NewChecksWithStateProvider(path, provider, config, controlPlanes, workers, func(string, ...any) {})
+	if err == nil {
+		err = checks.Run(ctx)
+	}
+	var removed upgrade.ComponentRemovedItemsError
+	if err != nil && !errors.As(err, &removed) {
+		return nil, apiError("the objects of removed APIs", err)
+	}
+	return describeRemoved(removed, s.version), nil
+}
+
+// readState returns the resources of a machine that the library checks. They are built from the command lines, because the library
+// panics on a pod without containers, and passes if a resource is missing.
+func (s *subject) readState(ctx context.Context, m member) (state.State, error) {
+	session, err := s.connect(ctx, m, machine.RoleAdmin)
+	if err != nil {
+		return nil, err
+	}
+	defer session.Close()
+	arguments, err := session.Arguments(ctx)
+	if err != nil {
+		return nil, s.machineError(m, err)
+	}
+	out := state.WrapCore(inmem.NewState(k8s.NamespaceName))
+	for _, component := range []render.Component{render.APIServer, render.ControllerManager, render.Scheduler, render.Kubelet} {
+		words, starts := arguments[string(component)]
+		if _, enabled := m.target.Components[component]; !enabled {
+			continue
+		}
+		if !starts {
+			return nil, fmt.Errorf("TalosMachine %s does not run %s yet, so the server cannot check its flags", m.Name, component)
+		}
+		if err := out.Create(ctx, resourceOf(component, words)); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func resourceOf(component render.Component, words []string) resource.Resource {
+	if component == render.Kubelet {
+		kubelet := k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID)
+		kubelet.TypedSpec().Args = words
+		return kubelet
+	}
+	pod := k8s.NewStaticPod(k8s.NamespaceName, string(component))
+	pod.TypedSpec().Pod = map[string]any{"spec": map[string]any{"containers": []any{map[string]any{"command": words}}}}
+	return pod
+}
+
+// describeRemoved returns one sentence for each finding. The names in them are constants of the library.
+func describeRemoved(removed upgrade.ComponentRemovedItemsError, version string) []string {
+	var problems []string
+	add := func(kind string, items []upgrade.ComponentItem) {
+		for _, item := range items {
+			problems = append(problems, fmt.Sprintf("%s of TalosMachine %s has the %s%s, which %s no longer has",
+				item.Component, item.Node, kind, item.Value, version))
+		}
+	}
+	add("flag --", removed.CLIFlags)
+	add("feature gate ", removed.FeatureGates)
+	add("admission plugin ", removed.AdmissionFlags)
+	for _, name := range slices.Sorted(maps.Keys(removed.APIResources)) {
+		problems = append(problems, fmt.Sprintf("the cluster has %d %s, which %s no longer serves", removed.APIResources[name], name, version))
+	}
+	return problems
+}

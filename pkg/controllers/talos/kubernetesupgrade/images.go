@@ -1,0 +1,55 @@
+package kubernetesupgrade
+
+import (
+	"context"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// pullImages runs the step Images on the machine that the status names, and then names the next one. So the status shows which machine
+// pulls, and a pause takes effect between two machines.
+func (s *subject) pullImages(ctx context.Context, name string) outcome {
+	index := slices.IndexFunc(s.members, func(m member) bool { return m.Name == name })
+	if index >= 0 {
+		if result := s.pullOn(ctx, s.members[index]); !result.done() {
+			return result
+		}
+	}
+	if index+1 == len(s.members) {
+		return outcome{}
+	}
+	next := s.members[index+1].Name
+	return running(next, "TalosMachine %s pulls the images", next)
+}
+
+func (s *subject) pullOn(ctx context.Context, m member) outcome {
+	session, err := s.connect(ctx, m, machine.RoleOperator)
+	if err != nil {
+		return waiting(m.Name, "%v", err)
+	}
+	defer session.Close()
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	for _, component := range render.Components() {
+		image := m.target.Components[component]
+		// Workers run kube-proxy too, but only control planes have it in their configuration.
+		if component == render.Proxy {
+			image = s.controlPlane().target.Components[component]
+		}
+		if image == "" {
+			continue
+		}
+		err := session.PullImage(ctx, machine.Image{Name: image, System: component == render.Kubelet})
+		switch class := nodeerror.ClassOf(err); {
+		case err == nil:
+		case class == nodeerror.Rejected || class == nodeerror.NodeError:
+			return failed(m.Name, s.machineError(m, err).Error(), "Check spec.kubernetesVersion and the registry")
+		default:
+			return waiting(m.Name, "%v", s.machineError(m, err))
+		}
+	}
+	return outcome{}
+}

@@ -1,0 +1,141 @@
+package kubernetesupgrade
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// The steps that release no component.
+const (
+	stepChecks    = "Checks"
+	stepImages    = "Images"
+	stepManifests = "Manifests"
+)
+
+// step is a part of an upgrade.
+type step struct {
+	name string
+	// component is the one that the step releases, if any.
+	component render.Component
+	// action describes the step. It has a placeholder for the version.
+	action string
+}
+
+// steps returns all steps in their order.
+func steps() []step {
+	return []step{
+		{stepChecks, "", "check for flags, feature gates and APIs that Kubernetes %s no longer has"},
+		{stepImages, "", "pull the images of %s on all machines"},
+		{"APIServers", render.APIServer, "change kube-apiserver to %s, on one control plane at a time"},
+		{"ControllerManagers", render.ControllerManager, "change kube-controller-manager to %s, on one control plane at a time"},
+		{"Schedulers", render.Scheduler, "change kube-scheduler to %s, on one control plane at a time"},
+		{"Proxy", render.Proxy, "set kube-proxy %s in the configuration of the control planes"},
+		{"Kubelets", render.Kubelet, "change the kubelet to %s, on one machine at a time"},
+		{stepManifests, "", "apply the manifests of Talos with kube-proxy %s, and wait for their pods"},
+	}
+}
+
+// stepIndex returns the position of a step, or -1.
+func stepIndex(name string) int {
+	return slices.IndexFunc(steps(), func(s step) bool { return s.name == name })
+}
+
+// outcome is the result of working on a step.
+type outcome struct {
+	// phase is empty if the step is done, and Complete if no further step is needed.
+	phase            v1alpha1.UpgradePhase
+	machine, message string
+}
+
+func running(machine, format string, args ...any) outcome {
+	return outcome{v1alpha1.UpgradeRunning, machine, fmt.Sprintf(format, args...)}
+}
+
+func waiting(machine, format string, args ...any) outcome {
+	return outcome{v1alpha1.UpgradeWaiting, machine, fmt.Sprintf(format, args...)}
+}
+
+// failed stops the upgrade. The advice is the first thing to do.
+func failed(machine, problem, advice string) outcome {
+	// The advice must not be cut off.
+	const maxProblem = notice.Max - 300
+	message := fmt.Sprintf("%s. %s. Then increase spec.upgrade.attempt", notice.Cut(problem, maxProblem), advice)
+	return outcome{v1alpha1.UpgradeFailed, machine, message}
+}
+
+func (o outcome) done() bool { return o.phase == "" }
+
+// obstacleOf returns the outcome for a pause or a closed window. It is empty if there is neither.
+func obstacleOf(cluster *v1alpha1.TalosCluster, now time.Time) outcome {
+	phase, message := cluster.Spec.Upgrade.Obstacle(now)
+	return outcome{phase: phase, message: message}
+}
+
+// isNew reports whether the progress in the status belongs to an earlier upgrade.
+func isNew(cluster *v1alpha1.TalosCluster) bool {
+	p := cluster.Status.Upgrade.Kubernetes
+	return p == nil || p.Version != cluster.Spec.KubernetesVersion || p.Phase == v1alpha1.UpgradeComplete || stepIndex(p.Step) < 0
+}
+
+// begin returns the status at the start of an upgrade.
+func begin(cluster *v1alpha1.TalosCluster, now time.Time) *v1alpha1.ClusterUpgradeStatus {
+	status := cluster.Status.Upgrade.DeepCopy()
+	status.Kubernetes = &v1alpha1.UpgradeProgress{
+		Version:   cluster.Spec.KubernetesVersion,
+		Total:     int32(len(steps())),
+		Attempt:   cluster.Spec.Upgrade.Attempt,
+		StartedAt: new(metav1.NewTime(now)),
+	}
+	enter(status, 0, now)
+	return status
+}
+
+// enter begins a step, and releases its component.
+func enter(status *v1alpha1.ClusterUpgradeStatus, index int, now time.Time) {
+	next := steps()[index]
+	p := status.Kubernetes
+	p.Phase = v1alpha1.UpgradeRunning
+	p.Step = next.name
+	p.Done = int32(index)
+	p.MachineName = ""
+	p.Message = fmt.Sprintf(next.action, p.Version)
+	p.StepStartedAt = new(metav1.NewTime(now))
+	if next.component != "" {
+		*next.component.In(status.Components) = p.Version
+	}
+}
+
+// advance returns the status after an outcome. It is pure.
+func advance(cluster *v1alpha1.TalosCluster, result outcome, now time.Time) *v1alpha1.ClusterUpgradeStatus {
+	status := cluster.Status.Upgrade.DeepCopy()
+	p := status.Kubernetes
+	p.Attempt = cluster.Spec.Upgrade.Attempt
+	if result.done() {
+		result = obstacleOf(cluster, now)
+	}
+	switch {
+	case result.done():
+		enter(status, stepIndex(p.Step)+1, now)
+		return status
+	case result.phase == v1alpha1.UpgradeComplete:
+		status.Components = nil
+		p.Step = ""
+		p.Done = p.Total
+		p.StepStartedAt = nil
+		p.CompletedAt = new(metav1.NewTime(now))
+	case result.phase == v1alpha1.UpgradeRunning && p.Phase != v1alpha1.UpgradeRunning:
+		// The time limits of a step do not include pauses.
+		p.StepStartedAt = new(metav1.NewTime(now))
+	}
+	p.Phase = result.phase
+	p.MachineName = result.machine
+	p.Message = notice.Bounded(result.message)
+	return status
+}

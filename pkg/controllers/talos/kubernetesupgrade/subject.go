@@ -1,0 +1,144 @@
+package kubernetesupgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// maxListed is the number of items that a message names.
+const maxListed = 4
+
+// subject is a cluster with its machines, and the version that they should get.
+type subject struct {
+	Options
+	cluster *v1alpha1.TalosCluster
+	version string
+	bundle  *secrets.Bundle
+	// members are sorted by name. At least one is a control plane.
+	members []member
+}
+
+// member is an approved and configured machine.
+type member struct {
+	*v1alpha1.TalosMachine
+	// target describes its configuration after the upgrade.
+	target render.Summary
+}
+
+func (m member) isControlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }
+
+// gather reads a cluster's machines and renders their targets. The outcome is set if a user must act first.
+func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, version string) (*subject, outcome, error) {
+	bundle, problem, err := o.Bundles.Load(ctx, cluster)
+	if err != nil {
+		return nil, outcome{}, err
+	}
+	if problem != nil {
+		return nil, waiting("", "%s", problem.Message), nil
+	}
+	// An old status in the cache could end a step too early.
+	list, err := o.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, outcome{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
+	}
+	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle}
+	for i := range list.Items {
+		if m := &list.Items[i]; m.Spec.ClusterRef.Name == cluster.Name && machines.Approved(m) && machines.Configured(m) {
+			s.members = append(s.members, member{TalosMachine: m})
+		}
+	}
+	slices.SortFunc(s.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
+	if !slices.ContainsFunc(s.members, member.isControlPlane) {
+		return nil, waiting("", "the cluster has no control plane that is approved and configured"), nil
+	}
+
+	in := render.Input{Cluster: render.AfterUpgrade(cluster, version), Bundle: bundle}
+	if in.Secrets, err = o.Bundles.Patches(ctx, cluster, s.objects()...); err != nil {
+		return nil, outcome{}, err
+	}
+	for i, m := range s.members {
+		in.Machine = m.TalosMachine
+		config, err := o.Render(in)
+		if err != nil {
+			return nil, waiting(m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
+				m.Name, notice.Redacted(render.Explain(err), bundle)), nil
+		}
+		s.members[i].target = render.Summarize(config)
+	}
+	return s, outcome{}, nil
+}
+
+func (s *subject) objects() []*v1alpha1.TalosMachine {
+	out := make([]*v1alpha1.TalosMachine, len(s.members))
+	for i, m := range s.members {
+		out[i] = m.TalosMachine
+	}
+	return out
+}
+
+// controlPlane returns the first control plane.
+func (s *subject) controlPlane() member {
+	return s.members[slices.IndexFunc(s.members, member.isControlPlane)]
+}
+
+// pinnedImages returns the images of components that patches set.
+func (s *subject) pinnedImages() []string {
+	var images []string
+	for _, m := range s.members {
+		for component, image := range m.target.Components {
+			if image != component.Image(s.version) {
+				images = append(images, image)
+			}
+		}
+	}
+	slices.Sort(images)
+	return slices.Compact(images)
+}
+
+// complete returns the outcome that ends the upgrade.
+func (s *subject) complete() outcome {
+	message := "the cluster runs Kubernetes " + s.version
+	if pinned := s.pinnedImages(); len(pinned) > 0 {
+		message += ". Patches set these images: " + shortlist.Join(pinned, maxListed)
+	}
+	return outcome{phase: v1alpha1.UpgradeComplete, message: message}
+}
+
+// connect opens a session with a machine. The error has no secrets.
+func (s *subject) connect(ctx context.Context, m member, role machine.Role) (machine.Client, error) {
+	for _, address := range addresses.Of(m.TalosMachine) {
+		dialCtx, cancel := context.WithTimeout(ctx, connectTimeout)
+		session, err := machine.Connect(dialCtx, s.Dial, machines.Target(address), m.Spec.Identity.UUID,
+			machine.Access{Bundle: s.bundle, Role: role})
+		cancel()
+		if err == nil {
+			return session, nil
+		}
+	}
+	return nil, errors.New("TalosMachine " + m.Name + " does not answer. Repair it, or replace it")
+}
+
+// machineError returns the error of a session without secrets.
+func (s *subject) machineError(m member, err error) error {
+	return fmt.Errorf("TalosMachine %s: %s", m.Name, machines.Explain(err, s.bundle))
+}
+
+// kubernetes returns the access to the cluster's Kubernetes API. The error has no secrets.
+func (s *subject) kubernetes(ctx context.Context) (*rest.Config, error) {
+	return s.KubernetesAPI(ctx, s.cluster, s.objects(), s.bundle, s.Clock.Now())
+}

@@ -1,0 +1,31 @@
+package taloscluster
+
+import (
+	"context"
+
+	"github.com/fieldplane/fieldplane/apis/talos"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// holdComponents keeps the components of a running cluster at their versions when spec.kubernetesVersion changes. It is part of that
+// write. Otherwise machines would get all new components at once, before any check.
+func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
+	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion ||
+		stored.Status.Bootstrap == nil || stored.Status.Bootstrap.CompletedAt == nil {
+		return
+	}
+	if cluster.Status.Upgrade == nil {
+		cluster.Status.Upgrade = &talos.ClusterUpgradeStatus{}
+	}
+	former := stored.Spec.KubernetesVersion
+	target := cluster.Spec.KubernetesVersion
+	switch held := cluster.Status.Upgrade.Components; {
+	case held == nil:
+		cluster.Status.Upgrade.Components = &talos.KubernetesComponents{
+			APIServer: former, ControllerManager: former, Scheduler: former, Proxy: former, Kubelet: former,
+		}
+	case target == held.ControllerManager || render.MinorOf(target) < render.MinorOf(held.APIServer):
+		// The user goes back, so no further machine may get the new API server.
+		held.APIServer = held.ControllerManager
+	}
+}

@@ -1,0 +1,117 @@
+package machinetest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+// SetCrashingImages sets the names of the images that can be pulled, but never become ready.
+func (n *Node) SetCrashingImages(names ...string) *Node {
+	return n.set(func() { n.crashing = slices.Clone(names) })
+}
+
+// KubeletImage returns the image of the kubelet that runs, or "".
+func (n *Node) KubeletImage() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if running := n.running(); running != nil && n.starts(running.Machine().Kubelet().Image()) {
+		return running.Machine().Kubelet().Image()
+	}
+	return ""
+}
+
+// running returns the running configuration, or nil. The caller must hold the lock.
+func (n *Node) running() config.Provider {
+	if text := string(n.config); text != n.parsedText {
+		n.parsedText = text
+		n.parsed = nil
+		if provider, err := configloader.NewFromBytes(n.config); err == nil && provider.RawV1Alpha1() != nil {
+			n.parsed = provider
+		}
+	}
+	return n.parsed
+}
+
+// starts reports whether a container with an image becomes ready. The caller must hold the lock.
+func (n *Node) starts(image string) bool {
+	return !slices.Contains(n.missing, image) && !slices.Contains(n.crashing, image)
+}
+
+// controlPlaneImages returns the images of the static pods that are ready. The caller must hold the lock.
+func (n *Node) controlPlaneImages() map[string]string {
+	running := n.running()
+	if running == nil || !running.Machine().Type().IsControlPlane() {
+		return nil
+	}
+	images := map[string]string{}
+	for name, image := range map[string]string{
+		k8s.APIServerID:         running.Cluster().APIServer().Image(),
+		k8s.ControllerManagerID: running.Cluster().ControllerManager().Image(),
+		k8s.SchedulerID:         running.Cluster().Scheduler().Image(),
+	} {
+		if n.starts(image) {
+			images[name] = image
+		}
+	}
+	return images
+}
+
+// Arguments returns only the extra arguments of the configuration.
+func (s *session) Arguments(ctx context.Context) (arguments map[string][]string, err error) {
+	err = s.do(ctx, Call{Op: machine.OpArguments}, func() error {
+		running := s.node.running()
+		if running == nil {
+			return nil
+		}
+		arguments = map[string][]string{k8s.KubeletID: flags(running.Machine().Kubelet().ExtraArgs())}
+		if running.Machine().Type().IsControlPlane() {
+			arguments[k8s.APIServerID] = flags(running.Cluster().APIServer().ExtraArgs())
+			arguments[k8s.ControllerManagerID] = flags(running.Cluster().ControllerManager().ExtraArgs())
+			arguments[k8s.SchedulerID] = flags(running.Cluster().Scheduler().ExtraArgs())
+		}
+		return nil
+	})
+	return arguments, err
+}
+
+func flags(arguments map[string][]string) []string {
+	var out []string
+	for name, values := range arguments {
+		for _, value := range values {
+			out = append(out, "--"+name+"="+value)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// Manifests returns only the DaemonSet of kube-proxy and its ServiceAccount.
+func (s *session) Manifests(ctx context.Context) (objects []map[string]any, err error) {
+	type object = map[string]any
+	err = s.do(ctx, Call{Op: machine.OpManifests}, func() error {
+		running := s.node.running()
+		if running == nil || !running.Machine().Type().IsControlPlane() {
+			return nil
+		}
+		objects = []object{
+			{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": object{"namespace": "kube-system", "name": "kube-proxy"}},
+			{
+				"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": object{"namespace": "kube-system", "name": "kube-proxy"},
+				"spec": object{
+					"selector": object{"matchLabels": object{"k8s-app": "kube-proxy"}},
+					"template": object{
+						"spec": object{"containers": []any{object{"name": "kube-proxy", "image": running.Cluster().Proxy().Image()}}},
+					},
+				},
+			},
+		}
+		return nil
+	})
+	return objects, err
+}

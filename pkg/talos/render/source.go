@@ -1,0 +1,67 @@
+package render
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// source has all values of objects and Secrets that a configuration is rendered from, except the bundle. Its encoding must stay the same
+// in later versions of fieldplane: a new field needs omitempty.
+type source struct {
+	ClusterName   string                        `json:"clusterName"`
+	Endpoint      string                        `json:"endpoint"`
+	Contract      string                        `json:"contract"`
+	InstallImage  string                        `json:"installImage,omitempty"`
+	TalosVersion  string                        `json:"talosVersion,omitempty"`
+	Versions      v1alpha1.KubernetesComponents `json:"versions"`
+	Role          v1alpha1.MachineRole          `json:"role"`
+	Install       *v1alpha1.MachineInstall      `json:"install,omitempty"`
+	Network       *v1alpha1.MachineNetwork      `json:"network,omitempty"`
+	NodeLabels    map[string]string             `json:"nodeLabels,omitempty"`
+	NodeTaints    []v1alpha1.NodeTaint          `json:"nodeTaints,omitempty"`
+	DiskRoles     []v1alpha1.DiskRole           `json:"diskRoles,omitempty"`
+	ConfigPatches [][]byte                      `json:"configPatches,omitempty"`
+}
+
+// SourceHash identifies the values from which Render computes a configuration. It does not depend on the version of fieldplane. It is
+// keyed with a secret of the bundle, so that viewers cannot test guesses of a patch. It is "" without a bundle.
+func SourceHash(in Input) string {
+	if in.Bundle == nil || in.Bundle.Certs == nil || in.Bundle.Certs.OS == nil {
+		return ""
+	}
+	cluster := &in.Cluster.Spec
+	machine := &in.Machine.Spec
+	values := source{
+		ClusterName:  in.Cluster.Name,
+		Endpoint:     cluster.ControlPlaneEndpoint,
+		Contract:     cluster.TalosVersion,
+		InstallImage: cluster.InstallImage,
+		TalosVersion: cluster.Upgrade.TalosVersion,
+		Versions:     VersionsOf(in.Cluster),
+		Role:         machine.Role,
+		Install:      machine.Install,
+		Network:      machine.Network,
+		NodeLabels:   machine.NodeLabels,
+		NodeTaints:   machine.NodeTaints,
+		DiskRoles:    machine.DiskRoles,
+	}
+	if machine.Role != v1alpha1.RoleControlPlane {
+		values.Versions = v1alpha1.KubernetesComponents{Kubelet: values.Versions.Kubelet}
+	}
+	for _, patch := range PatchesOf(in.Cluster, in.Machine) {
+		text := []byte(patch.Inline)
+		if patch.fromSecret() {
+			text = in.Secrets[*patch.SecretRef].Text
+		}
+		values.ConfigPatches = append(values.ConfigPatches, text)
+	}
+	mac := hmac.New(sha256.New, in.Bundle.Certs.OS.Key)
+	if json.NewEncoder(mac).Encode(values) != nil {
+		return ""
+	}
+	return hex.EncodeToString(mac.Sum(nil))
+}

@@ -231,8 +231,9 @@ func TestRefusalsNameMachineAndField(t *testing.T) {
 		"cluster.inlineManifests is too large":     patched(`cluster: {inlineManifests: [{name: a, contents: ` + large + `}]}`),
 		node + " has no SMBIOS UUID":               func(m *adoption.Machine) { m.Identity.UUID = "" },
 		"have the same UUID":                       func(m *adoption.Machine) { m.Identity = first.Identity },
-		node + " has documents of a newer Talos: KubeFutureConfig": func(m *adoption.Machine) {
-			m.Config = append(m.Config, "---\napiVersion: v1alpha1\nkind: KubeFutureConfig\nkey: s3cr3t\n"...)
+		// An import rendered such documents together with the fields that they replace (omni#3424).
+		node + " has documents of a newer Talos: KubeAPIServerConfig": func(m *adoption.Machine) {
+			m.Config = append(m.Config, "---\napiVersion: v1alpha1\nkind: KubeAPIServerConfig\nimage: s3cr3t\n"...)
 		},
 		node + " is incomplete or not readable": replaced("machine:\n", "machine:\n    future: s3cr3t\n"),
 		// A patch merges items with the same name.

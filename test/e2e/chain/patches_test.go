@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
@@ -88,15 +89,31 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	assert.NotContains(t, serverLog(t), password)
 }
 
-// Req: L-09
+// Req: L-01, L-09
 func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control")
 	f.run(t, "control")
+	harness.WatchUntil(t, turnLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+		if bootstrap := cluster.Status.Bootstrap; bootstrap == nil || bootstrap.CompletedAt == nil {
+			return "the cluster is not bootstrapped"
+		}
+		return ""
+	})
+	waitForStep := func(step string, phase v1alpha1.UpgradePhase) {
+		harness.WatchUntil(t, turnLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+			if status := cluster.Status.Upgrade; status == nil || status.Kubernetes == nil ||
+				status.Kubernetes.Step != step || status.Kubernetes.Phase != phase {
+				return fmt.Sprintf("step %s is not %s: %v", step, phase, status)
+			}
+			return ""
+		})
+	}
 	f.editCluster(t, `{"kubernetesVersion":"v1.36.33"}`)
-	f.waitForCondition(t, turnLimit, "control", "UpToDate", "False ImagePullFailed")
+	waitForStep("Images", v1alpha1.UpgradeFailed)
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 
 	f.editCluster(t, `{"kubernetesVersion":"v1.36.3"}`)
-	assert.Equal(t, "v1.36.3", f.waitForChange(t, "control", "kubelet:v1.36.3").Status.KubernetesVersion)
+	waitForStep("ControllerManagers", v1alpha1.UpgradeRunning)
+	assert.Equal(t, "v1.36.3", f.get(t, "control").Status.KubernetesVersion)
 }

@@ -76,7 +76,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 
 	for _, ns := range []resource.Namespace{
 		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName, k8s.NamespaceName,
-		cluster.NamespaceName,
+		cluster.NamespaceName, k8s.ControlPlaneNamespaceName,
 	} {
 		if err := namespaces.Register(ctx, ns, "Talos "+ns); err != nil {
 			return nil, err
@@ -91,6 +91,7 @@ func (n *Node) newStateLocked() (state.State, error) {
 	for _, r := range []meta.ResourceWithRD{
 		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
 		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &runtime.SecurityState{}, &k8s.StaticPodStatus{},
+		&k8s.StaticPod{}, &k8s.KubeletSpec{}, &k8s.Manifest{},
 		&network.NodeAddress{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
 		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
 	} {
@@ -221,6 +222,8 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	for _, pod := range n.staticPodsLocked() {
 		out = append(out, pod.status())
 	}
+
+	out = append(out, n.kubernetesResourcesLocked()...)
 
 	if n.active.Provider != nil {
 		machineType := talosconfig.NewMachineType()

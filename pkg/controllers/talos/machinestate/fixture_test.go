@@ -185,6 +185,8 @@ type fixture struct {
 	net    *machinetest.Network
 	events *kubekit.Events
 	stop   func()
+	// render is the rendering of the next controller.
+	render func(render.Input) ([]byte, error)
 
 	mu   sync.Mutex
 	logs []string
@@ -204,7 +206,7 @@ func start(t *testing.T, objects ...runtime.Object) *fixture {
 func prepare(t *testing.T, objects ...runtime.Object) *fixture {
 	t.Helper()
 	w := &fixture{
-		t: t, api: fakeapi.New(objects...), net: machinetest.NewNetwork(), events: &kubekit.Events{}, stop: func() {},
+		t: t, api: fakeapi.New(objects...), net: machinetest.NewNetwork(), events: &kubekit.Events{}, stop: func() {}, render: rendered,
 		host: kubefake.NewSimpleClientset(&corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{
 				Namespace: own, Name: "c-bundle", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"},
@@ -283,7 +285,7 @@ func (w *fixture) controller() func() {
 		},
 		Bundles: bundles,
 		Dial:    w.net.Dial,
-		Render:  rendered,
+		Render:  w.render,
 	})
 
 	end := func(object any) { w.endOperations(nil, object) }

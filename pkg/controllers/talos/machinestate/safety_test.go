@@ -200,44 +200,27 @@ func TestAcceptedDriftCannotMoveTheNetwork(t *testing.T) {
 
 // Req: L-09
 func TestVersionWithoutImagesIsNotSent(t *testing.T) {
-	for _, missing := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+	for _, section := range []string{"apiServer", "controllerManager", "scheduler"} {
 		synctest.Test(t, func(t *testing.T) {
-			w := start(t, newCluster(), controlPlane(1), worker(2))
-			w.settle()
-			w.node(1).SetMissingImages("registry.k8s.io/" + missing + ":v1.36.33")
-			w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.33" })
-			w.pass(5 * time.Minute)
+			w := start(t, newCluster(), controlPlane(1))
+			w.node(1).SetMissingImages("r.example/image:v1.36.33")
+			choose := func(version string) {
+				w.edit(1, func(m *v1alpha1.TalosMachine) {
+					m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{
+						{Inline: fmt.Sprintf("cluster: {%s: {image: 'r.example/image:%s'}}", section, version)},
+					}
+				})
+				w.pass(2 * time.Minute)
+			}
+			choose("v1.36.33")
 			w.expect(1, v1alpha1.ReasonImagePullFailed)
 			w.expectEffects()
-			assert.Equal(t, "v1.36.2", w.machine(1).Status.KubernetesVersion)
 
-			w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
-			w.pass(5 * time.Minute)
-			for _, n := range []int{1, 2} {
-				w.expect(n, v1alpha1.ReasonUpToDate)
-				assert.Equal(t, "v1.36.3", w.machine(n).Status.KubernetesVersion)
-			}
-			pulls := w.node(2).Calls(machine.OpPull)
-			require.NotEmpty(t, pulls)
-			assert.Equal(t, machine.Image{Name: "ghcr.io/siderolabs/kubelet:v1.36.3", System: true}, pulls[0].Image)
+			choose("v1.36.3")
+			w.expect(1, v1alpha1.ReasonUpToDate)
+			assert.Contains(t, fmt.Sprint(*w.machine(1).Status.Components), "v1.36.3")
 		})
 	}
-}
-
-// Req: L-09
-func TestKubeletsWaitForTheRunningAPIServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := start(t, newCluster(), controlPlane(1), worker(2))
-		w.node(1).SetStatus(machine.Status{Stage: "running", Ready: true, ControlPlaneImages: map[string]string{
-			"kube-apiserver": "registry.k8s.io/kube-apiserver:v1.36.2",
-		}})
-		w.settle()
-		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
-		w.pass(5 * time.Minute)
-		w.expect(1, v1alpha1.ReasonUpdating)
-		w.expectEffects("apply configuration NO_REBOOT 001")
-		assert.Equal(t, "v1.36.2", w.machine(1).Status.KubernetesVersion)
-	})
 }
 
 // Req: L-09

@@ -607,51 +607,6 @@ func TestRunReturnsAfterCurrentUpdate(t *testing.T) {
 	})
 }
 
-// A kubelet must not be newer than any API server of its cluster.
-//
-// Req: T-18a
-func TestAPIServersAreUpgradedBeforeKubelets(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := start(t, newCluster(), controlPlane(1), controlPlane(2), worker(3))
-		w.settle()
-		var (
-			mu   sync.Mutex
-			sent []string
-		)
-		for n := 1; n <= 3; n++ {
-			w.node(n).Before(machine.OpApply, func(_ context.Context, call machinetest.Call) error {
-				mu.Lock()
-				defer mu.Unlock()
-				what := "API server"
-				if bytes.Contains(call.Config, []byte("kubelet:v1.36.3")) {
-					what = "kubelet"
-				}
-				sent = append(sent, fmt.Sprintf("%s %d", what, n))
-				return nil
-			})
-		}
-
-		// The first control plane cannot follow yet.
-		w.node(1).NeedsReboot(needsReboot)
-		w.editCluster(func(c *v1alpha1.TalosCluster) { c.Spec.KubernetesVersion = "v1.36.3" })
-		w.pass(time.Hour)
-		w.expect(3, v1alpha1.ReasonReady, v1alpha1.ReasonWaitingForTurn)
-		assert.Equal(t, []string{"API server 2"}, sent)
-
-		w.node(1).NeedsReboot(func(_, _ []byte) bool { return false })
-		w.askReboot(1)
-		w.pass(time.Hour)
-		require.Len(t, sent, 5)
-		assert.Equal(t, "API server 1", sent[1])
-		assert.Equal(t, "kubelet 3", sent[2])
-		for n := 1; n <= 3; n++ {
-			w.expect(n, v1alpha1.ReasonReady, v1alpha1.ReasonUpToDate, v1alpha1.ReasonAsSent)
-			assert.Equal(t, "v1.36.3", w.machine(n).Status.KubernetesVersion, "machine %d", n)
-		}
-	})
-}
-
 // Talos 1.14 has documents that this version cannot read.
 //
 // Req: T-18a

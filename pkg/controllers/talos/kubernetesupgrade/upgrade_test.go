@@ -1,0 +1,453 @@
+package kubernetesupgrade
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+func roles(list ...v1alpha1.MachineRole) []v1alpha1.MachineRole { return list }
+
+func patch(text string) []v1alpha1.ConfigPatch {
+	return []v1alpha1.ConfigPatch{{Role: controlPlane, Inline: text}}
+}
+
+const removedGate = "cluster: {scheduler: {extraArgs: {feature-gates: HonorPVReclaimPolicy=true}}}"
+
+// The Nodes stay ready with their former kubelet for a while, and no restart is visible (talos#6976).
+//
+// Req: L-01
+func TestComponentsAreUpgradedInOrder(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane, controlPlane, worker, worker), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		f.reach("APIServers", v1alpha1.UpgradeRunning)
+		assert.Subset(t, pulled(f.node(5)), []string{render.Proxy.Image(target), render.Kubelet.Image(target)})
+		assert.Len(t, pulled(f.node(3)), len(render.Components())+len(f.node(3).Calls(machine.OpTry)))
+
+		f.until("the manifests", func() bool {
+			changing := 0
+			f.kubernetes.locked(func() {
+				assert.Empty(t, f.kubernetes.applied)
+				for _, kubelet := range f.kubernetes.kubelets {
+					if kubelet.version() != kubelet.next {
+						changing++
+					}
+				}
+			})
+			require.LessOrEqual(t, changing, 1, "kubelets that change at the same time")
+			f.pass(time.Second)
+			return f.progress().Step == stepManifests
+		})
+		began := time.Now()
+		f.expectComplete(target)
+		assert.Greater(t, time.Since(began), settleTime+runningInterval, "the upgrade waits for kube-proxy")
+
+		f.pass(2 * time.Minute)
+		f.expectOrder()
+		assert.Equal(t, []string{v1alpha1.ReasonKubernetesUpgradeStarted, v1alpha1.ReasonKubernetesUpgradeComplete}, f.upgradeEvents())
+		assert.Equal(t, "talos-bootstrap-manifests-inventory", f.kubernetes.objects[proxyPath].GetAnnotations()[inventoryAnnotation])
+	})
+}
+
+func pulled(node *machinetest.Node) []string {
+	var names []string
+	for _, call := range node.Calls(machine.OpPull) {
+		names = append(names, call.Image.Name)
+	}
+	return names
+}
+
+// The server dies after each write of a status and after each configuration that it sends. It is away for longer than all time limits.
+//
+// Req: L-01
+func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane, worker), func(t *testing.T, f *fixture) {
+		var dead atomic.Bool
+		killed := errors.New("the server is dead")
+		f.api.Before(func(context.Context, fakeapi.Call) error {
+			if dead.Load() {
+				return killed
+			}
+			return nil
+		})
+		// Each state kills once, so the upgrade can make progress.
+		var seen sync.Map
+		killOnce := func(state any) {
+			if _, known := seen.LoadOrStore(state, true); !known {
+				dead.Store(true)
+			}
+		}
+		f.api.After(func(_ context.Context, call fakeapi.Call) error {
+			switch {
+			case call.Verb != "updatestatus":
+			case call.Resource == "talosclusters":
+				killOnce(positionOf(f.cluster()))
+			default:
+				for n := 1; n <= 3; n++ {
+					if update := f.machine(n).Status.Update; update != nil && update.IntendedAt != nil {
+						killOnce([3]any{n, update.Hash, update.AppliedAt != nil})
+					}
+				}
+			}
+			return nil
+		})
+
+		var steps []string
+		f.upgradeTo(target)
+		f.until("the first kill", dead.Load)
+		for f.progress().Phase != v1alpha1.UpgradeComplete {
+			steps = append(steps, f.progress().Step)
+			require.NotEqual(t, v1alpha1.UpgradeFailed, f.progress().Phase, f.progress().Message)
+			f.stop()
+			f.pass(time.Hour)
+			dead.Store(false)
+			f.run()
+			f.until("the next kill", dead.Load)
+		}
+		assert.Len(t, slices.Compact(steps), 8)
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Req: L-01
+func TestDeadMachineMakesEveryStepWait(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane), func(t *testing.T, f *fixture) {
+		// A write of the status names the step before its work begins.
+		var seen sync.Map
+		f.api.After(func(_ context.Context, call fakeapi.Call) error {
+			if step := f.progress().Step; call.Verb == "updatestatus" && step != "" {
+				if _, known := seen.LoadOrStore(step, true); !known {
+					f.node(1).Fail(machine.OpDial, nodeerror.Unreachable)
+				}
+			}
+			return nil
+		})
+		f.upgradeTo(target)
+		for _, step := range steps() {
+			assert.Contains(t, f.reach(step.name, v1alpha1.UpgradeWaiting).Message, "TalosMachine "+name(1), step.name)
+			sent := f.sent()
+			f.pass(time.Minute)
+			assert.Equal(t, step.name, f.progress().Step)
+			assert.Equal(t, sent, f.sent(), step.name)
+			f.node(1).Recover(machine.OpDial)
+		}
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Talos reports the machines as ready all the time.
+//
+// Req: L-01
+func TestComponentThatDoesNotStartStopsUpgrade(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane), func(t *testing.T, f *fixture) {
+		crashing := []render.Component{render.APIServer, render.ControllerManager, render.Scheduler, render.Kubelet}
+		crash := func(components []render.Component) {
+			var images []string
+			for _, component := range components {
+				images = append(images, component.Image(target))
+			}
+			f.node(1).SetCrashingImages(images...)
+			f.node(2).SetCrashingImages(images...)
+		}
+		crash(crashing)
+		f.upgradeTo(target)
+		for i, step := range []string{"APIServers", "ControllerManagers", "Schedulers", "Kubelets"} {
+			progress := f.reach(step, v1alpha1.UpgradeFailed)
+			assert.Contains(t, progress.Message, string(crashing[i])+" "+target+" does not run yet")
+			assert.Contains(t, progress.Message, "TalosMachine "+progress.MachineName)
+			assert.Contains(t, progress.Message, "spec.upgrade.attempt")
+			sent := f.sent()
+			assert.NotContains(t, sent[:len(sent)-1], "1 "+string(crashing[i]))
+			assert.NotContains(t, sent[:len(sent)-1], "2 "+string(crashing[i]))
+
+			// The recovery of the machine does not continue the upgrade.
+			crash(crashing[i+1:])
+			f.pass(2 * time.Minute)
+			assert.Equal(t, sent, f.sent())
+			assert.Equal(t, v1alpha1.UpgradeFailed, f.progress().Phase)
+			f.retry()
+		}
+		f.expectComplete(target)
+		f.expectOrder()
+		assert.Len(t, f.upgradeEvents(), 2+len(crashing))
+	})
+}
+
+// Req: L-01
+func TestRefusedConfigurationStopsUpgrade(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.node(1).Fail(machine.OpTry, nodeerror.Rejected)
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeFailed).Message, "refuses the new configuration")
+		f.node(1).Recover(machine.OpTry)
+		f.retry()
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
+func TestMistypedVersionChangesNoMachine(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		f.node(2).SetMissingImages(render.Kubelet.Image("v1.36.33"))
+		f.upgradeTo("v1.36.33")
+		progress := f.reach(stepImages, v1alpha1.UpgradeFailed)
+		assert.Equal(t, name(2), progress.MachineName)
+		assert.Contains(t, progress.Message, "kubelet:v1.36.33 does not exist")
+		f.pass(2 * time.Minute)
+		assert.Empty(t, f.sent())
+
+		f.upgradeTo(target)
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Req: L-01
+func TestRemovedFeatureGateStopsUpgrade(t *testing.T) {
+	scenario(t, patch(removedGate), roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach(stepChecks, v1alpha1.UpgradeFailed).Message,
+			"kube-scheduler of TalosMachine "+name(1)+" has the feature gate HonorPVReclaimPolicy")
+		assert.Empty(t, pulled(f.node(1)))
+
+		// A repair without new versions passes while the upgrade is stopped.
+		f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.ConfigPatches = nil })
+		assert.Equal(t, []string{"1"}, f.sent())
+		f.retry()
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
+func TestChecksNeverPassWithoutChecking(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
+		require.NoError(t, err)
+		assert.True(t, s.checks(t.Context()).done())
+
+		f.kubernetes.fail(apiFaults{down: true})
+		assert.Equal(t, v1alpha1.UpgradeWaiting, s.checks(t.Context()).phase, "without the Kubernetes API")
+		s.version = "v1.35.4"
+		assert.True(t, s.checks(t.Context()).done(), "a patch version needs no Kubernetes API")
+
+		f.kubernetes.fail(apiFaults{})
+		s.version = target
+		f.node(1).SetConfiguration(nil)
+		assert.Contains(t, s.checks(t.Context()).message, "does not run kube-apiserver yet")
+
+		s.cluster.Spec.KubernetesVersion = "v1.98.0"
+		s.version = "v1.99.0"
+		assert.Contains(t, s.checks(t.Context()).message, "no checks for the change from v1.98.0 to v1.99.0")
+	})
+}
+
+// Req: L-01
+func TestGoingBackRestoresOnlyTheAPIServer(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		f.node(1).SetCrashingImages(render.APIServer.Image(target))
+		f.upgradeTo(target)
+		f.reach("APIServers", v1alpha1.UpgradeFailed)
+		f.upgradeTo(former)
+		f.expectComplete(former)
+		assert.Equal(t, []string{"1 kube-apiserver", "1 kube-apiserver"}, f.sent())
+		assert.Empty(t, f.kubernetes.applied)
+	})
+}
+
+// Req: L-01
+func TestReturnToUnfinishedVersionAppliesManifests(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(_ *testing.T, f *fixture) {
+		f.node(1).SetMissingImages(render.Kubelet.Image("v1.36.33"))
+		f.upgradeTo(target)
+		f.reach("Kubelets", v1alpha1.UpgradeRunning)
+		f.upgradeTo("v1.36.33")
+		f.reach(stepImages, v1alpha1.UpgradeFailed)
+		f.upgradeTo(target)
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Req: L-01
+func TestPauseAndWindowStopBeforeNextMachine(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane), func(t *testing.T, f *fixture) {
+		f.pause(true)
+		f.upgradeTo(target)
+		f.reach(stepChecks, v1alpha1.UpgradePaused)
+		f.pause(false)
+		f.until("the first API server", func() bool { return len(f.sent()) == 1 })
+		f.pause(true)
+		f.reach("APIServers", v1alpha1.UpgradePaused)
+		f.pass(machineTime + time.Minute)
+		assert.Len(t, f.sent(), 1)
+		reasons := []string{}
+		for n := 1; n <= 2; n++ {
+			reasons = append(reasons, meta.FindStatusCondition(f.machine(n).Status.Conditions, v1alpha1.ConditionUpToDate).Reason)
+		}
+		assert.ElementsMatch(t, []string{v1alpha1.ReasonUpToDate, v1alpha1.ReasonWaitingForUpgrade}, reasons)
+
+		opens := time.Now().UTC().Add(5 * time.Minute).Truncate(time.Minute)
+		f.edit(func(c *v1alpha1.TalosCluster) {
+			c.Spec.Upgrade = v1alpha1.ClusterUpgrade{Windows: []v1alpha1.MaintenanceWindow{
+				{Start: opens.Format(v1alpha1.WindowStartLayout), Duration: metav1.Duration{Duration: time.Hour}},
+			}}
+		})
+		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, "the next maintenance window opens")
+		f.pass(time.Until(opens) - time.Second)
+		assert.Len(t, f.sent(), 1)
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Req: L-01
+func TestDriftedMachineMakesUpgradeWait(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		original, _ := f.node(2).Configuration()
+		changed := bytes.Replace(original, []byte("/dev/sda"), []byte("/dev/sdb"), 1)
+		f.node(2).SetConfiguration(changed)
+		f.pass(2 * time.Minute)
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach(stepChecks, v1alpha1.UpgradeWaiting).Message, name(2)+" has drifted")
+
+		f.node(2).SetConfiguration(original)
+		f.reach("APIServers", v1alpha1.UpgradeRunning)
+		f.node(2).SetConfiguration(changed)
+		assert.Contains(t, f.reach("Kubelets", v1alpha1.UpgradeWaiting).Message, name(2)+" needs kubelet "+target+": the machine has drifted")
+		f.node(2).SetConfiguration(original)
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
+func TestMachineThatJoinsMeanwhileIsUpgraded(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		f.reach("APIServers", v1alpha1.UpgradeRunning)
+		f.addMachine(worker)
+		assert.Equal(t, render.Kubelet.Image(former), f.node(2).KubeletImage())
+		f.expectComplete(target)
+		f.expectOrder()
+	})
+}
+
+// Req: L-01
+func TestPinnedImagesStayAndAreNamed(t *testing.T) {
+	const image = "r.example/scheduler:" + former
+	scenario(t, patch("cluster: {scheduler: {image: '"+image+"'}}"), roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach("", v1alpha1.UpgradeComplete).Message, "Patches set these images: "+image)
+		assert.Equal(t, []string{"1 kube-apiserver", "1 kube-controller-manager", "1 kube-proxy", "1 kubelet"}, f.sent())
+		assert.Equal(t, former, f.machine(1).Status.Components.Scheduler)
+	})
+}
+
+// Req: L-01
+func TestKubeletsNeverPassPinnedAPIServer(t *testing.T) {
+	scenario(t, patch("cluster: {apiServer: {image: 'r.example/api:"+former+"'}}"), roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach(stepChecks, v1alpha1.UpgradeFailed).Message, "a patch keeps kube-apiserver")
+		assert.Empty(t, f.sent())
+	})
+}
+
+// The new kube-proxy is ready at first, and then crashes (talos#11250).
+//
+// Req: L-01
+func TestFailedManifestsStopUpgrade(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		for i, tc := range []struct {
+			faults apiFaults
+			want   string
+		}{
+			{apiFaults{refusesProxy: true}, "DaemonSet kube-system/kube-proxy: the Kubernetes API answers 422"},
+			{apiFaults{proxyCrashes: true}, "DaemonSet kube-system/kube-proxy does not start: pod kube-proxy-x is in CrashLoopBackOff"},
+			{apiFaults{proxyHangs: true}, "after 12m0s: DaemonSet kube-system/kube-proxy: 1 of 2 pods are new and ready"},
+		} {
+			f.kubernetes.fail(tc.faults)
+			if i > 0 {
+				f.retry()
+			}
+			message := f.reach(stepManifests, v1alpha1.UpgradeFailed).Message
+			assert.Contains(t, message, tc.want)
+			assert.NotContains(t, message, "s3cr3t")
+		}
+		f.kubernetes.fail(apiFaults{})
+		f.retry()
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
+func TestManifestsComeOnlyFromRealControlPlane(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
+		require.NoError(t, err)
+		config, _ := f.node(2).Configuration()
+		f.node(1).SetConfiguration(config)
+		assert.Contains(t, s.syncManifests(t.Context(), 0).message, "has no control plane keys")
+		assert.Empty(t, f.kubernetes.applied)
+	})
+}
+
+// Req: L-01
+func TestObjectOfAnotherToolIsSkipped(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.kubernetes.objects[proxyPath].SetAnnotations(map[string]string{inventoryAnnotation: "other"})
+		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
+		require.NoError(t, err)
+		assert.Equal(t, v1alpha1.UpgradeComplete, s.syncManifests(t.Context(), settleTime).phase)
+		assert.Equal(t, []string{accountPath}, f.kubernetes.applied)
+	})
+}
+
+// Req: L-01
+func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
+	patches := slices.Concat(patch(removedGate), patch("machine: {kubelet: {image: 'r.example/kubelet:"+former+"'}}"))
+	scenario(t, patches, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		plan := func(version string) *v1alpha1.KubernetesPlan {
+			plan, err := Plan(t.Context(), f.options, f.cluster(), version)
+			require.NoError(t, err)
+			return plan
+		}
+		writes := f.api.Writes()
+		full := plan(target)
+		assert.Len(t, full.Steps, len(steps()))
+		require.Len(t, full.Problems, 1)
+		assert.Contains(t, full.Problems[0], "HonorPVReclaimPolicy")
+		assert.Equal(t, []string{"r.example/kubelet:" + former}, full.PinnedImages)
+		assert.Equal(t, []string{"DaemonSet kube-system/kube-proxy"}, full.Manifests)
+
+		delete(f.kubernetes.objects, accountPath)
+		assert.Contains(t, plan(target).Manifests, "ServiceAccount kube-system/kube-proxy")
+		assert.Empty(t, plan(former))
+		assert.Empty(t, plan("v1.35.4").Problems)
+		assert.Contains(t, plan("v1.34.0").Problems[0], "cannot be downgraded")
+		f.kubernetes.fail(apiFaults{down: true})
+		assert.Equal(t, []string{"the Kubernetes API does not answer"}, plan(target).Problems)
+
+		assert.Equal(t, writes, f.api.Writes())
+		assert.Empty(t, f.kubernetes.applied)
+		assert.Empty(t, f.node(1).Calls(machine.OpPull, machine.OpTry, machine.OpApply))
+	})
+}

@@ -1,0 +1,109 @@
+package talosnode
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+)
+
+// object is a part of a Kubernetes object.
+type object = map[string]any
+
+// kubernetesResourcesLocked returns the resources that show how Talos runs Kubernetes. Their command lines have only the extra
+// arguments of the configuration.
+func (n *Node) kubernetesResourcesLocked() []resource.Resource {
+	if n.active.Provider == nil {
+		return nil
+	}
+
+	kubelet := k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID)
+	kubelet.TypedSpec().Image = n.active.Machine().Kubelet().Image()
+	kubelet.TypedSpec().Args = flags(n.active.Machine().Kubelet().ExtraArgs())
+	out := []resource.Resource{kubelet}
+
+	if !n.active.Machine().Type().IsControlPlane() {
+		return out
+	}
+
+	cluster := n.active.Cluster()
+	// Talos creates the static pods only after etcd has started.
+	if n.options.Trustd.isMember(n) {
+		out = append(out,
+			staticPodSpec(k8s.APIServerID, cluster.APIServer().Image(), cluster.APIServer().ExtraArgs()),
+			staticPodSpec(k8s.ControllerManagerID, cluster.ControllerManager().Image(), cluster.ControllerManager().ExtraArgs()),
+			staticPodSpec(k8s.SchedulerID, cluster.Scheduler().Image(), cluster.Scheduler().ExtraArgs()))
+	}
+
+	out = append(out, manifest("11-kube-config-in-cluster", object{
+		"apiVersion": "v1", "kind": "ConfigMap", "metadata": inKubeSystem("kubeconfig-in-cluster"),
+		"data": object{"server": cluster.Endpoint().String()},
+	}))
+
+	if cluster.Proxy().Enabled() {
+		account := object{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": inKubeSystem("kube-proxy")}
+		out = append(out, manifest("10-kube-proxy", proxyDaemonSet(cluster.Proxy().Image()), account))
+	}
+
+	return out
+}
+
+func flags(arguments map[string][]string) []string {
+	var out []string
+
+	for _, name := range slices.Sorted(maps.Keys(arguments)) {
+		for _, value := range arguments[name] {
+			out = append(out, "--"+name+"="+value)
+		}
+	}
+
+	return out
+}
+
+func staticPodSpec(name, image string, arguments map[string][]string) resource.Resource {
+	command := []any{"/usr/local/bin/" + name}
+	for _, flag := range flags(arguments) {
+		command = append(command, flag)
+	}
+
+	pod := k8s.NewStaticPod(k8s.NamespaceName, name)
+	pod.TypedSpec().Pod = object{
+		"apiVersion": "v1", "kind": "Pod", "metadata": inKubeSystem(name),
+		"spec": object{"containers": []any{object{"name": name, "image": image, "command": command}}},
+	}
+
+	return pod
+}
+
+func manifest(id string, objects ...object) resource.Resource {
+	out := k8s.NewManifest(k8s.ControlPlaneNamespaceName, id)
+	for _, item := range objects {
+		out.TypedSpec().Items = append(out.TypedSpec().Items, k8s.SingleManifest{Object: item})
+	}
+
+	return out
+}
+
+// proxyDaemonSet selects no node, because the nodes of the local cluster cannot run kube-proxy.
+func proxyDaemonSet(image string) object {
+	labels := object{"tier": "node", "k8s-app": "kube-proxy"}
+
+	return object{
+		"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": inKubeSystem("kube-proxy"),
+		"spec": object{
+			"selector":       object{"matchLabels": labels},
+			"updateStrategy": object{"type": "RollingUpdate", "rollingUpdate": object{"maxUnavailable": 1}},
+			"template": object{
+				"metadata": object{"labels": labels},
+				"spec": object{
+					"nodeSelector":       object{"fieldplane.dev/runs-kube-proxy": "true"},
+					"serviceAccountName": "kube-proxy",
+					"containers":         []any{object{"name": "kube-proxy", "image": image}},
+				},
+			},
+		},
+	}
+}
+
+func inKubeSystem(name string) object { return object{"namespace": "kube-system", "name": name} }

@@ -45,7 +45,7 @@ func TestSourceHashChangesWithEverySource(t *testing.T) {
 		return in
 	}
 	// Stored hashes must stay valid in later versions.
-	const stored = "GOLDEN"
+	const stored = "5cc978c1d66f63c0faa3e44450976f6ee09036638e2cdcd49e3f1e2881938a27"
 	require.Equal(t, stored, SourceHash(base()))
 
 	for name, change := range map[string]func(Input){

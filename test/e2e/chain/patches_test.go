@@ -94,12 +94,7 @@ func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control")
 	f.run(t, "control")
-	harness.WatchUntil(t, turnLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
-		if bootstrap := cluster.Status.Bootstrap; bootstrap == nil || bootstrap.CompletedAt == nil {
-			return "the cluster is not bootstrapped"
-		}
-		return ""
-	})
+	f.waitForBootstrap(t)
 	waitForStep := func(step string, phase v1alpha1.UpgradePhase) {
 		harness.WatchUntil(t, turnLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 			if status := cluster.Status.Upgrade; status == nil || status.Kubernetes == nil ||

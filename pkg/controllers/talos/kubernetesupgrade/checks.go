@@ -155,7 +155,8 @@ func describeRemoved(removed upgrade.ComponentRemovedItemsError, version string)
 	add("feature gate ", removed.FeatureGates)
 	add("admission plugin ", removed.AdmissionFlags)
 	for _, name := range slices.Sorted(maps.Keys(removed.APIResources)) {
-		problems = append(problems, fmt.Sprintf("the cluster has %d %s, which %s no longer serves", removed.APIResources[name], name, version))
+		problems = append(problems, fmt.Sprintf("the cluster has %d %s, which %s no longer serves",
+			removed.APIResources[name], name, version))
 	}
 	return problems
 }

@@ -96,7 +96,9 @@ func (a *kubernetesAPI) RoundTrip(request *http.Request) (*http.Response, error)
 func typeMeta(kind string) metav1.TypeMeta { return metav1.TypeMeta{APIVersion: "v1", Kind: kind} }
 
 func refusal(code int32, reason metav1.StatusReason) (int, any) {
-	return int(code), metav1.Status{TypeMeta: typeMeta("Status"), Status: metav1.StatusFailure, Code: code, Reason: reason, Message: "s3cr3t"}
+	return int(code), metav1.Status{
+		TypeMeta: typeMeta("Status"), Status: metav1.StatusFailure, Code: code, Reason: reason, Message: "s3cr3t",
+	}
 }
 
 func (a *kubernetesAPI) serve(request *http.Request) (int, any) {

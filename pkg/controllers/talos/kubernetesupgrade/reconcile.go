@@ -98,7 +98,8 @@ func (c *Controller) record(ctx context.Context, read *v1alpha1.TalosCluster, st
 			if latest.UID != read.UID || latest.Generation != read.Generation || !render.Upgrading(latest) ||
 				*latest.Status.Upgrade.Components != *read.Status.Upgrade.Components ||
 				!equality.Semantic.DeepEqual(latest.Status.Upgrade.Kubernetes, read.Status.Upgrade.Kubernetes) {
-				return false, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), read.Name, errors.New("it changed since it was read"))
+				return false, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), read.Name,
+					errors.New("it changed since it was read"))
 			}
 			latest.Status.Upgrade.Kubernetes = status.Kubernetes
 			latest.Status.Upgrade.Components = status.Components

@@ -74,7 +74,7 @@ func pulled(node *machinetest.Node) []string {
 	return names
 }
 
-// The server dies after each write of a status and after each configuration that it sends. It is away for longer than all time limits.
+// The server dies after each step and each claim of a turn that it stores. It is away for longer than all time limits.
 //
 // Req: L-01
 func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
@@ -332,7 +332,8 @@ func TestDriftedMachineMakesUpgradeWait(t *testing.T) {
 		f.node(2).SetConfiguration(original)
 		f.reach("APIServers", v1alpha1.UpgradeRunning)
 		f.node(2).SetConfiguration(changed)
-		assert.Contains(t, f.reach("Kubelets", v1alpha1.UpgradeWaiting).Message, name(2)+" needs kubelet "+target+": the machine has drifted")
+		assert.Contains(t, f.reach("Kubelets", v1alpha1.UpgradeWaiting).Message,
+			name(2)+" needs kubelet "+target+": the machine has drifted")
 		f.node(2).SetConfiguration(original)
 		f.expectComplete(target)
 	})

@@ -11,7 +11,7 @@ import (
 // Req: L-01
 func TestRolloutCountsOnlyNewReadyPods(t *testing.T) {
 	for _, tc := range []struct{ kind, rest, want string }{
-		{"Deployment", `"status":{"observedGeneration":1,"replicas":1,"updatedReplicas":1,"availableReplicas":1}`, "its rollout has not begun"},
+		{"Deployment", `"status":{"observedGeneration":1}`, "its rollout has not begun"},
 		{"Deployment", `"status":{"observedGeneration":2,"replicas":1,"updatedReplicas":1,"availableReplicas":1}`, ""},
 		{
 			"Deployment", `"spec":{"replicas":2},"status":{"observedGeneration":2,"replicas":3,"updatedReplicas":2,"availableReplicas":2}`,

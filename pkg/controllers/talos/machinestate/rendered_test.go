@@ -30,7 +30,8 @@ var onceRenderings = sync.OnceValue(func() *renderings { return &renderings{made
 // and the versions of the components.
 func rendered(in render.Input) ([]byte, error) {
 	text, err := json.Marshal([]any{
-		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle, render.VersionsOf(in.Cluster), fmt.Sprint(in.Secrets),
+		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle,
+		render.VersionsOf(in.Cluster), fmt.Sprint(in.Secrets),
 	})
 	if err != nil {
 		return nil, err

@@ -25,6 +25,9 @@ func (s *subject) rollout(last render.Component, now time.Time, elapsed time.Dur
 		if update := m.Status.Update; update != nil && update.IntendedAt != nil {
 			return m.whileUpdating(min(elapsed, now.Sub(update.IntendedAt.Time)))
 		}
+		if operation := m.Status.Operation; operation.Underway() {
+			return waiting(m.Name, "TalosMachine %s has the turn for its operation %s. See its status.operation", m.Name, operation.Type)
+		}
 		if m.lacks(released) != "" {
 			behind = append(behind, m)
 		}

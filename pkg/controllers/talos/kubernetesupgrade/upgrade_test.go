@@ -340,6 +340,25 @@ func TestDriftedMachineMakesUpgradeWait(t *testing.T) {
 }
 
 // Req: L-01
+func TestUpgradeWaitsForOperationOfMachine(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		setOperation := func(operation *v1alpha1.MachineOperation) {
+			m := f.machine(2)
+			m.Status.Operation = operation
+			_, err := f.api.Fake.TalosV1alpha1().TalosMachines(namespace).UpdateStatus(t.Context(), m, metav1.UpdateOptions{})
+			require.NoError(t, err)
+		}
+		setOperation(&v1alpha1.MachineOperation{Type: v1alpha1.OperationUpgrade, Step: v1alpha1.StepDraining})
+		f.upgradeTo(target)
+		f.pass(machineTime + time.Minute)
+		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, name(2)+" has the turn for its operation Upgrade")
+		assert.Empty(t, f.sent())
+		setOperation(nil)
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
 func TestMachineThatJoinsMeanwhileIsUpgraded(t *testing.T) {
 	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
 		f.upgradeTo(target)

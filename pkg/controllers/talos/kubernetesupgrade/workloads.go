@@ -93,6 +93,7 @@ func (a *clusterAPI) crashedPod(ctx context.Context, selector *metav1.LabelSelec
 	if err != nil {
 		return "", err
 	}
+	kubeletBackOffs := []string{"CrashLoopBackOff", "ImagePullBackOff"}
 	for _, item := range list.Items {
 		var pod corev1.Pod
 		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(item.Object, &pod); err != nil {
@@ -100,7 +101,7 @@ func (a *clusterAPI) crashedPod(ctx context.Context, selector *metav1.LabelSelec
 		}
 		for _, container := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 			reason := ptr.Deref(container.State.Waiting, corev1.ContainerStateWaiting{}).Reason
-			if pod.DeletionTimestamp == nil && (reason == "CrashLoopBackOff" || reason == "ImagePullBackOff") {
+			if pod.DeletionTimestamp == nil && slices.Contains(kubeletBackOffs, reason) {
 				return fmt.Sprintf("pod %s is in %s", notice.Printable(pod.Name, maxNameLength), reason), nil
 			}
 		}

@@ -21,12 +21,13 @@ func rules() []rule {
 		types      = append([]string{"apis", "pkg/field/protocol"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
-		server     = append([]string{"pkg/pki"}, field...)
+		server     = append([]string{"pkg/pki", "pkg/backup"}, field...)
 		commands   = append([]string{plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
 	return []rule{
+		{path: "pkg/backup", imports: []string{"pkg/panics"}},
 		{path: "pkg/driver"},
 		{path: "pkg/isa88"},
 		{path: "pkg/panics"},
@@ -40,6 +41,7 @@ func rules() []rule {
 		{path: "apis", imports: foundation, kubernetes: true},
 		{path: "pkg/field/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
 		{path: "apis/physical/validation", imports: types, kubernetes: true},
+		{path: "apis/talos/validation", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
 		{path: "generated", imports: []string{"apis"}, kubernetes: true},
 
 		{path: "pkg/testkit"},

@@ -14,6 +14,8 @@ const (
 	ConditionDiscoveryReady = "DiscoveryReady"
 	// ConditionBootstrapped is True when the cluster has an etcd. The reason shows what the bootstrap waits for.
 	ConditionBootstrapped = "Bootstrapped"
+	// ConditionBackedUp is True when the last backup of the cluster's etcd succeeded. Only clusters with spec.backup have it.
+	ConditionBackedUp = "BackedUp"
 )
 
 // Condition types that show the progress of a TalosMachine.

@@ -44,6 +44,16 @@ const (
 	ReasonEtcdFound                 = "EtcdFound"
 )
 
+// Reasons of BackedUp of a TalosCluster.
+const (
+	ReasonBackedUp            = "BackedUp"
+	ReasonRetentionFailed     = "RetentionFailed"
+	ReasonFirstBackup         = "FirstBackup"
+	ReasonBackupSecretInvalid = "BackupSecretInvalid"
+	ReasonSnapshotFailed      = "SnapshotFailed"
+	ReasonTargetFailed        = "TargetFailed"
+)
+
 // Reasons of Events of a TalosCluster.
 const (
 	ReasonWeakIdentity        = "WeakIdentity"

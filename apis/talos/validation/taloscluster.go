@@ -61,6 +61,7 @@ func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.E
 	errs := validateControlPlaneEndpoint(path.Child("controlPlaneEndpoint"), spec.ControlPlaneEndpoint)
 	errs = append(errs, validateUpgrade(&spec.Upgrade, path.Child("upgrade"))...)
 	errs = append(errs, validateClusterPatches(spec.ConfigPatches, path.Child("configPatches"))...)
+	errs = append(errs, validateBackup(spec.Backup, path.Child("backup"))...)
 
 	for _, text := range []struct {
 		field, value string

@@ -1,0 +1,129 @@
+// Package backup keeps encrypted snapshots of an etcd on a volume or in S3 (L-07).
+//
+// A target has one folder for each etcd. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age, and
+// TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist.
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	timeFormat     = "20060102T150405Z"
+	snapshotSuffix = ".db.age"
+	checksumSuffix = ".sha256"
+
+	storePrefix   = "store-"
+	clusterPrefix = "cluster-"
+	// bundleDigits is the number of digits of the bundle's hash in the name of a folder.
+	bundleDigits = 8
+)
+
+var folderPattern = regexp.MustCompile(`^(` + storePrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
+
+// StoreFolder returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
+// of a lost one.
+func StoreFolder(installation string) string { return storePrefix + installation }
+
+// ClusterFolder returns the folder for the etcd of a cluster. The hash of its bundle separates clusters that have the same name.
+func ClusterFolder(namespace, name, bundleHash string) string {
+	return fmt.Sprintf("%s%s.%s-%.*s", clusterPrefix, namespace, name, bundleDigits, bundleHash)
+}
+
+// IsOfStore reports whether a name is that of a backup of fieldplane's store.
+func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
+
+// Backup describes one backup.
+type Backup struct {
+	// Name is the path of the encrypted file in the target: FOLDER/TIME.db.age.
+	Name string
+	// Time is when the snapshot began.
+	Time time.Time
+	// Size is the size of the encrypted file in bytes.
+	Size int64
+	// Checksum is its SHA-256 in hexadecimal. List does not read it.
+	Checksum string
+}
+
+func nameOf(folder string, at time.Time) string {
+	return folder + "/" + at.UTC().Format(timeFormat) + snapshotSuffix
+}
+
+// timeOf returns the time in the name of a backup. It returns false for all other names.
+func timeOf(name string) (time.Time, bool) {
+	folder, base, _ := strings.Cut(name, "/")
+	at, err := time.Parse(timeFormat, strings.TrimSuffix(base, snapshotSuffix))
+	return at, err == nil && folderPattern.MatchString(folder) && name == nameOf(folder, at)
+}
+
+// Target is a place for backups. Names have the form FOLDER/FILE. Errors of the place have the type *TargetError.
+type Target interface {
+	// put creates a file. It appears only if content ends without an error.
+	put(ctx context.Context, name string, content io.Reader) error
+	get(ctx context.Context, name string) (io.ReadCloser, error)
+	// list returns the sizes of the files in a folder by name. The empty folder means all folders.
+	list(ctx context.Context, folder string) (map[string]int64, error)
+	// remove deletes a file, if it exists.
+	remove(ctx context.Context, name string) error
+}
+
+// TargetError is a failure of the volume or the S3 server.
+type TargetError struct {
+	// Summary has no value of the settings, so it is suitable for users who may not read them.
+	Summary string
+	Cause   error
+}
+
+func (e *TargetError) Error() string { return e.Summary + " (" + e.Cause.Error() + ")" }
+
+func (e *TargetError) Unwrap() error { return e.Cause }
+
+// List returns all backups of a target, sorted by folder and time.
+func List(ctx context.Context, target Target) ([]Backup, error) {
+	files, err := target.list(ctx, "")
+	return backupsIn(files), err
+}
+
+func backupsIn(files map[string]int64) []Backup {
+	var backups []Backup
+	for name, size := range files {
+		at, isBackup := timeOf(name)
+		if _, hasChecksum := files[name+checksumSuffix]; isBackup && hasChecksum {
+			backups = append(backups, Backup{Name: name, Time: at, Size: size})
+		}
+	}
+	slices.SortFunc(backups, func(a, b Backup) int { return strings.Compare(a.Name, b.Name) })
+	return backups
+}
+
+// Prune deletes old backups in the folder of a new one. It keeps that one and its keep-1 predecessors, all later ones, and all files with
+// other names.
+func Prune(ctx context.Context, target Target, newest Backup, keep int) error {
+	files, err := target.list(ctx, path.Dir(newest.Name))
+	if err != nil {
+		return err
+	}
+	oldestKept := newest.Time
+	for _, backup := range slices.Backward(backupsIn(files)) {
+		if keep > 1 && backup.Time.Before(oldestKept) {
+			oldestKept = backup.Time
+			keep--
+		}
+	}
+	// This also removes the halves of backups that were interrupted between their two files.
+	for name := range files {
+		if at, isBackup := timeOf(strings.TrimSuffix(name, checksumSuffix)); isBackup && at.Before(oldestKept) {
+			if err := target.remove(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

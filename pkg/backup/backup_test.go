@@ -1,0 +1,281 @@
+package backup_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+)
+
+const folder = "store-1"
+
+func hour(n int) time.Time { return time.Date(2026, time.March, 1, n, 0, 0, 0, time.UTC) }
+
+// snapshot is longer than a chunk of age, so that a part of it reaches the target before it ends.
+func snapshot() []byte { return backuptest.Complete(strings.Repeat("a secret", 20_000)) }
+
+func save(t *testing.T, volume backuptest.Volume, folder string, at time.Time) backup.Backup {
+	t.Helper()
+	saved, err := backup.Save(t.Context(), volume.Settings(), folder, at, backuptest.Stream(snapshot()))
+	require.NoError(t, err)
+	return saved
+}
+
+// files returns the contents of all files in a volume by name.
+func files(t *testing.T, volume backuptest.Volume) map[string]string {
+	t.Helper()
+	contents := map[string]string{}
+	root := os.DirFS(volume.Directory)
+	require.NoError(t, fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(root, name)
+		contents[name] = string(content)
+		return err
+	}))
+	return contents
+}
+
+func write(t *testing.T, volume backuptest.Volume, name, content string) {
+	t.Helper()
+	require.NoError(t, os.WriteFile(filepath.Join(volume.Directory, name), []byte(content), 0o600))
+}
+
+// Req: L-07
+func TestBackupIsAgeFileWithChecksum(t *testing.T) {
+	volume := backuptest.NewVolume(t)
+	saved := save(t, volume, folder, hour(12).In(time.FixedZone("", 3600)))
+
+	const name = "store-1/20260301T120000Z.db.age"
+	encrypted := files(t, volume)[name]
+	checksum := fmt.Sprintf("%x", sha256.Sum256([]byte(encrypted)))
+	assert.Equal(t, backup.Backup{Name: name, Time: hour(12), Size: int64(len(encrypted)), Checksum: checksum}, saved)
+	assert.Equal(t, checksum+"  20260301T120000Z.db.age\n", files(t, volume)[name+".sha256"])
+	assert.Len(t, files(t, volume), 2)
+
+	plain, err := age.Decrypt(strings.NewReader(encrypted), volume.Identity)
+	require.NoError(t, err)
+	content, err := io.ReadAll(plain)
+	require.NoError(t, err)
+	assert.Equal(t, snapshot(), content)
+	assert.Equal(t, snapshot(), volume.Fetch(t, name))
+}
+
+// Req: L-07
+func TestTargetNeverHasPlainText(t *testing.T) {
+	volume := backuptest.NewVolume(t)
+	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), func(_ context.Context, w io.Writer) error {
+		_, err := w.Write(snapshot())
+		require.Len(t, files(t, volume), 1)
+		for _, content := range files(t, volume) {
+			assert.NotEmpty(t, content, "the snapshot is not streamed")
+			assert.NotContains(t, content, "a secret")
+		}
+		assert.Empty(t, volume.Names(t), "before the snapshot has ended")
+		return err
+	})
+	require.NoError(t, err)
+}
+
+// Req: L-07
+func TestCopyVerifiesTheTrailingChecksum(t *testing.T) {
+	whole := backuptest.Complete(strings.Repeat("page", 1024))
+	for name, c := range map[string]struct {
+		data []byte
+		want error
+	}{
+		"whole":                   {whole, nil},
+		"cut":                     {whole[:len(whole)-1], backup.ErrIncomplete},
+		"damaged":                 {append([]byte{'P'}, whole[1:]...), backup.ErrIncomplete},
+		"shorter than a checksum": {whole[:10], backup.ErrIncomplete},
+		"only a checksum":         {backuptest.Complete(""), backup.ErrIncomplete},
+		"empty":                   {nil, backup.ErrIncomplete},
+	} {
+		for _, size := range []int{1, 7, 32, 33, 5000} {
+			var out bytes.Buffer
+			err := backup.Copy(t.Context(), &out, func(_ context.Context, w io.Writer) error {
+				for chunk := range slices.Chunk(c.data, size) {
+					w.Write(chunk)
+				}
+				return nil
+			})
+			assert.Equal(t, c.want, err, "%s, %d bytes at a time", name, size)
+			assert.Equal(t, string(c.data), out.String(), "%s, %d bytes at a time", name, size)
+		}
+	}
+}
+
+// Req: L-07
+func TestFailedSnapshotLeavesNoFile(t *testing.T) {
+	for _, streamErr := range []error{nil, io.EOF, io.ErrUnexpectedEOF, context.Canceled} {
+		volume := backuptest.NewVolume(t)
+		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), func(_ context.Context, w io.Writer) error {
+			w.Write(snapshot()[:100_000])
+			return streamErr
+		})
+		if streamErr == nil {
+			streamErr = backup.ErrIncomplete
+		}
+		assert.Equal(t, streamErr, err)
+		assert.Empty(t, files(t, volume))
+	}
+}
+
+func TestMissingVolumeIsNotCreated(t *testing.T) {
+	volume := backuptest.NewVolume(t)
+	volume.Directory = filepath.Join(volume.Directory, "unmounted")
+	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Stream(snapshot()))
+	var failure *backup.TargetError
+	require.ErrorAs(t, err, &failure)
+	assert.Equal(t, "cannot use the volume: no such file or directory", failure.Summary)
+}
+
+// Req: L-07
+func TestNamesCannotLeaveTheirFolder(t *testing.T) {
+	volume := backuptest.NewVolume(t)
+	for _, folder := range []string{"", "..", "member", "store-1/../..", backup.ClusterFolder("a", "b/../store-1", "0")} {
+		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Stream(snapshot()))
+		assert.ErrorContains(t, err, "is not a name for a backup", folder)
+		_, err = backup.Fetch(t.Context(), volume.Settings().Target, folder+"/20260301T010000Z.db.age", nil, io.Discard)
+		assert.ErrorContains(t, err, "is not the name of a backup", folder)
+	}
+}
+
+// Req: L-07
+func TestPruneDeletesOnlyOwnOlderBackups(t *testing.T) {
+	volume := backuptest.NewVolume(t)
+	own := backup.ClusterFolder("site-a", "plant", "0123456789")
+	for _, other := range []string{
+		backup.StoreFolder("1"), backup.ClusterFolder("site-b", "plant", "0123456789"), backup.ClusterFolder("site-a", "plant", "abcdef01"),
+		backup.ClusterFolder("site-a", "plant-01234567", "0123456789"),
+	} {
+		save(t, volume, other, hour(1))
+	}
+	save(t, volume, own, hour(4))
+	save(t, volume, own, hour(23)) // from a wrong clock
+	write(t, volume, own+"/before-the-upgrade.db.age", "")
+	write(t, volume, own+"/20260301T010000Z.db.age.copy", "")
+	write(t, volume, own+"/20260301T050000Z.db.age", "has no checksum, and must not count")
+	newest := save(t, volume, own, hour(6))
+	want := slices.Sorted(maps.Keys(files(t, volume)))
+
+	write(t, volume, own+"/.123.db.age.partial", "")
+	write(t, volume, own+"/20260301T010000Z.db.age", "")
+	save(t, volume, own, hour(2))
+	save(t, volume, own, hour(3))
+	require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, newest, 2))
+
+	assert.Equal(t, want, slices.Sorted(maps.Keys(files(t, volume))))
+}
+
+// Req: L-07
+func TestFetchRefusesChangedBackups(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(file string) string
+		want   string
+	}{
+		"cut":      {func(file string) string { return file[:len(file)/2] }, "backup store-1/"},
+		"extended": {func(file string) string { return file + "more" }, "backup store-1/"},
+		"damaged":  {func(file string) string { return file[:1000] + "damage" + file[1006:] }, "failed to decrypt"},
+	} {
+		volume := backuptest.NewVolume(t)
+		saved := save(t, volume, folder, hour(1))
+		write(t, volume, saved.Name, c.change(files(t, volume)[saved.Name]))
+		_, err := backup.Fetch(t.Context(), volume.Settings().Target, saved.Name, []age.Identity{volume.Identity}, io.Discard)
+		assert.ErrorContains(t, err, c.want, name)
+	}
+
+	volume := backuptest.NewVolume(t)
+	first := save(t, volume, folder, hour(1))
+	second := save(t, volume, folder, hour(2))
+	write(t, volume, second.Name, files(t, volume)[first.Name])
+	_, err := backup.Fetch(t.Context(), volume.Settings().Target, second.Name, []age.Identity{volume.Identity}, io.Discard)
+	assert.ErrorContains(t, err, "was changed")
+	_, err = backup.Fetch(t.Context(), volume.Settings().Target, first.Name, []age.Identity{backuptest.NewVolume(t).Identity}, io.Discard)
+	assert.ErrorContains(t, err, "cannot decrypt")
+}
+
+func s3Secret(t *testing.T, target string) map[string][]byte {
+	data := backuptest.NewVolume(t).Secret()
+	data[backup.KeyTarget] = []byte(target + "\n")
+	data[backup.KeyAccessKeyID] = []byte("hidden-id\n")
+	data[backup.KeySecretAccessKey] = []byte("hidden-key\n")
+	return data
+}
+
+// Req: L-07
+func TestIncompleteSettingsAreRefusedWithoutValues(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "ambient")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "ambient")
+	for _, c := range [][2]string{
+		{backup.KeyRecipients, ""},
+		{backup.KeyRecipients, "age1hidden"},
+		{backup.KeyRecipients, backuptest.NewVolume(t).Identity.String()},
+		{backup.KeyTarget, ""},
+		{backup.KeyTarget, "volume"},
+		{backup.KeyTarget, "/var/lib/hidden"},
+		{backup.KeyTarget, "file:///hidden"},
+		{backup.KeyTarget, "https://hidden.example"},
+		{backup.KeyTarget, "https:///hidden"},
+		{backup.KeyTarget, "https://user:hidden@s3.example/bucket"},
+		{backup.KeyAccessKeyID, ""},
+		{backup.KeySecretAccessKey, ""},
+		{backup.KeyCA, "hidden"},
+	} {
+		data := s3Secret(t, "https://s3.example/bucket")
+		data[c[0]] = []byte(c[1])
+		_, err := backup.ParseSettings(data, "")
+		require.ErrorContains(t, err, fmt.Sprintf("key %q", c[0]), c[1])
+		assert.NotRegexp(t, "hidden|AGE-SECRET", err.Error())
+	}
+}
+
+// Req: L-07
+func TestS3ServerMustBeTrusted(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>%s</Message></Error>", r.Header.Get("Authorization"))
+	}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	summary := func(ca []byte) string {
+		data := s3Secret(t, server.URL+"/bucket/prefix")
+		data[backup.KeyCA] = ca
+		settings, err := backup.ParseSettings(data, "")
+		require.NoError(t, err)
+		// The failure of the target also ends a snapshot that waits.
+		_, err = backup.Save(t.Context(), settings, folder, hour(1), func(ctx context.Context, _ io.Writer) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		var failure *backup.TargetError
+		require.ErrorAs(t, err, &failure)
+		return failure.Summary
+	}
+
+	assert.Contains(t, summary(nil), "the certificate of the S3 server is not trusted")
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	assert.Equal(t, "the S3 server answers with status 403, AccessDenied", summary(ca))
+}

@@ -1,0 +1,91 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+// errSnapshotFailed ends the upload after a failure of the snapshot. The snapshot's own error is not suitable: the S3 client takes
+// io.ErrUnexpectedEOF for the end of a complete file.
+var errSnapshotFailed = errors.New("the snapshot failed")
+
+// Save encrypts a snapshot and stores it in a folder of the target. The backup appears only if the snapshot is complete. Save holds only
+// a part of it in memory, and writes no plain text. It returns either a *TargetError or an error of the snapshot.
+func Save(ctx context.Context, settings Settings, folder string, now time.Time, snapshot Snapshot) (Backup, error) {
+	name := nameOf(folder, now)
+	at, ok := timeOf(name)
+	if !ok {
+		return Backup{}, fmt.Errorf("%q is not a name for a backup", name)
+	}
+	snapshotCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	reader, writer := io.Pipe()
+	var (
+		upload    sync.WaitGroup
+		targetErr error
+	)
+	upload.Go(func() {
+		if caught := panics.Try(func() { targetErr = settings.Target.put(ctx, name, reader) }); caught != nil {
+			targetErr = &TargetError{Summary: "the client of the target failed", Cause: caught}
+		}
+		reader.Close()
+		cancel()
+	})
+	hash := sha256.New()
+	var size counter
+	snapshotErr := func() error {
+		// The first of the two calls decides. This one also ends the upload after a panic.
+		defer writer.CloseWithError(errSnapshotFailed)
+		if err := encrypt(snapshotCtx, io.MultiWriter(writer, hash, &size), settings.Recipients, snapshot); err != nil {
+			return err
+		}
+		return writer.Close()
+	}()
+	upload.Wait()
+	switch {
+	case targetErr != nil && !errors.Is(targetErr, errSnapshotFailed):
+		return Backup{}, targetErr
+	case snapshotErr != nil:
+		return Backup{}, snapshotErr
+	}
+
+	checksum := hex.EncodeToString(hash.Sum(nil))
+	if err := settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n")); err != nil {
+		// Otherwise each retry would leave a file. If this fails too, a later Prune removes it.
+		_ = settings.Target.remove(ctx, name)
+		return Backup{}, err
+	}
+	return Backup{Name: name, Time: at, Size: int64(size), Checksum: checksum}, nil
+}
+
+func encrypt(ctx context.Context, w io.Writer, recipients []age.Recipient, snapshot Snapshot) error {
+	plain, err := age.Encrypt(w, recipients...)
+	if err != nil {
+		return err
+	}
+	if err := Copy(ctx, plain, snapshot); err != nil {
+		return err
+	}
+	return plain.Close()
+}
+
+// counter counts the bytes that are written to it.
+type counter int64
+
+func (c *counter) Write(data []byte) (int, error) {
+	*c += counter(len(data))
+	return len(data), nil
+}

@@ -1,0 +1,46 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"hash"
+	"io"
+)
+
+// Snapshot writes a snapshot of an etcd: the database, followed by its SHA-256.
+type Snapshot = func(ctx context.Context, w io.Writer) error
+
+// ErrIncomplete means that a snapshot does not end with its checksum.
+var ErrIncomplete = errors.New("the snapshot is incomplete: it does not end with its SHA-256")
+
+// Copy writes a snapshot to w, and returns ErrIncomplete unless it ends with its checksum. The end of a stream proves nothing: Talos
+// reports no error if it cannot read the rest of a snapshot.
+func Copy(ctx context.Context, w io.Writer, snapshot Snapshot) error {
+	check := &trailerCheck{hash: sha256.New()}
+	if err := snapshot(ctx, io.MultiWriter(check, w)); err != nil {
+		return err
+	}
+	if !check.hasContent || !bytes.Equal(check.hash.Sum(nil), check.trailer) {
+		return ErrIncomplete
+	}
+	return nil
+}
+
+// trailerCheck keeps the last bytes of a stream, and hashes all others.
+type trailerCheck struct {
+	hash       hash.Hash
+	trailer    []byte
+	hasContent bool
+}
+
+func (c *trailerCheck) Write(data []byte) (int, error) {
+	c.trailer = append(c.trailer, data...)
+	if content := len(c.trailer) - sha256.Size; content > 0 {
+		c.hash.Write(c.trailer[:content])
+		c.trailer = append(c.trailer[:0], c.trailer[content:]...)
+		c.hasContent = true
+	}
+	return len(data), nil
+}

@@ -1,0 +1,149 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+const (
+	// The files are encrypted, so the group may copy them to another place.
+	folderMode = 0o750
+	fileMode   = 0o640
+
+	partialSuffix = ".partial"
+)
+
+// Volume is a Target in a directory. The directory must exist, because a missing one is probably a volume that is not mounted.
+type Volume string
+
+func (v Volume) path(name string) string { return filepath.Join(string(v), filepath.FromSlash(name)) }
+
+// unlessHanging runs an operation, and returns without it when ctx ends. A lost network file system blocks system calls forever, and
+// the server waits for all controllers before it restarts those that supervise Units.
+func unlessHanging(ctx context.Context, operation func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- operation() }()
+	select {
+	case err := <-done:
+		return volumeError(err)
+	case <-ctx.Done():
+		return &TargetError{Summary: "the backup did not reach the volume in time", Cause: ctx.Err()}
+	}
+}
+
+func (v Volume) put(ctx context.Context, name string, content io.Reader) error {
+	return unlessHanging(ctx, func() error { return writeFile(v.path(name), content) })
+}
+
+func writeFile(path string, content io.Reader) error {
+	folder := filepath.Dir(path)
+	if err := os.Mkdir(folder, folderMode); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if err := removePartialFiles(folder); err != nil {
+		return err
+	}
+	partial, err := os.CreateTemp(folder, ".*"+snapshotSuffix+partialSuffix)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(partial.Name())
+	// Some network file systems have no modes.
+	_ = partial.Chmod(fileMode)
+	_, err = io.Copy(partial, content)
+	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(partial.Name(), path); err != nil {
+		return err
+	}
+	return errors.Join(syncDirectory(folder), syncDirectory(filepath.Dir(folder)))
+}
+
+// removePartialFiles removes the files that a killed server has left.
+func removePartialFiles(folder string) error {
+	entries, err := os.ReadDir(folder)
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), snapshotSuffix+partialSuffix) {
+			err = errors.Join(err, os.Remove(filepath.Join(folder, entry.Name())))
+		}
+	}
+	return err
+}
+
+// syncDirectory makes new names survive a power failure. Some network file systems do not support that.
+func syncDirectory(path string) error {
+	directory, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer directory.Close()
+	if err := directory.Sync(); err != nil && !errors.Is(err, syscall.EINVAL) {
+		return err
+	}
+	return nil
+}
+
+func (v Volume) get(_ context.Context, name string) (io.ReadCloser, error) {
+	file, err := os.Open(v.path(name))
+	if err != nil {
+		return nil, volumeError(err)
+	}
+	return file, nil
+}
+
+func (v Volume) list(ctx context.Context, folder string) (map[string]int64, error) {
+	files := map[string]int64{}
+	if err := unlessHanging(ctx, func() error { return v.addFiles(files, folder) }); err != nil {
+		return nil, err
+	}
+	return files, nil
+}
+
+func (v Volume) addFiles(files map[string]int64, folder string) error {
+	return fs.WalkDir(os.DirFS(string(v)), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case name == ".":
+			return nil
+		case entry.IsDir() && (!folderPattern.MatchString(name) || folder != "" && name != folder):
+			return fs.SkipDir
+		case !entry.Type().IsRegular() || !strings.Contains(name, "/"):
+			return nil
+		}
+		info, err := entry.Info()
+		if err == nil {
+			files[name] = info.Size()
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // The server has just deleted it.
+		}
+		return err
+	})
+}
+
+func (v Volume) remove(ctx context.Context, name string) error {
+	err := unlessHanging(ctx, func() error { return os.Remove(v.path(name)) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func volumeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	summary := "cannot use the volume"
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		summary += ": " + errno.Error()
+	}
+	return &TargetError{Summary: summary, Cause: err}
+}

@@ -103,6 +103,7 @@ func rules() []rule {
 			path: plugin,
 			imports: append([]string{
 				plugin + "/console", plugin + "/plant", plugin + "/machines", plugin + "/units", plugin + "/devices", plugin + "/uninstall",
+				plugin + "/backups",
 			}, commands...),
 			kubernetes: true,
 		},
@@ -120,6 +121,7 @@ func rules() []rule {
 		{path: plugin + "/machines", imports: append([]string{"artifacts/deploy"}, commands...), kubernetes: true},
 		{path: plugin + "/units", imports: commands, kubernetes: true},
 		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles"}, commands...), kubernetes: true},
+		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
 		{path: plugin + "/connection", imports: append([]string{plugin + "/terminal"}, field...), kubernetes: true},
 		{path: plugin + "/terminal", kubernetes: true},

@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/restored"
+	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
@@ -44,6 +45,8 @@ type ControllerSettings struct {
 	ProbeImage, RuntimeImage string
 	// PodTemplate has the administrator's settings for their pods.
 	PodTemplate corev1.PodTemplateSpec
+	// Backups has the volume for backups, and defines those of the store.
+	Backups controllers.BackupSettings
 	// Controllers selects the controllers that run.
 	Controllers ControllerSelection
 	// Elect enables leader election between replicas. The embedded store does not need
@@ -164,11 +167,13 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,
 		},
-		Bundles:     s.bundles,
-		Recorder:    recorder,
-		HoldMetrics: unit.NewMetrics(settings.Metrics),
-		Clock:       settings.Clock,
-		NewID:       func() string { return string(uuid.NewUUID()) },
+		Bundles:       s.bundles,
+		Recorder:      recorder,
+		Backups:       settings.Backups,
+		BackupMetrics: storebackup.NewMetrics(settings.Metrics),
+		HoldMetrics:   unit.NewMetrics(settings.Metrics),
+		Clock:         settings.Clock,
+		NewID:         func() string { return string(uuid.NewUUID()) },
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
 	taloslisters "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 )
 
 // maxReasons is the maximum number of reasons of modules in a namespace. A hostile probe can invent reasons.
@@ -43,6 +44,7 @@ type plantMetrics struct {
 	machinesByPhase, machinesAwaitingApproval        *prometheus.Desc
 	machineNotReady, machineOutOfSync                *prometheus.Desc
 	sweptAddresses, sweptMachines, sweptUnregistered *prometheus.Desc
+	lastBackup, backupDue                            *prometheus.Desc
 	modulesByState, modulesOutOfService              *prometheus.Desc
 	unitsByState, unitAlarms, unconfirmed            *prometheus.Desc
 }
@@ -77,6 +79,12 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 		sweptUnregistered: prometheus.NewDesc("fieldplane_discovery_unregistered_machines",
 			"Machines that the last sweep could not register: their identity is incomplete, or another machine has it.",
 			[]string{"namespace", "cluster"}, nil),
+		lastBackup: prometheus.NewDesc("fieldplane_cluster_backup_last_success_timestamp_seconds",
+			"Time of the newest backup of a TalosCluster's etcd. There is no sample before the first one.",
+			[]string{"namespace", "cluster"}, nil),
+		backupDue: prometheus.NewDesc("fieldplane_cluster_backup_due_timestamp_seconds",
+			"Time at which the next backup of a TalosCluster with spec.backup and an etcd is or was due.",
+			[]string{"namespace", "cluster"}, nil),
 		modulesByState: prometheus.NewDesc("fieldplane_modules",
 			"IOModules by state and reason, without those that are out of service.", []string{"namespace", "state", "reason"}, nil),
 		modulesOutOfService: prometheus.NewDesc("fieldplane_modules_out_of_service",
@@ -96,6 +104,7 @@ func (m *plantMetrics) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		m.controllersRunning, m.machinesByPhase, m.machinesAwaitingApproval, m.sweptAddresses, m.sweptMachines, m.sweptUnregistered,
 		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed, m.machineNotReady, m.machineOutOfSync,
+		m.lastBackup, m.backupDue,
 	} {
 		descs <- desc
 	}
@@ -147,6 +156,12 @@ func (m *plantMetrics) collectMachines(gauge func(desc *prometheus.Desc, value i
 	}
 	clusters, _ := m.clusters.List(labels.Everything())
 	for _, cluster := range clusters {
+		if due, expected := etcdbackup.Due(cluster, m.now()); expected {
+			gauge(m.backupDue, int(due.Unix()), cluster.Namespace, cluster.Name)
+		}
+		if last := etcdbackup.Last(cluster); !last.IsZero() {
+			gauge(m.lastBackup, int(last.Unix()), cluster.Namespace, cluster.Name)
+		}
 		if sweep := cluster.Status.Discovery; sweep != nil {
 			gauge(m.sweptAddresses, int(sweep.Candidates), cluster.Namespace, cluster.Name)
 			gauge(m.sweptMachines, int(sweep.Answered), cluster.Namespace, cluster.Name)

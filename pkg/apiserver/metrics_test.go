@@ -208,3 +208,32 @@ func TestInventedReasonsAreMerged(t *testing.T) {
 	assert.Equal(t, 1, bounded[series{"site-b", "Fault", "Timeout"}])
 	assert.Equal(t, 100-(maxReasons-1), bounded[series{"site-a", "Fault", otherReasons}])
 }
+
+// Req: L-07
+func TestBackupMetricsComeFromStoredClusters(t *testing.T) {
+	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
+	metrics := newPlantMetrics(factory, func() time.Time { return time.Unix(90_000, 0) })
+	for name, status := range map[string]talosv1alpha1.TalosClusterStatus{
+		"backed-up": {Backup: &talosv1alpha1.BackupStatus{SucceededAt: new(metav1.Unix(3600, 0))}},
+		"never": {Conditions: []metav1.Condition{
+			{Type: talosv1alpha1.ConditionBootstrapped, Status: metav1.ConditionTrue},
+			{Type: talosv1alpha1.ConditionBackedUp, Status: metav1.ConditionFalse, LastTransitionTime: metav1.Unix(500, 0)},
+		}},
+		"no-etcd": {},
+	} {
+		require.NoError(t, factory.Talos().V1alpha1().TalosClusters().Informer().GetIndexer().Add(&talosv1alpha1.TalosCluster{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: name},
+			Spec:       talosv1alpha1.TalosClusterSpec{Backup: &talosv1alpha1.ClusterBackup{Schedule: "0 * * * *"}},
+			Status:     status,
+		}))
+	}
+	metrics.running.Store(true)
+	metrics.synced = nil
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(metrics)
+	assert.Equal(t, `fieldplane_cluster_backup_due_timestamp_seconds{cluster="backed-up",namespace="a"} 7200
+fieldplane_cluster_backup_due_timestamp_seconds{cluster="never",namespace="a"} 500
+fieldplane_cluster_backup_last_success_timestamp_seconds{cluster="backed-up",namespace="a"} 3600
+fieldplane_controllers_running 1
+`, samples(registry))
+}

@@ -6,6 +6,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -84,6 +85,14 @@ type TargetError struct {
 func (e *TargetError) Error() string { return e.Summary + " (" + e.Cause.Error() + ")" }
 
 func (e *TargetError) Unwrap() error { return e.Cause }
+
+// Explain returns the text of an error without the details of a TargetError.
+func Explain(err error) string {
+	if failure, ok := errors.AsType[*TargetError](err); ok {
+		return strings.Replace(err.Error(), failure.Error(), failure.Summary, 1)
+	}
+	return err.Error()
+}
 
 // List returns all backups of a target, sorted by folder and time.
 func List(ctx context.Context, target Target) ([]Backup, error) {

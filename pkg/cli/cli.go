@@ -10,6 +10,7 @@ import (
 	utiluuid "k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/fieldplane/fieldplane/pkg/cli/backups"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/console"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
@@ -105,7 +106,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 	addGroup(cmd, "Unit", unitCommands...)
 	addGroup(cmd, "Device", devices.Commands(env)...)
 	addGroup(cmd, "Machine", machines.Commands(env)...)
-	addGroup(cmd, "Other", uninstall.NewCommand(env))
+	addGroup(cmd, "Other", backups.NewCommand(env), uninstall.NewCommand(env))
 	cmd.SetHelpCommandGroupID("Other")
 	return cmd
 }

@@ -16,9 +16,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
@@ -57,6 +59,7 @@ func list() []entry {
 		{controlmodule.Name, Supervisor, newControlModule},
 		{devicescan.Name, Optional, newDeviceScan},
 		{discovery.Name, Optional, newDiscovery},
+		{etcdbackup.Name, Optional, newEtcdBackup},
 		{failurestatus.Name, Mandatory, newFailureStatus},
 		{heartbeat.Name, Optional, newHeartbeat},
 		{iomodule.Name, Supervisor, func(w *wiring) Controller { return w.ioModule }},
@@ -68,6 +71,7 @@ func list() []entry {
 		{nodetaints.Name, Optional, newNodeTaints},
 		{operation.Name, Optional, newOperation},
 		{runtimelink.Name, Supervisor, func(w *wiring) Controller { return w.runtimeLink }},
+		{storebackup.Name, Optional, newStoreBackup},
 		{unit.Name, Supervisor, newUnit},
 		{unitruntime.Name, Supervisor, newUnitRuntime},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
+	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -34,8 +35,18 @@ type Dependencies struct {
 	Recorder     record.EventRecorder
 	HoldMetrics  *unit.Metrics
 	Clock        clock.WithTicker
+
+	Backups       BackupSettings
+	BackupMetrics *storebackup.Metrics
 	// NewID returns a unique name.
 	NewID func() string
+}
+
+// BackupSettings are the settings of the installation for backups.
+type BackupSettings struct {
+	// Volume is the directory of the volume for backups, or "".
+	Volume string
+	Store  storebackup.Settings
 }
 
 // PodSettings define how the controllers create and reach the pods of probes and runtimes.

@@ -20,9 +20,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
+	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
@@ -177,6 +179,14 @@ func newActiveUnits(w *wiring) Controller {
 	})
 }
 
+func newStoreBackup(w *wiring) Controller {
+	return storebackup.New(storebackup.Options{
+		Settings: w.Backups.Store, Volume: w.Backups.Volume,
+		Secrets: w.Host.CoreV1().Secrets(w.Namespace), ConfigMaps: w.Host.CoreV1().ConfigMaps(w.Namespace),
+		Installation: w.Installation, Metrics: w.BackupMetrics, Recorder: w.Recorder, Clock: w.Clock,
+	})
+}
+
 func newFailureStatus(w *wiring) Controller {
 	return failurestatus.New(failurestatus.Options{
 		Client: w.Client, Informers: w.Informers, Tracker: w.tracker, Clock: w.Clock,
@@ -226,6 +236,10 @@ func newKubernetesUpgrade(w *wiring) Controller {
 
 func newBootstrap(w *wiring) Controller {
 	return bootstrap.New(bootstrap.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial})
+}
+
+func newEtcdBackup(w *wiring) Controller {
+	return etcdbackup.New(etcdbackup.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial, Volume: w.Backups.Volume})
 }
 
 func newClusterStatus(w *wiring) Controller {

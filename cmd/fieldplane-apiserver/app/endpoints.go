@@ -1,6 +1,10 @@
 package app
 
 import (
+	"context"
+	"io"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 
 	"github.com/fieldplane/fieldplane/pkg/etcd"
@@ -17,6 +21,7 @@ func endpointsOf(transport storagebackend.TransportConfig) etcd.Endpoints {
 type connectedStore struct {
 	marks      *etcd.Marks
 	identities *etcd.Identities
+	snapshot   etcd.Stream
 	// close closes the connection. Call it after the controllers have stopped.
 	close func()
 }
@@ -30,6 +35,10 @@ func connectStore(options *Options) (*connectedStore, error) {
 	}
 	return &connectedStore{
 		marks: etcd.NewMarks(client, config.Prefix), identities: etcd.NewIdentities(client, config.Prefix),
+		snapshot: func(ctx context.Context, w io.Writer) error {
+			// A member that is cut off from the others has old data.
+			return etcd.StreamFrom(client)(clientv3.WithRequireLeader(ctx), w)
+		},
 		close: func() { client.Close() },
 	}, nil
 }

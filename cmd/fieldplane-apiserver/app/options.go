@@ -59,6 +59,8 @@ type Options struct {
 	ReplaceInstallation []string
 	// LoopbackMachines allows Talos machines at loopback addresses.
 	LoopbackMachines bool
+	// Backups has the volume for backups, and defines those of the store.
+	Backups BackupOptions
 }
 
 // NewOptions returns options with their defaults.
@@ -73,6 +75,7 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 		Namespace:      os.Getenv("POD_NAMESPACE"),
 		Identity:       os.Getenv("POD_NAME"),
 		Controllers:    []string{"*"},
+		Backups:        BackupOptions{Schedule: defaultBackupSchedule, Keep: defaultBackupKeep},
 		ServiceAccount: "fieldplane-apiserver",
 		ServiceName:    "fieldplane-apiserver",
 		ProbeImage:     "ghcr.io/fieldplane/io-probe:v" + version.Version,
@@ -127,6 +130,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	serverFlags.StringSliceVar(&o.ReplaceInstallation, "replace-installation", o.ReplaceInstallation,
 		"Id of an installation whose store is lost. A new installation replaces it. The readiness message of the server contains the id. "+
 			"Works only once.")
+	o.Backups.addFlags(serverFlags)
 
 	serverFlags.BoolVar(&o.LoopbackMachines, "allow-loopback-machines", o.LoopbackMachines,
 		"Allow simulated Talos machines at loopback addresses. Only for tests: "+
@@ -179,7 +183,9 @@ func (o *Options) podTemplate(ctx context.Context, pods typedcorev1.PodsGetter) 
 func (o *Options) Validate() error {
 	var errs []error
 	recommended := *o.Recommended
+	var dataDir string
 	if o.EmbeddedEtcd() {
+		dataDir = o.DataDir
 		if o.DataDir == "" {
 			errs = append(errs, fmt.Errorf("--data-dir must name a directory, or --etcd-servers an etcd cluster"))
 		}
@@ -227,6 +233,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("--disable-admission-plugins must not contain %s: fieldplane needs this plugin", plugin))
 		}
 	}
+	errs = append(errs, o.Backups.validate(dataDir)...)
 	errs = append(errs, recommended.Validate()...)
 	errs = append(errs, o.ServerRun.Validate()...)
 	if err := logsapi.ValidateAndApply(o.Logs, nil); err != nil {

@@ -151,11 +151,16 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	if err != nil {
 		return err
 	}
+	backups, err := options.Backups.settings(store.snapshot)
+	if err != nil {
+		return err
+	}
 	if err := server.AddControllers(apiserver.ControllerSettings{
 		Authority:  host.credentials.Authority,
 		Namespace:  options.Namespace,
 		ProbeImage: options.ProbeImage, RuntimeImage: options.RuntimeImage,
 		PodTemplate: host.podTemplate,
+		Backups:     backups,
 		Controllers: options.Controllers,
 		// The lock on the data directory already prevents a second server.
 		Elect:        !embedded(storeHealth),

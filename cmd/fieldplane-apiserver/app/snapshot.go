@@ -1,17 +1,12 @@
 package app
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,6 +15,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
+	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 )
 
@@ -33,7 +29,7 @@ func newSnapshotCommand(clock clock.PassiveClock) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newSaveCommand(clock), newCheckCommand(), newRestoreCommand(clock), newMarkCommand(clock))
+	command.AddCommand(newSaveCommand(), newCheckCommand(), newRestoreCommand(clock), newMarkCommand(clock))
 	return command
 }
 
@@ -64,47 +60,26 @@ func (f *storeFlags) addTimeout(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.timeout, "timeout", 10*time.Minute, "Maximum duration of the command.")
 }
 
-func newSaveCommand(clock clock.PassiveClock) *cobra.Command {
+func newSaveCommand() *cobra.Command {
 	var (
 		flags   storeFlags
 		offline bool
-		keep    int
 	)
 	command := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save a snapshot of the store of a running or stopped server",
-		Long: "Saves a snapshot to FILE, which must not exist. " +
-			"If FILE is a directory, the command creates a file in it whose name contains the time,\n" +
-			"and --keep limits the number of files. If FILE is -, the command writes the snapshot to the standard output.",
+		Long: "Saves a snapshot to FILE, which must not exist. If FILE is -, the command writes the snapshot to the standard output.\n" +
+			"The snapshot is not encrypted. For regular backups, start the server with --store-backup-secret.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(command.Context(), flags.timeout)
 			defer cancel()
-			file := args[0]
-			inDirectory := false
-			if info, err := os.Stat(file); err == nil && info.IsDir() {
-				file = filepath.Join(file, savedAt(clock.Now()))
-				inDirectory = true
-			}
-			switch {
-			case keep < 0:
-				return errors.New("--keep must not be negative")
-			case keep > 0 && !inDirectory:
-				return fmt.Errorf("--keep needs a directory, but %s is not one", args[0])
-			}
 			stream, closeStream, err := flags.stream(ctx, offline)
 			if err != nil {
 				return err
 			}
-			err = save(ctx, stream, file, command.OutOrStdout(), command.ErrOrStderr())
-			if err := errors.Join(err, closeStream()); err != nil {
-				return err
-			}
-			if keep > 0 {
-				return deleteOldSnapshots(filepath.Dir(file), keep, command.OutOrStdout())
-			}
-			return nil
+			return errors.Join(save(ctx, stream, args[0], command.OutOrStdout()), closeStream())
 		},
 	}
 	flags.addDataDir(command.Flags())
@@ -112,8 +87,6 @@ func newSaveCommand(clock clock.PassiveClock) *cobra.Command {
 	flags.addTimeout(command.Flags())
 	command.Flags().BoolVar(&offline, "offline", false,
 		"Read the data directory of a stopped server. The server cannot start while the command runs.")
-	command.Flags().IntVar(&keep, "keep", 0,
-		"Number of snapshots to keep in the directory. Older ones are deleted after the new one is saved. 0 keeps all.")
 	return command
 }
 
@@ -164,17 +137,9 @@ func (f *storeFlags) open(ctx context.Context) (*etcd.Server, func() error, erro
 	}, nil
 }
 
-func save(ctx context.Context, stream etcd.Stream, file string, out, notes io.Writer) error {
+func save(ctx context.Context, stream etcd.Stream, file string, out io.Writer) error {
 	if file == "-" {
-		tail := &checksumWriter{to: out, hash: sha256.New()}
-		if err := stream(ctx, tail); err != nil {
-			return err
-		}
-		if err := tail.check(); err != nil {
-			return err
-		}
-		fmt.Fprintf(notes, "Saved %d bytes with the SHA-256 %x\n", tail.size, tail.last)
-		return nil
+		return backup.Copy(ctx, out, stream)
 	}
 	info, err := etcd.SaveSnapshot(ctx, stream, file)
 	if err != nil {
@@ -186,58 +151,6 @@ func save(ctx context.Context, stream etcd.Stream, file string, out, notes io.Wr
 
 func described(file string, info etcd.SnapshotInfo) string {
 	return fmt.Sprintf("%s: %d keys as of revision %d, %d bytes, SHA-256 %s", file, info.Keys, info.Revision, info.Size, info.SHA256)
-}
-
-// checksumWriter writes a snapshot to another writer and verifies it: the last bytes are the SHA-256 of all others.
-type checksumWriter struct {
-	to   io.Writer
-	hash hash.Hash
-	last []byte
-	size int64
-}
-
-func (c *checksumWriter) Write(data []byte) (int, error) {
-	n, err := c.to.Write(data)
-	c.size += int64(n)
-	c.last = append(c.last, data[:n]...)
-	if more := len(c.last) - sha256.Size; more > 0 {
-		c.hash.Write(c.last[:more])
-		c.last = slices.Clone(c.last[more:])
-	}
-	return n, err
-}
-
-func (c *checksumWriter) check() error {
-	if have := c.hash.Sum(nil); !bytes.Equal(have, c.last) {
-		return fmt.Errorf("the snapshot is incomplete: its SHA-256 is %x, but it contains %x", have, c.last)
-	}
-	return nil
-}
-
-func savedAt(now time.Time) string { return now.UTC().Format("fieldplane-20060102T150405Z.db") }
-
-// deleteOldSnapshots keeps the newest snapshots of a directory and deletes older ones. It ignores other files.
-func deleteOldSnapshots(dir string, keep int, out io.Writer) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	name := regexp.MustCompile(`^fieldplane-\d{8}T\d{6}Z\.db$`)
-	var saved []string
-	for _, entry := range entries {
-		if entry.Type().IsRegular() && name.MatchString(entry.Name()) {
-			saved = append(saved, entry.Name())
-		}
-	}
-	// ReadDir sorts by name, which contains the time.
-	for len(saved) > keep {
-		if err := os.Remove(filepath.Join(dir, saved[0])); err != nil {
-			return err
-		}
-		fmt.Fprintf(out, "Deleted %s\n", filepath.Join(dir, saved[0]))
-		saved = saved[1:]
-	}
-	return nil
 }
 
 func newCheckCommand() *cobra.Command {
@@ -259,22 +172,30 @@ func newCheckCommand() *cobra.Command {
 func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 	var (
 		flags    storeFlags
+		from     backupFlags
 		setAside bool
 		bump     uint64
 	)
 	command := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore the embedded store of a stopped server from a snapshot",
+		Use:   "restore FILE|NAME",
+		Short: "Restore the embedded store of a stopped server from a snapshot or a backup",
 		Long: "Creates the embedded store from a snapshot and marks it as restored. " +
 			"At its next start, the server first holds every active Unit.\n" +
-			"Pending commands and approvals become void. If the command fails, the existing store does not change.",
+			"Pending commands and approvals become void. If the command fails, the existing store does not change.\n" +
+			"With --identity and either --settings or --volume, it fetches the backup NAME and decrypts it into a temporary file.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(command.Context(), flags.timeout)
 			defer cancel()
+			out := command.OutOrStdout()
+			file, remove, err := from.snapshotFile(ctx, args[0], out)
+			if err != nil {
+				return err
+			}
+			defer remove()
 			restored, err := etcd.Restore(ctx, etcd.RestoreOptions{
-				Snapshot:     args[0],
+				Snapshot:     file,
 				DataDir:      flags.dataDir,
 				SetAside:     setAside,
 				RevisionBump: bump,
@@ -284,7 +205,6 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			out := command.OutOrStdout()
 			fmt.Fprintf(out, "Restored %s\n", described(args[0], restored.Snapshot))
 			fmt.Fprintf(out, "The store in %s continues at revision %d and is marked as restored.\n", flags.dataDir, restored.Revision)
 			if restored.SetAside != "" {
@@ -296,6 +216,7 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 	flags.addDataDir(command.Flags())
 	flags.addPrefix(command.Flags())
 	flags.addTimeout(command.Flags())
+	from.add(command.Flags())
 	command.Flags().BoolVar(&setAside, "set-aside", false,
 		"If the directory already contains a store, rename it instead of returning an error.")
 	command.Flags().Uint64Var(&bump, "bump-revision", etcd.DefaultRevisionBump,

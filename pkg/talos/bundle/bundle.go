@@ -1,4 +1,4 @@
-// Package bundle reads the Secrets of a TalosCluster: its secrets bundle, and its patches.
+// Package bundle reads the Secrets of a TalosCluster: its secrets bundle, its patches, and the settings of its backups.
 package bundle
 
 import (
@@ -94,8 +94,8 @@ func (s *Store) Patches(
 	return out, nil
 }
 
-// read returns one key of a Secret that belongs to the cluster.
-func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, key string) ([]byte, *Problem, error) {
+// Secret returns the data of a Secret that belongs to the cluster.
+func (s *Store) Secret(ctx context.Context, cluster *v1alpha1.TalosCluster, name string) (map[string][]byte, *Problem, error) {
 	where := s.describe(cluster, name)
 	secret, err := s.secrets.Secrets(s.namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
@@ -111,9 +111,18 @@ func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, 
 			v1alpha1.ReasonBundleNotForThisCluster, fmt.Sprintf("%s needs the label %s: %s", where, ClusterLabel, want),
 		}, nil
 	}
-	data, ok := secret.Data[key]
+	return secret.Data, nil, nil
+}
+
+// read returns one key of a Secret that belongs to the cluster.
+func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, key string) ([]byte, *Problem, error) {
+	keys, problem, err := s.Secret(ctx, cluster, name)
+	if err != nil || problem != nil {
+		return nil, problem, err
+	}
+	data, ok := keys[key]
 	if !ok {
-		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", where, key)}, nil
+		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", s.describe(cluster, name), key)}, nil
 	}
 	return data, nil, nil
 }

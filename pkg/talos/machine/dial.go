@@ -167,7 +167,7 @@ type credentials struct {
 
 var (
 	errNoBundle   = errors.New("there is no secrets bundle with an OS CA")
-	errNoRole     = errors.New("the role is not reader, operator or admin")
+	errNoRole     = errors.New("the role is not reader, backup, operator or admin")
 	errCannotSign = errors.New("the secrets bundle's OS CA cannot sign a client certificate")
 )
 
@@ -189,8 +189,11 @@ func newCredentials(access Access) (*credentials, error) {
 	if !roots.AppendCertsFromPEM(ca.Crt) {
 		return nil, errCannotSign
 	}
-	pair, err := secrets.NewAdminCertificateAndKey(
-		clock.Now().Add(-clockSkew), ca, role.MakeSet(role.Role(access.Role)), clockSkew+certificateLife)
+	roles := role.MakeSet(role.Role(access.Role))
+	if access.Role == RoleBackup {
+		roles = role.MakeSet(role.EtcdBackup, role.Reader)
+	}
+	pair, err := secrets.NewAdminCertificateAndKey(clock.Now().Add(-clockSkew), ca, roles, clockSkew+certificateLife)
 	if err != nil {
 		return nil, errCannotSign
 	}

@@ -114,11 +114,12 @@ type node struct {
 	// tamper, if set, changes the responses of the resource API.
 	tamper func(answer any)
 
-	apply   func(*machineapi.ApplyConfigurationRequest) (*machineapi.ApplyConfigurationResponse, error)
-	list    func(send func(*machineapi.FileInfo)) error
-	members func(context.Context, *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error)
-	change  func() error
-	pull    func(*machineapi.ImagePullRequest) error
+	apply    func(*machineapi.ApplyConfigurationRequest) (*machineapi.ApplyConfigurationResponse, error)
+	list     func(send func(*machineapi.FileInfo)) error
+	members  func(context.Context, *machineapi.EtcdMemberListRequest) (*machineapi.EtcdMemberListResponse, error)
+	change   func() error
+	snapshot func(snapshotStream) error
+	pull     func(*machineapi.ImagePullRequest) error
 
 	mu          sync.Mutex
 	connections []net.Conn

@@ -4,7 +4,9 @@ package machine
 
 import (
 	"context"
+	"io"
 	"net/netip"
+	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/siderolabs/talos/pkg/machinery/role"
@@ -19,6 +21,8 @@ type Role string
 const (
 	// RoleReader can read all data that are not secret.
 	RoleReader = Role(role.Reader)
+	// RoleBackup can also read snapshots of etcd. Its certificate also has RoleReader, without which it could not read the identity.
+	RoleBackup = Role(role.EtcdBackup)
 	// RoleOperator can also reboot the node and pull images.
 	RoleOperator = Role(role.Operator)
 	// RoleAdmin can also read and write the configuration and bootstrap etcd.
@@ -29,15 +33,7 @@ const (
 func (r Role) Covers(other Role) bool { return r.rank() > 0 && r.rank() >= other.rank() }
 
 func (r Role) rank() int {
-	switch r {
-	case RoleReader:
-		return 1
-	case RoleOperator:
-		return 2
-	case RoleAdmin:
-		return 3
-	}
-	return 0
+	return slices.Index([]Role{RoleReader, RoleBackup, RoleOperator, RoleAdmin}, r) + 1
 }
 
 // Op is an operation of a session. It is part of errors and of the calls that machinetest records.
@@ -66,6 +62,8 @@ func (o Op) Role() Role {
 		return RoleAdmin
 	case OpReboot, OpPull:
 		return RoleOperator
+	case OpEtcdSnapshot:
+		return RoleBackup
 	}
 	return RoleReader
 }
@@ -106,6 +104,9 @@ type Client interface {
 	// EtcdMembers reads the members from the etcd on this node. It returns nodeerror.NotBootstrapped if no etcd has ever run on the
 	// node. After any other error, this is unknown. Needs RoleReader.
 	EtcdMembers(ctx context.Context) ([]EtcdMember, error)
+	// EtcdSnapshot writes a snapshot of the etcd on this node. It also returns nil if the node cannot read the rest of the snapshot, so
+	// verify the SHA-256 at its end. Errors of w are returned unchanged. Needs RoleBackup.
+	EtcdSnapshot(ctx context.Context, w io.Writer) error
 	// Bootstrap makes this node the first member of a new etcd cluster. Call it once per cluster. The node may still lose the
 	// request in a crash or reboot until EtcdMembers returns members. Needs RoleAdmin.
 	Bootstrap(ctx context.Context) error

@@ -98,6 +98,9 @@ func (c *Channel) COSI() state.State {
 	return state.WrapCore(cosiclient.NewAdapter(cosiv1alpha1.NewStateClient(c.ClientConn)))
 }
 
+// Allow lets the session read more bytes, for an answer that the caller does not keep in memory.
+func (c *Channel) Allow(bytes int64) { c.conn.allowed.Add(bytes) }
+
 // ReadError returns the first read error of the connection, with its type, or nil.
 func (c *Channel) ReadError() error { return c.conn.readError() }
 
@@ -131,9 +134,13 @@ type watchedConn struct {
 
 	// unpacked counts the bytes after decompression.
 	unpacked atomic.Int64
+	// allowed is added to maxSessionBytes.
+	allowed atomic.Int64
 }
 
 var errTooMuch = fmt.Errorf("the peer sent more than %d bytes", maxSessionBytes)
+
+func (c *watchedConn) limit() int64 { return maxSessionBytes + c.allowed.Load() }
 
 func (c *watchedConn) Read(p []byte) (int, error) {
 	if len(c.head) > 0 {
@@ -142,7 +149,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	n, err := c.Conn.Read(p)
-	if err == nil && c.read.Add(int64(n)) > maxSessionBytes {
+	if err == nil && c.read.Add(int64(n)) > c.limit() {
 		n = 0
 		err = errTooMuch
 	}
@@ -155,7 +162,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 // unpack counts a message, and closes the connection if there were too many bytes. A few compressed kilobytes can contain
 // megabytes.
 func (c *watchedConn) unpack(n int) {
-	if c.unpacked.Add(int64(n)) > maxSessionBytes {
+	if c.unpacked.Add(int64(n)) > c.limit() {
 		err := errTooMuch
 		c.first.CompareAndSwap(nil, &err)
 		c.Close()

@@ -117,6 +117,7 @@ type Node struct {
 	staged   []byte
 	members  []machine.EtcdMember
 	hasData  bool
+	snapshot []byte
 	warnings []string
 	missing  []string
 	crashing []string

@@ -1,0 +1,119 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
+	"github.com/fieldplane/fieldplane/pkg/controllers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
+	"github.com/fieldplane/fieldplane/pkg/etcd"
+)
+
+const (
+	// The defaults keep the hourly backups of one week.
+	defaultBackupSchedule = "17 * * * *"
+	defaultBackupKeep     = 168
+)
+
+// BackupOptions are the server's flags for backups.
+type BackupOptions struct {
+	// Volume is the directory for the backups of the store and of clusters whose Secret selects the volume.
+	Volume string
+	// Secret, Schedule and Keep define the backups of the store.
+	Secret, Schedule string
+	Keep             int
+}
+
+func (o *BackupOptions) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.Volume, "backup-volume", "",
+		"Directory for backups whose Secret has the target 'volume'. It must exist, and should be on other storage than the store.")
+	flags.StringVar(&o.Secret, "store-backup-secret", "",
+		"Secret in the server's namespace with the target and the recipients of the store's backups. Without it, the server takes none.")
+	flags.StringVar(&o.Schedule, "store-backup-schedule", o.Schedule, "Times of the store's backups in cron format, in UTC.")
+	flags.IntVar(&o.Keep, "store-backup-keep", o.Keep, "Number of the store's backups to keep.")
+}
+
+// validate returns all errors. dataDir is the directory of the embedded etcd, or "".
+func (o *BackupOptions) validate(dataDir string) []error {
+	var errs []error
+	if o.Secret != "" && len(validation.IsDNS1123Subdomain(o.Secret)) > 0 {
+		errs = append(errs, fmt.Errorf("--store-backup-secret %q must be the name of a Secret", o.Secret))
+	}
+	if _, err := schedule.Parse(o.Schedule); err != nil {
+		errs = append(errs, fmt.Errorf("--store-backup-schedule %q %w", o.Schedule, err))
+	}
+	if o.Keep < 1 {
+		errs = append(errs, fmt.Errorf("--store-backup-keep is %d; it must be at least 1", o.Keep))
+	}
+	if o.Volume != "" && dataDir != "" && (contains(dataDir, o.Volume) || contains(o.Volume, dataDir)) {
+		errs = append(errs, fmt.Errorf("--backup-volume %q and --data-dir %q overlap: mount another volume for backups", o.Volume, dataDir))
+	}
+	return errs
+}
+
+// contains reports whether a path is a directory or is below it.
+func contains(directory, path string) bool {
+	// Abs fails only without a working directory.
+	directory, _ = filepath.Abs(directory)
+	path, _ = filepath.Abs(path)
+	relative, err := filepath.Rel(directory, path)
+	return err == nil && filepath.IsLocal(relative)
+}
+
+// settings returns the settings of the controllers.
+func (o *BackupOptions) settings(snapshot etcd.Stream) (controllers.BackupSettings, error) {
+	times, err := schedule.Parse(o.Schedule)
+	return controllers.BackupSettings{
+		Volume: o.Volume, Store: storebackup.Settings{Secret: o.Secret, Schedule: times, Keep: o.Keep, Snapshot: snapshot},
+	}, err
+}
+
+// backupFlags select a backup for a restore.
+type backupFlags struct{ settings, volume, identity string }
+
+func (f *backupFlags) add(flags *pflag.FlagSet) {
+	flags.StringVar(&f.settings, "settings", "", "Directory with a file for each key of the Secret, for a backup in S3.")
+	flags.StringVar(&f.volume, "volume", "", "Directory of the volume, for a backup on it.")
+	flags.StringVar(&f.identity, "identity", "", "File with a private key of age, for a backup.")
+}
+
+// snapshotFile returns the file with a snapshot. If the flags select a backup, it decrypts that into a temporary file, which remove
+// deletes.
+func (f *backupFlags) snapshotFile(ctx context.Context, name string, out io.Writer) (file string, remove func(), err error) {
+	if *f == (backupFlags{}) {
+		return name, func() {}, nil
+	}
+	if !backup.IsOfStore(name) {
+		return "", nil, fmt.Errorf("%q is not a backup of the store: choose a name from kubectl fieldplane backup list that begins with %s",
+			name, backup.StoreFolder(""))
+	}
+	target, err := backup.Open(f.settings, f.volume)
+	if err != nil {
+		return "", nil, err
+	}
+	identities, err := backup.ReadIdentities(f.identity)
+	if err != nil {
+		return "", nil, fmt.Errorf("--identity: %w", err)
+	}
+	plain, err := os.CreateTemp("", "fieldplane-*.db")
+	if err != nil {
+		return "", nil, fmt.Errorf("the decrypted snapshot needs a temporary directory: %w", err)
+	}
+	defer plain.Close()
+	remove = func() { os.Remove(plain.Name()) }
+	checksum, err := backup.Fetch(ctx, target, name, identities, plain)
+	if err != nil {
+		remove()
+		return "", nil, err
+	}
+	fmt.Fprintf(out, "Fetched %s with the SHA-256 %s\n", name, checksum)
+	return plain.Name(), remove, nil
+}

@@ -1,0 +1,147 @@
+// Package backups has the commands that read backups. They need neither a cluster nor a server.
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"filippo.io/age"
+	"github.com/spf13/cobra"
+
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const long = `List and fetch the backups of clusters and of fieldplane's store. The commands need neither a cluster nor a server.
+
+For backups in S3, --settings names a directory with a file for each key of the Secret: target, accessKeyID, secretAccessKey, and if
+necessary region and ca.crt. For backups on a volume, --volume names the directory with its files, or with a copy of them.`
+
+const example = `  # List the backups in S3
+  kubectl fieldplane backup list --settings backup-settings
+
+  # Verify and decrypt a backup on a volume
+  kubectl fieldplane backup fetch cluster-site-a.plant-3f2a9c1d/20260301T121700Z.db.age etcd.db --volume /mnt/backup --identity key.txt`
+
+// source has the flags that select the target.
+type source struct {
+	settings, volume string
+	timeout          time.Duration
+}
+
+func (s *source) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&s.settings, "settings", "", "Directory with the settings of a target in S3")
+	cmd.Flags().StringVar(&s.volume, "volume", "", "Directory with the files of the volume")
+	cmd.Flags().DurationVar(&s.timeout, "timeout", time.Hour, "Maximum duration of the command")
+}
+
+// use calls a function with the target.
+func (s *source) use(cmd *cobra.Command, call func(context.Context, backup.Target) error) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), s.timeout)
+	defer cancel()
+	target, err := backup.Open(s.settings, s.volume)
+	if err == nil {
+		err = call(ctx, target)
+	}
+	if err != nil {
+		return &terminal.Error{Problem: terminal.Clean(err.Error()), Advice: "See " + cmd.Parent().CommandPath() + " --help", Cause: err}
+	}
+	return nil
+}
+
+// NewCommand returns the command backup.
+func NewCommand(env connection.Environment) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "backup",
+		Short:   "List and fetch backups, without a cluster",
+		Long:    long,
+		Example: example,
+		Args:    connection.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newListCommand(env), newFetchCommand(env))
+	return cmd
+}
+
+func newListCommand(env connection.Environment) *cobra.Command {
+	var from source
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the complete backups in a target",
+		Args:  connection.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return from.use(cmd, func(ctx context.Context, target backup.Target) error {
+				backups, err := backup.List(ctx, target)
+				switch {
+				case err != nil:
+					return err
+				case len(backups) == 0:
+					return errors.New("the target has no backups")
+				}
+				table := &terminal.Table{Columns: terminal.Columns("NAME", "TIME", "BYTES")}
+				for _, b := range backups {
+					table.Add(terminal.Cells(b.Name, b.Time.Format(time.RFC3339), strconv.FormatInt(b.Size, 10))...)
+				}
+				env.PrintTable(table, false)
+				return nil
+			})
+		},
+	}
+	from.addFlags(cmd)
+	return cmd
+}
+
+func newFetchCommand(env connection.Environment) *cobra.Command {
+	var (
+		from     source
+		identity string
+	)
+	cmd := &cobra.Command{
+		Use:   "fetch NAME FILE --identity KEY",
+		Short: "Verify and decrypt a backup into a new file",
+		Long: "Verify and decrypt a backup into a new file. The file appears only if the snapshot is complete.\n\n" +
+			"It has all data of the etcd, so only you can read it. Delete it after the restore.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 2 || identity == "" {
+				return terminal.NewError("fetch needs the name of a backup, a new file and --identity", "See "+cmd.CommandPath()+" --help")
+			}
+			return from.use(cmd, func(ctx context.Context, target backup.Target) error {
+				identities, err := backup.ReadIdentities(identity)
+				if err != nil {
+					return fmt.Errorf("--identity: %w", err)
+				}
+				checksum, err := fetch(ctx, target, args[0], identities, args[1])
+				if err == nil {
+					fmt.Fprintf(env.Out, "Saved the complete snapshot in %s. The backup has the SHA-256 %s\n", args[1], checksum)
+				}
+				return err
+			})
+		},
+	}
+	from.addFlags(cmd)
+	cmd.Flags().StringVar(&identity, "identity", "", "File with a private key of age")
+	return cmd
+}
+
+// fetch writes the snapshot of a backup to a new file, and returns the checksum of the backup.
+func fetch(ctx context.Context, target backup.Target, name string, identities []age.Identity, path string) (string, error) {
+	if _, err := os.Lstat(path); err == nil {
+		return "", fmt.Errorf("%s already exists: choose another file", path)
+	}
+	partial, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.partial")
+	if err != nil {
+		return "", err
+	}
+	defer os.Remove(partial.Name())
+	checksum, err := backup.Fetch(ctx, target, name, identities, partial)
+	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
+		return "", err
+	}
+	return checksum, os.Rename(partial.Name(), path)
+}

@@ -1,0 +1,157 @@
+package storebackup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubefake "k8s.io/client-go/kubernetes/fake"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
+)
+
+// fixture is an installation with a backup at minute 17, in a synctest bubble. The bubble begins at midnight.
+type fixture struct {
+	Options
+
+	t      *testing.T
+	host   *kubefake.Clientset
+	volume backuptest.Volume
+	events kubekit.Events
+}
+
+func newFixture(t *testing.T) *fixture {
+	hourly, err := schedule.Parse("17 * * * *")
+	require.NoError(t, err)
+	f := &fixture{t: t, volume: backuptest.NewVolume(t)}
+	f.host = kubefake.NewSimpleClientset(&corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "server", Name: "backup"}, Data: f.volume.Secret(),
+	})
+	f.Options = Options{
+		Settings: Settings{Secret: "backup", Schedule: hourly, Keep: 2, Snapshot: backuptest.Stream(backuptest.Complete("store"))},
+		Volume:   f.volume.Directory, Secrets: f.host.CoreV1().Secrets("server"), ConfigMaps: f.host.CoreV1().ConfigMaps("server"),
+		Installation: installation("a"), Recorder: &f.events, Clock: clock.RealClock{},
+	}
+	return f
+}
+
+func installation(id string) func(context.Context) (string, error) {
+	return func(context.Context) (string, error) { return id, nil }
+}
+
+// run runs a new server for some time. It returns its last metrics as hour and minute, or "" for one that has no sample.
+func (f *fixture) run(d time.Duration) (last, due string) {
+	f.Metrics = NewMetrics(prometheus.NewRegistry())
+	ctx, cancel := context.WithCancel(f.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { assert.NoError(f.t, New(f.Options).Run(ctx)) })
+	time.Sleep(d)
+	synctest.Wait()
+	read := func(metric prometheus.Collector) string {
+		if testutil.CollectAndCount(metric) == 0 {
+			return ""
+		}
+		return time.Unix(int64(testutil.ToFloat64(metric)), 0).UTC().Format("15:04")
+	}
+	last = read(f.Metrics.last)
+	due = read(f.Metrics.due)
+	cancel()
+	running.Wait()
+	assert.Empty(f.t, read(f.Metrics.due), "after the end of the controller")
+	return last, due
+}
+
+func (f *fixture) status() map[string]string {
+	status, err := f.ConfigMaps.Get(f.t.Context(), ConfigMapName, metav1.GetOptions{})
+	require.NoError(f.t, err)
+	return status.Data
+}
+
+// Req: L-07
+func TestStoreBackupsSurviveRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.run(2 * time.Hour)
+		last, due := f.run(time.Minute)
+		assert.Equal(t, []string{"store-a/20000101T001700Z.db.age", "store-a/20000101T011700Z.db.age"}, f.volume.Names(t))
+		assert.Equal(t, "01:17", last)
+		assert.Equal(t, "02:17", due)
+		assert.Equal(t, backuptest.Complete("store"), f.volume.Fetch(t, f.status()[keyName]))
+		assert.Len(t, f.events.With("Normal BackedUp"), 3)
+
+		time.Sleep(5 * time.Hour)
+		last, _ = f.run(5 * time.Minute)
+		assert.Equal(t, "07:01", last, "the missed backups are made up once")
+	})
+}
+
+// Req: L-07
+func TestFailingStoreBackupStaysDue(t *testing.T) {
+	for want, fault := range map[string]func(*fixture){
+		`secrets "absent" not found`: func(f *fixture) { f.Secret = "absent" },
+		"--backup-volume":            func(f *fixture) { f.Volume = "" },
+		"cannot use the volume":      func(f *fixture) { f.Volume = os.DevNull },
+		"is incomplete":              func(f *fixture) { f.Snapshot = backuptest.Stream([]byte("store")) },
+		"no leader": func(f *fixture) {
+			f.Snapshot = func(context.Context, io.Writer) error { return errors.New("no leader") }
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t)
+			healthy := f.Options
+			fault(f)
+			f.run(time.Hour)
+			last, due := f.run(time.Hour)
+			assert.Empty(t, last)
+			assert.Equal(t, "00:00", due)
+			assert.Contains(t, f.status()[keyProblem], want)
+			assert.Len(t, f.events.All(), 1)
+
+			f.Options = healthy
+			last, _ = f.run(time.Minute)
+			assert.Equal(t, "02:00", last)
+			assert.NotContains(t, f.status(), keyProblem)
+		})
+	}
+}
+
+// Req: L-07
+func TestAnotherStoreNeverReplacesBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.run(time.Hour)
+		good := f.volume.Names(t)
+
+		f.Installation = func(context.Context) (string, error) { return "", errors.New("the store is empty") }
+		f.run(3 * time.Hour)
+		assert.Equal(t, good, f.volume.Names(t))
+
+		f.Installation = installation("b")
+		f.run(3 * time.Hour)
+		assert.Equal(t, append(good, "store-b/20000101T051700Z.db.age", "store-b/20000101T061700Z.db.age"), f.volume.Names(t))
+	})
+}
+
+func TestWithoutSecretNothingHappens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.Secret = ""
+		_, due := f.run(time.Hour)
+		assert.Empty(t, due)
+		assert.Empty(t, f.host.Actions())
+	})
+}

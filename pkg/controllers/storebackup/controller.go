@@ -1,0 +1,73 @@
+// Package storebackup takes the backups of fieldplane's own store (L-07). It reports them in a ConfigMap in the server's namespace.
+//
+// RBAC in the host cluster: secrets get; configmaps get, create, update.
+package storebackup
+
+import (
+	"context"
+
+	"k8s.io/apimachinery/pkg/types"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/tools/record"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+)
+
+// Name identifies the controller in flags, logs and metrics.
+const Name = "storebackup"
+
+// ConfigMapName is the name of the ConfigMap with the status.
+const ConfigMapName = "fieldplane-store-backup"
+
+// Settings are the administrator's settings. Without a Secret, the controller does nothing.
+type Settings struct {
+	// Secret is the name of the Secret with the target and the recipients.
+	Secret   string
+	Schedule schedule.Schedule
+	// Keep is the number of backups to keep.
+	Keep int
+	// Snapshot reads the store.
+	Snapshot backup.Snapshot
+}
+
+// Options configure the controller. Every field is required, except Volume.
+type Options struct {
+	Settings
+	// Volume is the directory of the server's volume for backups.
+	Volume string
+	// Secrets and ConfigMaps are the clients for the server's namespace.
+	Secrets    typedcorev1.SecretInterface
+	ConfigMaps typedcorev1.ConfigMapInterface
+	// Installation returns the id of the installation, or an error if the store no longer belongs to it.
+	Installation func(context.Context) (string, error)
+	Metrics      *Metrics
+	Recorder     record.EventRecorder
+	Clock        clock.WithTicker
+}
+
+// Controller takes backups of the store.
+type Controller struct {
+	Options
+
+	queue work.Queue
+}
+
+// New returns a controller.
+func New(o Options) *Controller {
+	return &Controller{Options: o, queue: work.NewQueue(Name, schedule.FirstRetry, schedule.LastRetry, o.Clock)}
+}
+
+// Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
+func (c *Controller) Run(ctx context.Context) error {
+	if c.Secret != "" {
+		// A former leader must not report old times.
+		defer c.Metrics.reset()
+		c.queue.Add(types.NamespacedName{Name: ConfigMapName})
+	}
+	return work.Run(ctx, c.queue, nil,
+		work.Workers{Object: failure.ConfigMap.Named, Count: 1, Timeout: schedule.Timeout, Reconcile: c.reconcile})
+}

@@ -1,0 +1,80 @@
+// Package etcdbackup takes the backups that spec.backup of a TalosCluster defines (L-07).
+//
+// It writes status.backup and the condition BackedUp of TalosClusters.
+package etcdbackup
+
+import (
+	"context"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+// Name identifies the controller in flags, logs and metrics.
+const Name = "etcdbackup"
+
+const (
+	// workers is the number of backups that run at the same time.
+	workers = 4
+	// recordTimeout bounds the write of a result.
+	recordTimeout = 10 * time.Second
+
+	fieldManager = "fieldplane-etcdbackup"
+)
+
+// Options configure the controller. Every field is required, except Volume.
+type Options struct {
+	fleet.Dependencies
+	// Bundles reads the clusters' Secrets.
+	Bundles *bundle.Store
+	Dial    machine.Factory
+	// Volume is the directory of the server's volume for backups.
+	Volume string
+}
+
+// Controller takes backups of clusters.
+type Controller struct {
+	Options
+
+	sources []watch.Source
+	queue   work.Queue
+}
+
+// New returns a controller. The caller starts the informers.
+func New(o Options) *Controller {
+	c := &Controller{Options: o, queue: work.NewQueue(Name, schedule.FirstRetry, schedule.LastRetry, o.Clock)}
+	c.sources = []watch.Source{
+		watch.OnChange(o.Clusters, c.clusterChanged),
+		// The first backup waits until the cache has the machines.
+		watch.OnChange(o.Machines, func(_, _ *v1alpha1.TalosMachine) {}),
+	}
+	return c
+}
+
+// Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
+func (c *Controller) Run(ctx context.Context) error {
+	return work.Run(ctx, c.queue, c.sources,
+		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: schedule.Timeout, Reconcile: c.reconcile})
+}
+
+func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
+	if after == nil || after.Spec.Backup == nil && (before == nil || before.Spec.Backup == nil) && condition(after) == nil {
+		return
+	}
+	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) {
+		c.queue.Add(work.Key(after))
+	}
+}
+
+func hasEtcd(cluster *v1alpha1.TalosCluster) bool {
+	return meta.IsStatusConditionTrue(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped)
+}

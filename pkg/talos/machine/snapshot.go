@@ -1,0 +1,51 @@
+package machine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+// OpEtcdSnapshot is the operation of Client.EtcdSnapshot.
+const OpEtcdSnapshot Op = "read etcd snapshot"
+
+// maxSnapshotBytes keeps a node from filling the target of backups. etcd recommends at most 8 GiB.
+const maxSnapshotBytes = 16 << 30
+
+var errStalled = fmt.Errorf("the node sent nothing for %s", callTimeout)
+
+func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(callTimeout, func() { cancel(errStalled) })
+	defer stalled.Stop()
+
+	s.channel.Allow(maxSnapshotBytes)
+	stream, err := s.machine.EtcdSnapshot(ctx, &machineapi.EtcdSnapshotRequest{})
+	if err != nil {
+		return s.readError(ctx, OpEtcdSnapshot, err)
+	}
+	for {
+		data, err := stream.Recv()
+		// The time that the writer needs is not the node's fault.
+		stalled.Stop()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case errors.Is(context.Cause(ctx), errStalled):
+			return &nodeerror.Error{Class: nodeerror.Unreachable, Address: s.address, Op: string(OpEtcdSnapshot), Detail: errStalled.Error()}
+		case err != nil:
+			return s.readError(ctx, OpEtcdSnapshot, err)
+		}
+		if _, err := w.Write(data.GetBytes()); err != nil {
+			return err
+		}
+		stalled.Reset(callTimeout)
+	}
+}

@@ -4,6 +4,7 @@
 #
 #   hack/prerequisites.sh verify|race|bench-long|extended|node|fresh
 set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 missing=()
 need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
@@ -30,6 +31,10 @@ extended)
 	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
 	need_gcc
 	need_npm
+	# The S3 server for the tests of backups. Debian has none.
+	[ -x _local/seaweedfs/bin/weed ] ||
+		micromamba create --quiet --yes --prefix "$PWD/_local/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
+	need age age --version
 	need chromium chromium --version
 	need iproute2 ip -V
 	need openssl openssl version

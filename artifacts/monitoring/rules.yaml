@@ -257,6 +257,26 @@ spec:
         description: >-
           If it is full, the server cannot store HOLD, STOP or ABORT. Enlarge the volume, or delete other files on it.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneStoreBackupOld
+      expr: time() - min(fieldplane_store_backup_due_timestamp_seconds) > 3600
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'The backup of the store is {{ $value | humanizeDuration }} late'
+        description: >-
+          The ConfigMap fieldplane-store-backup in the server's namespace has the problem, and the server's log has the details.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneClusterBackupOld
+      expr: time() - min by (namespace, cluster) (fieldplane_cluster_backup_due_timestamp_seconds) > 3600
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'The backup of {{ $labels.namespace }}/{{ $labels.cluster }} is {{ $value | humanizeDuration }} late'
+        description: >-
+          Run `kubectl describe taloscluster {{ $labels.cluster }} -n {{ $labels.namespace }}`: the condition BackedUp has the problem.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneCertificateExpires
       expr: min by (namespace, pod, certificate) (fieldplane_certificate_expiration_timestamp_seconds) - time() < 14 * 86400
       for: 1h

@@ -202,7 +202,7 @@ func TestFetchRefusesChangedBackups(t *testing.T) {
 		volume := backuptest.NewVolume(t)
 		saved := save(t, volume, folder, hour(1))
 		write(t, volume, saved.Name, c.change(files(t, volume)[saved.Name]))
-		_, err := backup.Fetch(t.Context(), volume.Settings().Target, saved.Name, []age.Identity{volume.Identity}, io.Discard)
+		_, err := backup.Fetch(t.Context(), volume.Settings().Target, saved.Name, volume.Identities(), io.Discard)
 		assert.ErrorContains(t, err, c.want, name)
 	}
 
@@ -210,9 +210,9 @@ func TestFetchRefusesChangedBackups(t *testing.T) {
 	first := save(t, volume, folder, hour(1))
 	second := save(t, volume, folder, hour(2))
 	write(t, volume, second.Name, files(t, volume)[first.Name])
-	_, err := backup.Fetch(t.Context(), volume.Settings().Target, second.Name, []age.Identity{volume.Identity}, io.Discard)
+	_, err := backup.Fetch(t.Context(), volume.Settings().Target, second.Name, volume.Identities(), io.Discard)
 	assert.ErrorContains(t, err, "was changed")
-	_, err = backup.Fetch(t.Context(), volume.Settings().Target, first.Name, []age.Identity{backuptest.NewVolume(t).Identity}, io.Discard)
+	_, err = backup.Fetch(t.Context(), volume.Settings().Target, first.Name, backuptest.NewVolume(t).Identities(), io.Discard)
 	assert.ErrorContains(t, err, "cannot decrypt")
 }
 

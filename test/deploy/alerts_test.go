@@ -176,6 +176,20 @@ var alertCases = map[string][]alertCase{
 		{`fieldplane_store_disk_available_bytes{instance="a"} 2000000000x180
 		  fieldplane_store_disk_size_bytes{instance="a"} 10000000000x180`, ""},
 	},
+	"FieldplaneStoreBackupOld": {
+		// Another replica takes over the controllers.
+		{`fieldplane_store_backup_due_timestamp_seconds{instance="a"} 3600x174
+		  fieldplane_store_backup_due_timestamp_seconds{instance="b"} _x175 3600x5`, "The backup of the store is 2h 0m 0s late"},
+		// Retries have an hour to succeed.
+		{`fieldplane_store_backup_due_timestamp_seconds{instance="a"} 7200x180`, ""},
+	},
+	"FieldplaneClusterBackupOld": {
+		// The first backup has never succeeded.
+		{`fieldplane_cluster_backup_due_timestamp_seconds{namespace="site-a",cluster="line-1"} 0x180
+		  fieldplane_cluster_backup_due_timestamp_seconds{namespace="site-a",cluster="line-2"} 86400x180`,
+			"The backup of site-a/line-1 is 3h 0m 0s late"},
+		{`fieldplane_cluster_backup_due_timestamp_seconds{namespace="site-a",cluster="line-1"} 0x170 14400x9`, ""},
+	},
 	"FieldplaneCertificateExpires": {
 		{`fieldplane_certificate_expiration_timestamp_seconds{namespace="site-a",pod="unit-mixing"} 874800x180`,
 			"The certificate of pod site-a/unit-mixing expires in 10d 0h 0m 0s"},

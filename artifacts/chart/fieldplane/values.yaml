@@ -46,6 +46,17 @@ storage:
   # Refuse the installation if the cluster does not have this storage. Set it to false if a parent chart creates the storage.
   check: true
 
+# docs/howto/backup.md explains backups.
+backup:
+  # Your PersistentVolumeClaim for backups whose target is the volume. With several replicas, it needs the mode ReadWriteMany.
+  existingClaim: ""
+  store:
+    # Secret with the target and the recipients. Without it, the server takes no backups of its store.
+    secret: ""
+    # In cron format, in UTC.
+    schedule: "17 * * * *"
+    keep: 168
+
 service:
   annotations: {}
 serviceAccount:

@@ -52,6 +52,9 @@ func (v Volume) Settings() backup.Settings {
 	return backup.Settings{Target: backup.Volume(v.Directory), Recipients: []age.Recipient{v.Identity.Recipient()}}
 }
 
+// Identities returns the keys for backup.Fetch.
+func (v Volume) Identities() []age.Identity { return []age.Identity{v.Identity} }
+
 // Names returns the names of all backups.
 func (v Volume) Names(t testing.TB) []string {
 	t.Helper()
@@ -68,7 +71,7 @@ func (v Volume) Names(t testing.TB) []string {
 func (v Volume) Fetch(t testing.TB, name string) []byte {
 	t.Helper()
 	var snapshot bytes.Buffer
-	_, err := backup.Fetch(t.Context(), backup.Volume(v.Directory), name, []age.Identity{v.Identity}, &snapshot)
+	_, err := backup.Fetch(t.Context(), backup.Volume(v.Directory), name, v.Identities(), &snapshot)
 	require.NoError(t, err)
 	return snapshot.Bytes()
 }

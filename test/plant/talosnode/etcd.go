@@ -18,6 +18,8 @@ type etcd struct {
 	leader uint64
 	// outages counts how often the etcd has lost its quorum.
 	outages int
+	// snapshot has the data, or is nil for those of a new etcd.
+	snapshot []byte
 }
 
 // member is a member of an etcd. node is nil if the member's data is lost.
@@ -302,7 +304,7 @@ func (n *Node) joinEtcd(life context.Context, token string) {
 }
 
 // bootstrap implements the Bootstrap call.
-func (n *Node) bootstrap() error {
+func (n *Node) bootstrap(fromSnapshot bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -317,8 +319,17 @@ func (n *Node) bootstrap() error {
 		return status.Error(codes.FailedPrecondition, "time is not in sync yet")
 	case n.options.Trustd.isMember(n):
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
+	case fromSnapshot:
+		n.recoverLocked()
+
+		return nil
 	}
 
+	return n.startEtcdLocked()
+}
+
+// startEtcdLocked makes the node the first member of a new etcd.
+func (n *Node) startEtcdLocked() error {
 	n.options.Trustd.bootstrap(n, n.active.RawV1Alpha1().MachineConfig.MachineToken, n.hostnameLocked(), n.address.IP.String())
 
 	n.bootstraps++

@@ -60,6 +60,8 @@ const (
 	FaultNoTime Fault = "notime"
 	// FaultNoRegistry means that a pull of an image never ends.
 	FaultNoRegistry Fault = "noregistry"
+	// FaultCutSnapshot ends snapshots of etcd early, without an error.
+	FaultCutSnapshot Fault = "cut-snapshot"
 	// FaultInstallerFails makes the installer of an upgrade fail before it changes the disk.
 	FaultInstallerFails Fault = "installer-fails"
 	// FaultInstallerFailsLate makes the installer fail after it has written the new version (talos#10999).
@@ -85,7 +87,7 @@ func Faults() []Fault {
 	return []Fault{
 		FaultSilent, FaultClosed, FaultNotTLS, FaultSlow, FaultIdentity, FaultTakeover, FaultLateTakeover, FaultUUID,
 		FaultNoSMBIOS, FaultEarlyBoot, FaultRefuse, FaultBusy, FaultDropped, FaultUnanswered, FaultLost, FaultLostUnanswered,
-		FaultUnready, FaultNoTime, FaultNoRegistry, FaultInstallerFails, FaultInstallerFailsLate, FaultInstallerHangs,
+		FaultUnready, FaultNoTime, FaultNoRegistry, FaultCutSnapshot, FaultInstallerFails, FaultInstallerFailsLate, FaultInstallerHangs,
 		FaultFallback, FaultOlderBoots, FaultColdBootHangs, FaultMediumBoots, FaultLearner, FaultBrokenEtcd,
 	}
 }
@@ -131,6 +133,8 @@ func (f Fault) Effect() string {
 		return "has no time, so that Bootstrap is refused"
 	case FaultNoRegistry:
 		return "cannot pull images"
+	case FaultCutSnapshot:
+		return "ends snapshots of etcd early, without an error"
 	case FaultInstallerFails:
 		return "the installer of an upgrade fails"
 	case FaultInstallerFailsLate:

@@ -153,6 +153,8 @@ func authorize(roles role.Set, method string) error {
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader)
 	case machineService + "EtcdMemberList", machineService + "EtcdStatus":
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader, role.EtcdBackup)
+	case machineService + "EtcdSnapshot":
+		allowed = role.MakeSet(role.Admin, role.Operator, role.EtcdBackup)
 	case machineService + "Reboot", machineService + "ImagePull", machineapi.ImageService_Pull_FullMethodName:
 		allowed = role.MakeSet(role.Admin, role.Operator)
 	}
@@ -224,8 +226,8 @@ func (a *apidAPI) ApplyConfiguration(
 	return a.node.apply(ctx, req, true)
 }
 
-func (a *apidAPI) Bootstrap(context.Context, *machineapi.BootstrapRequest) (*machineapi.BootstrapResponse, error) {
-	if err := a.node.bootstrap(); err != nil {
+func (a *apidAPI) Bootstrap(_ context.Context, req *machineapi.BootstrapRequest) (*machineapi.BootstrapResponse, error) {
+	if err := a.node.bootstrap(req.GetRecoverEtcd()); err != nil {
 		return nil, err
 	}
 

@@ -175,6 +175,8 @@ type Node struct {
 	lost bool
 	// booted is true if etcd can be bootstrapped. clusterUp is true if the cluster has an etcd.
 	booted, clusterUp bool
+	// recovery is the snapshot that EtcdRecover has stored.
+	recovery []byte
 	// kubeletStarted is true if the kubelet has run since the boot.
 	kubeletStarted bool
 	readiness      *Readiness

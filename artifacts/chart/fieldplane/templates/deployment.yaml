@@ -102,6 +102,14 @@ spec:
         {{- if $podTemplate }}
         - --field-pod-template=/etc/fieldplane/field-pods/podtemplate.yaml
         {{- end }}
+        {{- if .Values.backup.existingClaim }}
+        - --backup-volume=/var/lib/fieldplane-backup
+        {{- end }}
+        {{- if .Values.backup.store.secret }}
+        - --store-backup-secret={{ .Values.backup.store.secret }}
+        - {{ printf "--store-backup-schedule=%s" .Values.backup.store.schedule | quote }}
+        - --store-backup-keep={{ int .Values.backup.store.keep }}
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -167,6 +175,10 @@ spec:
           mountPath: /etc/fieldplane/field-pods
           readOnly: true
         {{- end }}
+        {{- if .Values.backup.existingClaim }}
+        - name: backup
+          mountPath: /var/lib/fieldplane-backup
+        {{- end }}
         {{- with .Values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -186,6 +198,11 @@ spec:
       - name: store
         persistentVolumeClaim:
           claimName: {{ .Values.storage.existingClaim | default "fieldplane-apiserver" | quote }}
+      {{- end }}
+      {{- with .Values.backup.existingClaim }}
+      - name: backup
+        persistentVolumeClaim:
+          claimName: {{ . | quote }}
       {{- end }}
       {{- if $podTemplate }}
       - name: field-pods

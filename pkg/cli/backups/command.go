@@ -84,7 +84,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 				case len(backups) == 0:
 					return errors.New("the target has no backups")
 				}
-				table := &terminal.Table{Columns: terminal.Columns("NAME", "TIME", "BYTES")}
+				table := &terminal.Table{Header: terminal.Columns("NAME", "TIME", "BYTES")}
 				for _, b := range backups {
 					table.Add(terminal.Cells(b.Name, b.Time.Format(time.RFC3339), strconv.FormatInt(b.Size, 10))...)
 				}

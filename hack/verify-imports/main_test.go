@@ -52,7 +52,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			name:    "types import another talos package",
 			file:    "apis/talos/validation/a.go",
 			imports: module + "/pkg/talos/render",
-			want:    "apis may import",
+			want:    "apis/talos/validation may import",
 		},
 		{
 			name:    "registry imports a controller",

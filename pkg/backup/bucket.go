@@ -86,7 +86,8 @@ func (b *bucket) put(ctx context.Context, name string, content io.Reader) error 
 		size = short.Size()
 	}
 	// The server verifies each part with its MD5.
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size, minio.PutObjectOptions{PartSize: partSize, SendContentMd5: true})
+	options := minio.PutObjectOptions{PartSize: partSize, SendContentMd5: true}
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, content, size, options)
 	return bucketError(err)
 }
 

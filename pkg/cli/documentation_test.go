@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -17,6 +18,8 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
@@ -58,6 +61,8 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 						}
 					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig":
 						args[i] = filepath.Join(t.TempDir(), arg)
+					case "/mnt/backup":
+						args[i] = volumeWithBackup(t)
 					case "meter.csv", "meter.xlsx":
 						args[i] = filepath.Join(t.TempDir(), arg)
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))
@@ -112,6 +117,18 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 			})
 		}
 	}
+}
+
+// volumeWithBackup returns a volume with the backup of the examples. It changes to a new directory that has the key.
+func volumeWithBackup(t *testing.T) string {
+	volume := backuptest.NewVolume(t)
+	at := time.Date(2026, time.March, 1, 12, 17, 0, 0, time.UTC)
+	snapshot := backuptest.Stream(backuptest.Complete("etcd"))
+	_, err := backup.Save(t.Context(), volume.Settings(), "cluster-site-a.plant-3f2a9c1d", at, snapshot)
+	require.NoError(t, err)
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.WriteFile("key.txt", []byte(volume.Identity.String()), 0o600))
+	return volume.Directory
 }
 
 func removes(args []string) bool {

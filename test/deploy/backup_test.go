@@ -20,7 +20,8 @@ func TestChartAndComponentsEnableBackups(t *testing.T) {
 			"--backup-volume=/var/lib/fieldplane-backup",
 			"--store-backup-secret=fieldplane-backup", "--store-backup-schedule=17 * * * *", "--store-backup-keep=168",
 		}, variant)
-		assert.Contains(t, pod.Containers[0].VolumeMounts, corev1.VolumeMount{Name: "backup", MountPath: "/var/lib/fieldplane-backup"}, variant)
+		mount := corev1.VolumeMount{Name: "backup", MountPath: "/var/lib/fieldplane-backup"}
+		assert.Contains(t, pod.Containers[0].VolumeMounts, mount, variant)
 		claim := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "fieldplane-backup"}}
 		assert.Contains(t, pod.Volumes, corev1.Volume{Name: "backup", VolumeSource: claim}, variant)
 	}

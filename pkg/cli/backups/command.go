@@ -23,10 +23,10 @@ const long = `List and fetch the backups of clusters and of fieldplane's store. 
 For backups in S3, --settings names a directory with a file for each key of the Secret: target, accessKeyID, secretAccessKey, and if
 necessary region and ca.crt. For backups on a volume, --volume names the directory with its files, or with a copy of them.`
 
-const example = `  # List the backups in S3
-  kubectl fieldplane backup list --settings backup-settings
+const listExample = `  # List the backups on a volume
+  kubectl fieldplane backup list --volume /mnt/backup`
 
-  # Verify and decrypt a backup on a volume
+const fetchExample = `  # Verify and decrypt one of them
   kubectl fieldplane backup fetch cluster-site-a.plant-3f2a9c1d/20260301T121700Z.db.age etcd.db --volume /mnt/backup --identity key.txt`
 
 // source has the flags that select the target.
@@ -61,7 +61,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 		Use:     "backup",
 		Short:   "List and fetch backups, without a cluster",
 		Long:    long,
-		Example: example,
+		Example: listExample + "\n\n" + fetchExample,
 		Args:    connection.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -72,9 +72,10 @@ func NewCommand(env connection.Environment) *cobra.Command {
 func newListCommand(env connection.Environment) *cobra.Command {
 	var from source
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List the complete backups in a target",
-		Args:  connection.NoArgs,
+		Use:     "list",
+		Short:   "List the complete backups in a target",
+		Example: listExample,
+		Args:    connection.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return from.use(cmd, func(ctx context.Context, target backup.Target) error {
 				backups, err := backup.List(ctx, target)
@@ -107,6 +108,7 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 		Short: "Verify and decrypt a backup into a new file",
 		Long: "Verify and decrypt a backup into a new file. The file appears only if the snapshot is complete.\n\n" +
 			"It has all data of the etcd, so only you can read it. Delete it after the restore.",
+		Example: fetchExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || identity == "" {
 				return terminal.NewError("fetch needs the name of a backup, a new file and --identity", "See "+cmd.CommandPath()+" --help")

@@ -39,7 +39,9 @@ func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case errors.Is(context.Cause(ctx), errStalled):
-			return &nodeerror.Error{Class: nodeerror.Unreachable, Address: s.address, Op: string(OpEtcdSnapshot), Detail: errStalled.Error()}
+			return &nodeerror.Error{
+				Class: nodeerror.Unreachable, Address: s.address, Op: string(OpEtcdSnapshot), Detail: errStalled.Error(),
+			}
 		case err != nil:
 			return s.readError(ctx, OpEtcdSnapshot, err)
 		}

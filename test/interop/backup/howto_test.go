@@ -161,8 +161,8 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	var job batchv1.Job
 	require.NoError(t, yaml.UnmarshalStrict([]byte(block(t, "backup.md", "kind: Job", exampleOfStore, ofStore)), &job))
 	offline.run("mkdir mounted; cp backup-settings/* backup-key.txt mounted")
-	offline.run("fieldplane-apiserver " + strings.NewReplacer("/var/lib/fieldplane/store", env.Installation.DataDir(), "/restore", "mounted").
-		Replace(strings.Join(job.Spec.Template.Spec.Containers[0].Args, " ")))
+	mounts := strings.NewReplacer("/var/lib/fieldplane/store", env.Installation.DataDir(), "/restore", "mounted")
+	offline.run("fieldplane-apiserver " + mounts.Replace(strings.Join(job.Spec.Template.Spec.Containers[0].Args, " ")))
 	require.NoError(t, env.Installation.StartServer(t.Context()))
 	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
 	restored, err := units.Get(t.Context(), "mixing", metav1.GetOptions{})

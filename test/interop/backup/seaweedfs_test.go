@@ -42,7 +42,7 @@ type s3Server struct {
 	url string
 	// files is the URL at which the bucket's objects are available without S3.
 	files string
-	ca  []byte
+	ca    []byte
 }
 
 // startS3 runs a server at a loopback address until the test ends.

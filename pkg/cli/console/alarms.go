@@ -108,6 +108,7 @@ func alarmsOf(s *snapshot, now time.Time) *alarms {
 	a.addUnits(s, now)
 	a.addTags(s)
 	a.addMachines(s)
+	a.addMaintenance(s)
 	byUrgency := func(x, y *Alarm) int {
 		return cmp.Or(cmp.Compare(x.Priority, y.Priority), cmp.Compare(x.Since, y.Since), cmp.Compare(x.key, y.key))
 	}

@@ -12,6 +12,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 )
 
+// MachinesHead is what the page of machines shows besides its rows.
+type MachinesHead struct {
+	Clusters []ClusterRow `json:"clusters,omitempty"`
+	Sweeps   []Sweep      `json:"sweeps,omitempty"`
+}
+
 // MachineRow is a machine, or an address whose machine cannot be approved. It does not have the machine's fingerprint: the approver reads
 // that on the machine's own screen.
 type MachineRow struct {
@@ -26,6 +32,7 @@ type MachineRow struct {
 	Phase    string `json:"phase,omitempty"`
 	Role     string `json:"role,omitempty"`
 	Node     string `json:"node,omitempty"`
+	Talos    string `json:"talos,omitempty"`
 	// WaitsFor is approval, reboot or nothing. Problem explains it in words.
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	Failed   bool     `json:"failed,omitempty"`
@@ -34,6 +41,8 @@ type MachineRow struct {
 	Dead bool `json:"dead,omitempty"`
 	// Finding is a short sentence about a problem that a sweep has found.
 	Finding string `json:"finding,omitempty"`
+	// Operation is an upgrade, reboot, reset or replacement.
+	Operation *Operation `json:"operation,omitempty"`
 	// MayAct is true if the user may approve the machine, or reboot it.
 	MayAct bool `json:"mayAct,omitempty"`
 
@@ -73,22 +82,25 @@ func machineRows(s *snapshot) []MachineRow {
 		switch {
 		case row.WaitsFor == WaitsForApproval:
 			return 0
-		case row.Failed || row.Dead:
+		case row.Failed || row.Dead || row.Operation != nil && row.Operation.Failed:
 			return 1
-		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "":
+		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "" || row.Operation != nil && row.Operation.Command != "":
 			return 2
-		default:
+		case row.Operation != nil:
 			return 3
+		default:
+			return 4
 		}
 	}
 	slices.SortStableFunc(rows, func(x, y MachineRow) int { return cmp.Compare(rank(x), rank(y)) })
 	return rows
 }
 
-// deadSince returns the time since when a running machine does not answer, or nil.
+// deadSince returns the time since when a running machine does not answer, or nil. A planned reboot does not count.
 func deadSince(machine *talos.TalosMachine) *metav1.Time {
 	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
-	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable {
+	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable ||
+		machines.OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	return &ready.LastTransitionTime
@@ -107,8 +119,13 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Phase:    string(machine.Status.Phase),
 		Role:     string(machine.Spec.Role),
 		Node:     machine.Status.NodeName,
+		Talos:    machine.Status.TalosVersion,
 		Failed:   summary.Failed,
 		Dead:     deadSince(machine) != nil,
+	}
+	if operation := machines.OperationOf(machine); operation != nil {
+		row.Operation = operationOf(operation)
+		row.Since = milliseconds(cmp.Or(deadSince(machine), operation.Since))
 	}
 	if machine.Spec.Rejected != nil {
 		row.Problem = "It was rejected: " + sentence(machine.Spec.Rejected.Reason)

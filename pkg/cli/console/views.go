@@ -44,7 +44,8 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageAlarms:
 		return alarmView(a)
 	case PageMachines:
-		return viewOf(sweepsOf(current), machineRows(current), func(row MachineRow) string { return row.Name })
+		head := MachinesHead{Clusters: clusterRows(current), Sweeps: sweepsOf(current)}
+		return viewOf(head, machineRows(current), func(row MachineRow) string { return row.Name })
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:

@@ -1,6 +1,7 @@
 import { useSignal } from '@preact/signals'
 import { act, frame, head, order, row } from './connection'
-import type { MachineRow, Sweep } from './model'
+import { Clusters, OperationDetails } from './maintenance'
+import type { MachineRow, MachinesHead } from './model'
 import { Act, reveal } from './parts'
 import { openIfStillHere, route, to } from './route'
 import { clock, since } from './text'
@@ -20,6 +21,7 @@ export function Machines() {
     <div class={chosen ? 'columns' : ''}>
       <section class="panel">
         <h1>Machines</h1>
+        <Clusters />
         <table class="wide">
           <thead>
             <tr>
@@ -46,7 +48,7 @@ export function Machines() {
 // Sweeps shows the last search of each cluster for machines.
 const Sweeps = () => (
   <div class="sweeps">
-    {(head.value as Sweep[] | null)?.map(sweep => (
+    {(head.value as MachinesHead | null)?.sweeps?.map(sweep => (
       <p key={sweep.cluster} class={sweep.problem ? 'warning long' : 'dim'}>
         Cluster {sweep.cluster}
         {sweep.ended ? `, last sweep at ${clock(sweep.ended)}` : ''}: {sweep.what} {sweep.problem}
@@ -62,7 +64,7 @@ const state = (machine: MachineRow) =>
       ? 'Waits for approval'
       : machine.waitsFor === 'reboot'
         ? 'Waits for a reboot'
-        : machine.phase || 'Cannot be approved'
+        : machine.operation?.state || machine.phase || 'Cannot be approved'
 
 function Row({ name, site, chosen }: { name: string; site: string; chosen: boolean }) {
   const machine = row<MachineRow>(name)?.value
@@ -78,7 +80,12 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
       <td class="time">{machine.address}</td>
       <td>{machine.hardware}</td>
       <td>
-        {machine.waitsFor || machine.failed || machine.dead || !machine.phase ? <b>{state(machine)}</b> : state(machine)}
+        {machine.waitsFor || machine.failed || machine.dead || machine.operation?.command || !machine.phase ? (
+          <b>{state(machine)}</b>
+        ) : (
+          state(machine)
+        )}
+        {machine.operation && <small class="dim long">{machine.operation.message}</small>}
         {machine.finding && <small>{machine.finding}</small>}
         {machine.problem && !machine.waitsFor && machine.phase && <small class="dim">{machine.problem}</small>}
       </td>
@@ -104,6 +111,12 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
             <dd>{machine.node}</dd>
           </>
         )}
+        {machine.talos && (
+          <>
+            <dt>Talos</dt>
+            <dd>{machine.talos}</dd>
+          </>
+        )}
         {machine.role && (
           <>
             <dt>Role</dt>
@@ -111,14 +124,15 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
           </>
         )}
       </dl>
-      {!machine.waitsFor && !machine.dead && machine.phase && machine.phase !== 'Rejected' && (
+      {machine.operation && <OperationDetails of={machine.operation} />}
+      {!machine.operation && !machine.waitsFor && !machine.dead && machine.phase && machine.phase !== 'Rejected' && (
         <Progress phase={machine.phase} node={machine.node} />
       )}
       {machine.finding && <p class="strong">{machine.finding}</p>}
       {machine.problem && <p class="long">{machine.problem}</p>}
       {machine.waitsFor === 'reboot' && machine.mayAct && (
         <>
-          <p>The node is not drained. Its pods stop during the reboot.</p>
+          <p>The server drains the Node first. If an active Unit needs the machine, the reboot waits.</p>
           <Act run={() => act({ reboot: { machine: machine.name } })}>Reboot now</Act>
         </>
       )}

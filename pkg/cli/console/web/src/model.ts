@@ -147,6 +147,10 @@ export interface Completion {
 //////////
 // source: machines.go
 
+export interface MachinesHead {
+  clusters?: ClusterRow[]
+  sweeps?: Sweep[]
+}
 export interface MachineRow {
   name: string
   title: string
@@ -158,11 +162,13 @@ export interface MachineRow {
   phase?: string
   role?: string
   node?: string
+  talos?: string
   waitsFor?: WaitsFor
   failed?: boolean
   problem?: string
   dead?: boolean
   finding?: string
+  operation?: Operation
   mayAct?: boolean
   version?: string
   hostname?: string
@@ -178,6 +184,35 @@ export interface Disk {
 export const WaitsForApproval = 'approval'
 export const WaitsForReboot = 'reboot'
 export type WaitsFor = typeof WaitsForApproval | typeof WaitsForReboot
+
+//////////
+// source: maintenance.go
+
+export interface ClusterRow {
+  name: string
+  upgrades?: Upgrade[]
+  backup?: Backup
+}
+export interface Upgrade {
+  title: string
+  phase: string
+  what?: string
+  done: number /* int32 */
+  total: number /* int32 */
+  ended?: number /* int64 */
+  command?: string
+}
+export interface Backup {
+  taken?: number /* int64 */
+  problem?: string
+}
+export interface Operation {
+  state: string
+  message?: string
+  failed?: boolean
+  effects?: string[]
+  command?: string
+}
 
 //////////
 // source: permissions.go

@@ -1,0 +1,165 @@
+package console
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+)
+
+// ClusterRow has the upgrades and the last backup of a TalosCluster.
+type ClusterRow struct {
+	Name     string    `json:"name"`
+	Upgrades []Upgrade `json:"upgrades,omitempty"`
+	// Backup is nil if the cluster has no backups.
+	Backup *Backup `json:"backup,omitempty"`
+}
+
+// Upgrade is the last upgrade of Talos or of Kubernetes.
+type Upgrade struct {
+	Title string `json:"title"`
+	Phase string `json:"phase"`
+	What  string `json:"what,omitempty"`
+	Done  int32  `json:"done"`
+	Total int32  `json:"total"`
+	// Ended is 0 until the upgrade is complete.
+	Ended int64 `json:"ended,omitempty"`
+	// Command lets the upgrade continue.
+	Command string `json:"command,omitempty"`
+}
+
+// Backup is the state of the backups of a cluster's etcd.
+type Backup struct {
+	// Taken is the time of the newest complete backup, or 0.
+	Taken   int64  `json:"taken,omitempty"`
+	Problem string `json:"problem,omitempty"`
+}
+
+// Operation is an upgrade, reboot, reset or replacement of a machine.
+type Operation struct {
+	// State is for example "Upgrade to Talos v1.13.9: Draining".
+	State   string `json:"state"`
+	Message string `json:"message,omitempty"`
+	Failed  bool   `json:"failed,omitempty"`
+	// Effects are sentences about Units and the cluster.
+	Effects []string `json:"effects,omitempty"`
+	// Command lets an operation continue that has failed or waits for consent.
+	Command string `json:"command,omitempty"`
+}
+
+func operationOf(operation *machines.Operation) *Operation {
+	row := &Operation{
+		State: operation.Title + ": " + string(operation.Step), Message: messageOf(operation.Message), Failed: operation.Failed(),
+		Effects: operation.Effects, Command: operation.Command,
+	}
+	if operation.AwaitsConsent {
+		row.State = operation.Title + ": Waits for consent"
+		// Such a message only repeats the effects and the command.
+		if strings.Contains(row.Message, operation.Command) {
+			row.Message = ""
+		}
+	}
+	return row
+}
+
+// messageOf returns a message of the server for the page. A full stop after a command would be copied with it.
+func messageOf(message string) string {
+	if strings.Contains(message, "kubectl ") {
+		return strings.TrimSuffix(sentence(message), ".")
+	}
+	return sentence(message)
+}
+
+// clusterRows returns the clusters that have an upgrade or backups.
+func clusterRows(s *snapshot) []ClusterRow {
+	var rows []ClusterRow
+	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
+		cluster := s.talosClusters[name]
+		row := ClusterRow{Name: name, Backup: backupOf(cluster)}
+		for _, upgrade := range machines.UpgradesOf(cluster) {
+			row.Upgrades = append(row.Upgrades, Upgrade{
+				Title: upgrade.Title, Phase: string(upgrade.Phase), What: messageOf(upgrade.Describe(s.machines[upgrade.MachineName])),
+				Done: upgrade.Done, Total: upgrade.Total, Ended: milliseconds(upgrade.CompletedAt), Command: upgrade.Command,
+			})
+		}
+		if row.Upgrades != nil || row.Backup != nil {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+func backupOf(cluster *talos.TalosCluster) *Backup {
+	if cluster.Spec.Backup == nil {
+		return nil
+	}
+	backup := &Backup{}
+	if status := cluster.Status.Backup; status != nil {
+		backup.Taken = milliseconds(status.SucceededAt)
+	}
+	if failure := backupFailure(cluster); failure != nil {
+		backup.Problem = messageOf(failure.Message)
+	}
+	return backup
+}
+
+// backupFailure returns the condition that shows why the last backup has failed, or nil.
+func backupFailure(cluster *talos.TalosCluster) *metav1.Condition {
+	if !meta.IsStatusConditionFalse(cluster.Status.Conditions, talos.ConditionBackedUp) {
+		return nil
+	}
+	return meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp)
+}
+
+// addMaintenance adds alarms for failed operations, upgrades and backups, and one for all machines that wait for consent.
+func (a *alarms) addMaintenance(s *snapshot) {
+	var waiting []string
+	consent := Alarm{key: "consent", Priority: priorityLow, Todo: "Bring the Units to rest, or give consent.", Link: "machines"}
+	for _, name := range slices.Sorted(maps.Keys(s.machines)) {
+		machine := s.machines[name]
+		switch operation := machines.OperationOf(machine); {
+		case operation.Failed():
+			a.add(&Alarm{
+				key: "operation/" + name, Priority: priorityMedium, Subject: machines.Summarize(machine).Name,
+				What: "needs help. " + operation.Title + " failed. " + messageOf(operation.Message),
+				Todo: "Solve the problem, then run: " + operation.Command, Since: milliseconds(operation.Since), Link: "machines/" + name,
+			})
+		case operation != nil && operation.AwaitsConsent:
+			waiting = append(waiting, machines.Summarize(machine).Name)
+			consent.since(operation.Since)
+		}
+	}
+	if len(waiting) > 0 {
+		consent.Subject, consent.What = count(waiting, "machine", "waits for consent.", "wait for consent.")
+		a.add(&consent)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
+		a.addCluster(s, s.talosClusters[name])
+	}
+}
+
+func (a *alarms) addCluster(s *snapshot, cluster *talos.TalosCluster) {
+	add := func(key, what, todo string, since *metav1.Time) {
+		a.add(&Alarm{
+			key: "cluster/" + cluster.Name + "/" + key, Priority: priorityMedium, Subject: "Cluster " + cluster.Name,
+			What: what, Todo: todo, Since: milliseconds(since), Link: "machines",
+		})
+	}
+	for _, upgrade := range machines.UpgradesOf(cluster) {
+		// A failed operation has its own alarm.
+		machine := s.machines[upgrade.MachineName]
+		if upgrade.Failed() && (machine == nil || !machines.OperationOf(machine).Failed()) {
+			add(upgrade.Title, "has stopped its upgrade to "+upgrade.Title+". "+messageOf(upgrade.Describe(machine)),
+				"Solve the problem, then run: "+upgrade.Command, upgrade.StepStartedAt)
+		}
+	}
+	if failure := backupFailure(cluster); failure != nil {
+		add("backup", "was not backed up. "+messageOf(failure.Message), "Check the target of the backups, and etcd.",
+			&failure.LastTransitionTime)
+	}
+}

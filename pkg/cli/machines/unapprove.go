@@ -17,7 +17,9 @@ import (
 const unapproveLong = `Withdraw the approval of a machine. The server then sends it no configuration and no changes.
 
 A machine that already has its configuration keeps it: the node keeps running in its cluster. Reject a machine or delete its
-TalosMachine only after you withdrew the approval. You can approve the machine again.`
+TalosMachine only after you withdrew the approval. You can approve the machine again.
+
+To take a machine out of its cluster, keep its approval, and use "reset machine" or "replace machine".`
 
 const unapproveExample = `  # Withdraw the approval before the configuration is sent
   kubectl fieldplane unapprove machine ` + ExampleUUID

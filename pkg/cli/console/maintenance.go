@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -102,18 +101,10 @@ func backupOf(cluster *talos.TalosCluster) *Backup {
 	if status := cluster.Status.Backup; status != nil {
 		backup.Taken = milliseconds(status.SucceededAt)
 	}
-	if failure := backupFailure(cluster); failure != nil {
+	if failure := machines.BackupFailure(cluster); failure != nil {
 		backup.Problem = messageOf(failure.Message)
 	}
 	return backup
-}
-
-// backupFailure returns the condition that shows why the last backup has failed, or nil.
-func backupFailure(cluster *talos.TalosCluster) *metav1.Condition {
-	if !meta.IsStatusConditionFalse(cluster.Status.Conditions, talos.ConditionBackedUp) {
-		return nil
-	}
-	return meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp)
 }
 
 // addMaintenance adds alarms for failed operations, upgrades and backups, and one for all machines that wait for consent.
@@ -158,7 +149,7 @@ func (a *alarms) addCluster(s *snapshot, cluster *talos.TalosCluster) {
 				"Solve the problem, then run: "+upgrade.Command, upgrade.StepStartedAt)
 		}
 	}
-	if failure := backupFailure(cluster); failure != nil {
+	if failure := machines.BackupFailure(cluster); failure != nil {
 		add("backup", "was not backed up. "+messageOf(failure.Message), "Check the target of the backups, and etcd.",
 			&failure.LastTransitionTime)
 	}

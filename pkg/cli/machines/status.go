@@ -116,8 +116,14 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 			message = cmp.Or(message, found.Message)
 		}
 	}
+	if failure := BackupFailure(cluster); failure != nil && reason == "" {
+		reason = failure.Reason
+		message = failure.Message
+		rank = 1
+		emphasis = terminal.Warning
+	}
 	for _, upgrade := range UpgradesOf(cluster) {
-		if reason != "" || upgrade.Phase == v1alpha1.UpgradeComplete {
+		if rank == 0 || reason != "" && !upgrade.Failed() || upgrade.Phase == v1alpha1.UpgradeComplete {
 			continue
 		}
 		reason = "Upgrade" + string(upgrade.Phase)
@@ -144,4 +150,13 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 		Cells: []terminal.Span{{Text: reason, Tone: emphasis}, {Text: found}},
 		Wide:  []terminal.Span{{Text: message}},
 	}, reason != "" || found != ""
+}
+
+// BackupFailure returns the condition that shows why a cluster was not backed up, or nil.
+func BackupFailure(cluster *v1alpha1.TalosCluster) *metav1.Condition {
+	found := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp)
+	if found == nil || found.Status != metav1.ConditionFalse || found.Reason == v1alpha1.ReasonFirstBackup {
+		return nil
+	}
+	return found
 }

@@ -69,3 +69,12 @@ func TestClusterIsShownDuringAnUpgrade(t *testing.T) {
 	_, shown = ClusterRow(plugintest.PlantCluster(plugintest.Upgraded), time.Time{})
 	assert.False(t, shown)
 }
+
+func TestClusterIsShownAfterAFailedBackup(t *testing.T) {
+	for reason, want := range map[string]bool{v1alpha1.ReasonBackupSecretInvalid: true, v1alpha1.ReasonFirstBackup: false} {
+		cluster := plugintest.PlantCluster()
+		cluster.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackedUp, Status: metav1.ConditionFalse, Reason: reason}}
+		_, shown := ClusterRow(cluster, time.Time{})
+		assert.Equal(t, want, shown, reason)
+	}
+}

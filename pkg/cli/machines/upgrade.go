@@ -77,7 +77,7 @@ func newUpgradeCommand(env connection.Environment) *cobra.Command {
 	}, u.check, u.status)
 	pause := u.subcommand(&cobra.Command{
 		Use: "pause cluster CLUSTER", Short: "Stop upgrades before the next machine",
-		Long:    "Stop upgrades before the next machine. A machine that has begun finishes. The command sets spec.upgrade.paused.",
+		Long:    "Stop upgrades before the next machine. A machine that already reboots finishes. This sets spec.upgrade.paused.",
 		Example: "  # Pause the upgrade\n  kubectl fieldplane upgrade pause cluster plant",
 	}, u.check, u.pause)
 	resume := u.subcommand(&cobra.Command{
@@ -269,7 +269,7 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 	if err := u.patch(ctx, "pause the upgrade", map[string]any{"upgrade": map[string]any{"paused": true}}); err != nil {
 		return err
 	}
-	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that has begun finishes.\nTo continue: %s\n",
+	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
 		u.resourceName(), resumeCommand(u.Namespace, u.cluster.Name))
 	return nil
 }

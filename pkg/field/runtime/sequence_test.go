@@ -453,6 +453,27 @@ func TestSuccessorNoticesOutputsThatLostTheirStep(t *testing.T) {
 	})
 }
 
+// Req: E-02, S-11
+func TestHandoverComparesOnlyLaterReadings(t *testing.T) {
+	for _, kept := range []bool{true, false} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
+			plc.set("pump", false)
+			s.replacePod()
+			s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Writer = "other" })
+			after(1500 * time.Millisecond)
+			plc.set("pump", kept)
+			s.next(isa88.Running, func(o *runtimeapi.Order) {
+				o.Started = v1alpha1.SequenceStart
+				o.Doubtful = true
+				o.Handover = true
+			})
+			after(5 * time.Second)
+			assert.Equal(t, kept, len(s.Report().Overwritten) == 0, "the device keeps the value of the step: %t", kept)
+		})
+	}
+}
+
 // Req: E-02
 func TestTimeWithoutDeviceDoesNotCompleteStep(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

@@ -34,6 +34,7 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 	g.recordContact(o.Heard)
 	if previous.isHandedOver(o, g.options.PodUID) {
 		g.update(func(m *mandate) { m.handedOver = true })
+		g.setpoints.recordHandover(g.options.Clock.Now())
 	}
 	// The order is only stored if it changes, and these fields change often.
 	o.Handover = false

@@ -35,6 +35,8 @@ type setpoints struct {
 	commanded         string
 	// doubledUntil is the time at which devices show the last writes of a former runtime that has stood down or ended.
 	doubledUntil time.Time
+	// handedOverAt is when this runtime became the writer by a planned move, or zero.
+	handedOverAt time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []runtimeapi.TagKey
 }
@@ -109,6 +111,13 @@ func (s *setpoints) recordAccepted(t *config.Tag, raw any, now time.Time) {
 	}
 }
 
+// recordHandover records that the former runtime may have written values until now. Earlier readings do not show them.
+func (s *setpoints) recordHandover(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handedOverAt = now
+}
+
 // expect takes what users wrote through former runtimes from an order. started are the steps with which the Unit became Running.
 func (s *setpoints) expect(o runtimeapi.Order, started []v1alpha1.Step, now time.Time) {
 	s.mu.Lock()
@@ -174,7 +183,7 @@ func (p *setpoint) showsForeignHoldValue(r values.Reading) bool {
 
 // checkInherited compares the first value of a tag with the last value from users. The caller holds the lock.
 func (s *setpoints) checkInherited(p *setpoint) {
-	if p.inherited == nil || p.last == nil {
+	if p.inherited == nil || p.last == nil || p.lastAt.Before(s.handedOverAt) {
 		return
 	}
 	inherited := p.inherited

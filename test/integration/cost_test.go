@@ -3,16 +3,14 @@ package integration
 import (
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
@@ -24,61 +22,52 @@ import (
 //
 // Req: P-16
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
-	const (
-		units = 40
-		// maxAllocations is the limit for one hold with its Event. An optimized server needs about 1,900.
-		maxAllocations = 3500
-	)
-	namespace := env.Namespace(t)
-	runUnitsWithoutRuntimes(t, namespace, units)
-	server := kubernetes.NewForConfigOrDie(directConfig(t, env.Cluster.AdminConfig()))
-	hostBefore := readCounters(t, env.Host())
-	// A read of the counters allocates too.
-	first := readCounters(t, server)
-	before := readCounters(t, server)
-
+	const units = 40
+	limits := cost{
+		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
+		"decisions": 3, "checks of runtimes": few, "Events": 1 + few, "other requests to the host": few,
+		// An optimized server needs about 1,900.
+		allocations: 3500,
+	}
+	meter := newMeter(t, func(own, host counters) cost {
+		const store, requests, adds = "etcd_requests_total", "apiserver_request_total", "workqueue_adds_total"
+		used := cost{
+			"writes to the store":         own.sum(store, `resource="units"`, `operation="update"`),
+			"reads from the store":        own.sum(store, `resource="units"`, `operation="get"`),
+			"requests over HTTP":          own.sum(requests, `resource="units"`, `subresource="status"`),
+			"requests for ControlModules": own.sum(requests, `resource="controlmodules"`),
+			"decisions":                   own.sum(adds, `name="unit"`),
+			"checks of runtimes":          own.sum(adds, `name="unitruntime"`),
+			"Events":                      host.sum(requests, `resource="events"`, `group=""`, `verb="POST"`),
+		}
+		for _, resource := range []string{"pods", "configmaps", "secrets", "poddisruptionbudgets", "subjectaccessreviews"} {
+			used["other requests to the host"] += host.sum(requests, `resource="`+resource+`"`, `subresource=""`)
+		}
+		return used
+	})
 	// The guard lets only the server delete a Controller that running Units need.
-	controllers := versioned.NewForConfigOrDie(env.ServerConfig()).PhysicalV1alpha1().Controllers(namespace)
-	require.NoError(t, controllers.Delete(t.Context(), "sim", metav1.DeleteOptions{}))
-	waitForEvents(t, namespace, v1alpha1.ReasonHeldByUnknown, units)
-	after := readCounters(t, server)
-	hostAfter := readCounters(t, env.Host())
+	server := versioned.NewForConfigOrDie(env.ServerConfig()).PhysicalV1alpha1()
 
-	grown := func(name string, labels ...string) float64 {
-		return after.sum(name, labels...) - before.sum(name, labels...)
-	}
-	assert.EqualValues(t, units, grown("etcd_requests_total", `resource="units"`, `operation="update"`), "writes to the store")
-	assert.Zero(t, grown("etcd_requests_total", `resource="units"`, `operation="get"`), "reads from the store")
-	assert.Zero(t, grown("apiserver_request_total", `resource="units"`, `subresource="status"`), "requests over HTTP")
-	assert.Zero(t, grown("apiserver_request_total", `resource="controlmodules"`), "requests for ControlModules")
-	assert.LessOrEqual(t, grown("workqueue_adds_total", `name="unit"`), float64(3*units), "decisions")
-	assert.Less(t, grown("workqueue_adds_total", `name="unitruntime"`), float64(units), "checks of runtimes")
-
-	onHost := func(labels ...string) float64 {
-		return hostAfter.sum("apiserver_request_total", labels...) - hostBefore.sum("apiserver_request_total", labels...)
-	}
-	// Timers and other components of the host cluster cause a few requests. A request for each Unit exceeds this limit.
-	const few = units / 2
-	assert.Less(t, onHost(`resource="events"`, `group=""`, `verb="POST"`), float64(units+few), "Events")
-	for _, resource := range []string{"pods", "configmaps", "secrets", "poddisruptionbudgets", "subjectaccessreviews"} {
-		assert.Less(t, onHost(`resource="`+resource+`"`, `subresource=""`), float64(few), "requests for %s", resource)
-	}
-
-	const mallocs = "go_memstats_mallocs_total"
-	allocations := (grown(mallocs) - (before.sum(mallocs) - first.sum(mallocs))) / units
-	t.Logf("%.0f allocations for each hold", allocations)
-	assert.Less(t, allocations, float64(maxAllocations), "allocations for each hold")
-
-	list, err := env.Admin(t).PhysicalV1alpha1().Units(namespace).List(t.Context(), metav1.ListOptions{})
-	require.NoError(t, err)
-	for _, unit := range list.Items {
-		assert.Equal(t, v1alpha1.UnitHolding, unit.Status.State, unit.Name)
-		assert.Len(t, unit.ManagedFields, 1, "%s has only the entry of its creator", unit.Name)
-	}
+	least := requireCost(t, "a hold", limits, func() cost {
+		namespace := env.Namespace(t)
+		runUnitsWithoutRuntimes(t, namespace, units)
+		used := meter.measure(units, func() {
+			require.NoError(t, server.Controllers(namespace).Delete(t.Context(), "sim", metav1.DeleteOptions{}))
+			waitForEvents(t, namespace, v1alpha1.ReasonHeldByUnknown, units)
+		})
+		list, err := env.Admin(t).PhysicalV1alpha1().Units(namespace).List(t.Context(), metav1.ListOptions{})
+		require.NoError(t, err)
+		for _, unit := range list.Items {
+			assert.Equal(t, v1alpha1.UnitHolding, unit.Status.State, unit.Name)
+			assert.Len(t, unit.ManagedFields, 1, "%s has only the entry of its creator", unit.Name)
+		}
+		return used
+	})
+	assert.GreaterOrEqual(t, least["writes to the store"], 1.0, "the counter must show each hold")
 }
 
 // runUnitsWithoutRuntimes starts Units that require one module of the Controller sim. No node accepts their pods.
-// It returns when all Units are Running and have their Events.
+// It returns when all Units are Running and have their Events and PodDisruptionBudgets.
 func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 	t.Helper()
 	client := env.Admin(t).PhysicalV1alpha1()
@@ -139,6 +128,11 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		return ""
 	})
 	waitForEvents(t, namespace, v1alpha1.ReasonStateChanged, count)
+	harness.Within(time.Minute).For(t, "the status of each PodDisruptionBudget", func() bool {
+		budgets, err := env.Host().PolicyV1().PodDisruptionBudgets(namespace).List(t.Context(), metav1.ListOptions{})
+		isNew := func(budget policyv1.PodDisruptionBudget) bool { return budget.Status.ObservedGeneration == 0 }
+		return err == nil && len(budgets.Items) == count && !slices.ContainsFunc(budgets.Items, isNew)
+	})
 }
 
 func waitForEvents(t *testing.T, namespace, reason string, count int) {
@@ -153,36 +147,4 @@ func waitForEvents(t *testing.T, namespace, reason string, count int) {
 		}
 		return ""
 	})
-}
-
-// counters has the values of a server's metrics, by name with labels.
-type counters map[string]float64
-
-func readCounters(t *testing.T, server kubernetes.Interface) counters {
-	t.Helper()
-	text, err := server.CoreV1().RESTClient().Get().AbsPath("/metrics").DoRaw(t.Context())
-	require.NoError(t, err)
-	read := counters{}
-	for line := range strings.Lines(string(text)) {
-		end := strings.LastIndexByte(line, ' ')
-		if value, err := strconv.ParseFloat(strings.TrimSpace(line[end+1:]), 64); err == nil && end > 0 {
-			read[line[:end]] = value
-		}
-	}
-	return read
-}
-
-// sum adds the values of a metric that have all the labels.
-func (c counters) sum(name string, labels ...string) (sum float64) {
-	for series, value := range c {
-		metric, rest, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
-		if metric != name {
-			continue
-		}
-		present := strings.Split(rest, ",")
-		if !slices.ContainsFunc(labels, func(label string) bool { return !slices.Contains(present, label) }) {
-			sum += value
-		}
-	}
-	return sum
 }

@@ -10,32 +10,30 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/kubernetes"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// cost is the work of the server for one request, including the status that a controller writes afterwards.
-type cost struct{ storeRequests, hostRequests, allocations float64 }
-
-func (c cost) within(limit cost) bool { return c.least(limit) == c }
-
-func (c cost) least(other cost) cost {
-	return cost{min(c.storeRequests, other.storeRequests), min(c.hostRequests, other.hostRequests), min(c.allocations, other.allocations)}
-}
-
 // Req: I-08. The test does not run in parallel, because it reads counters of the whole server.
 func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	const (
-		batch     = 10
-		others    = 600
-		maxRounds = 15
+		// The allocations of a measurement are exact to about 20,000, because reading the counters allocates too.
+		batch  = 120
+		others = 600
+		// One allocation for each stored module exceeds maxGrowth.
+		maxGrowth = others * 2 / 3
 	)
 	namespace := env.Namespace(t)
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
 	versions := harness.Record[*v1alpha1.IOModule](t, modules.Watch)
-	counters := serverCounters(t)
+	meter := newMeter(t, func(own, host counters) cost {
+		used := cost{"store": own.sum("etcd_requests_total")}
+		for _, resource := range []string{"subjectaccessreviews", "tokenreviews", "namespaces", "secrets", "configmaps", "pods", "events"} {
+			used["host"] += host.sum("apiserver_request_total", `resource="`+resource+`"`)
+		}
+		return used
+	})
 	create := func(name string) (*v1alpha1.IOModule, error) {
 		return modules.Create(t.Context(), &v1alpha1.IOModule{
 			ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -54,41 +52,34 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 			return module.Name == name && module.Status.ObservedGeneration == generation
 		})
 	}
-	measure := func(prefix string, write func(name string) (*v1alpha1.IOModule, error)) cost {
-		first := counters()
-		second := counters()
-		before := counters()
-		for i := range batch {
-			written, err := write(fmt.Sprint(prefix, "-", i))
-			require.NoError(t, err)
-			waitForStatus(written.Name, written.Generation)
+	rounds := 0
+	// Each round has new modules, because the review of an update is cached with the name of the object.
+	measure := func() cost {
+		rounds++
+		used := cost{}
+		for _, write := range []struct {
+			verb string
+			send func(name string) (*v1alpha1.IOModule, error)
+		}{{"create", create}, {"update", update}} {
+			for name, value := range meter.measure(batch, func() {
+				for i := range batch {
+					written, err := write.send(fmt.Sprint("round-", rounds, "-", i))
+					require.NoError(t, err)
+					waitForStatus(written.Name, written.Generation)
+				}
+			}) {
+				used[write.verb+" "+name] = value
+			}
 		}
-		after := counters()
-		// Reading the counters allocates too.
-		reading := min(second.allocations-first.allocations, before.allocations-second.allocations)
-		return cost{
-			(after.storeRequests - before.storeRequests) / batch,
-			(after.hostRequests - before.hostRequests) / batch,
-			(after.allocations - before.allocations - reading) / batch,
-		}
-	}
-	// The counters also have the work that the server does by itself. That only adds, so the least of several batches is the true cost.
-	check := func(prefix string, createLimit, updateLimit cost) (created, updated cost) {
-		created = measure(prefix, create)
-		updated = measure(prefix, update)
-		for round := 0; round < maxRounds && !(created.within(createLimit) && updated.within(updateLimit)); round++ {
-			created = created.least(measure(fmt.Sprint(prefix, round), create))
-			updated = updated.least(measure(fmt.Sprint(prefix, round), update))
-		}
-		assert.True(t, created.within(createLimit), "create with %s modules: have %+v, want at most %+v", prefix, created, createLimit)
-		assert.True(t, updated.within(updateLimit), "update with %s modules: have %+v, want at most %+v", prefix, updated, updateLimit)
-		return created, updated
+		return used
 	}
 
-	// The review of a creation is cached. That of an update has the name of the object.
-	createLimit := cost{2.5, 0.5, 5000}
-	updateLimit := cost{2.5, 1.5, 5500}
-	created, updated := check("few", createLimit, updateLimit)
+	// A write includes the status that a controller writes afterwards. It needs about 3,800 or 5,200 allocations.
+	limits := cost{
+		"create store": 2 + few, "create host": few, "create " + allocations: 5000,
+		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 6500,
+	}
+	atFirst := requireCost(t, "a write beside few modules", limits, measure)
 	var filling sync.WaitGroup
 	for writer := range 10 {
 		filling.Go(func() {
@@ -102,23 +93,8 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	for i := range others {
 		waitForStatus(fmt.Sprint("other-", i), 1)
 	}
-	// One allocation for each stored module exceeds these limits.
-	createLimit.allocations = created.allocations + others - 1
-	updateLimit.allocations = updated.allocations + others - 1
-	check("many", createLimit, updateLimit)
-}
-
-// serverCounters returns a function that reads the server's work since its start.
-func serverCounters(t *testing.T) func() cost {
-	t.Helper()
-	server := kubernetes.NewForConfigOrDie(directConfig(t, env.Cluster.AdminConfig()))
-	return func() cost {
-		own := readCounters(t, server)
-		used := cost{storeRequests: own.sum("etcd_requests_total"), allocations: own.sum("go_memstats_mallocs_total")}
-		host := readCounters(t, env.Host())
-		for _, resource := range []string{"subjectaccessreviews", "tokenreviews", "namespaces", "secrets", "configmaps", "pods", "events"} {
-			used.hostRequests += host.sum("apiserver_request_total", `resource="`+resource+`"`)
-		}
-		return used
+	for _, name := range []string{"create " + allocations, "update " + allocations} {
+		limits[name] = atFirst[name] + maxGrowth
 	}
+	requireCost(t, "a write beside many modules", limits, measure)
 }

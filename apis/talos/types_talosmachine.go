@@ -312,8 +312,6 @@ type MachineRebootStatus struct {
 	IntendedAt *metav1.Time
 	// When the machine was back with the new configuration.
 	CompletedAt *metav1.Time
-	// Whether the user accepted that etcd loses its quorum during the reboot.
-	AcceptQuorumLoss bool
 }
 
 // MachineHardware is the hardware that an approver should compare.

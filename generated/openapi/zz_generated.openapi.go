@@ -7047,13 +7047,6 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref common.Refere
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
-					"acceptQuorumLoss": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Whether the user accepted that etcd loses its quorum during the reboot.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
 				},
 			},
 		},

@@ -1964,14 +1964,6 @@ func (m *MachineRebootStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i--
-	if m.AcceptQuorumLoss {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x30
 	if m.CompletedAt != nil {
 		{
 			size, err := m.CompletedAt.MarshalToSizedBuffer(dAtA[:i])
@@ -4568,7 +4560,6 @@ func (m *MachineRebootStatus) Size() (n int) {
 		l = m.CompletedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	n += 2
 	return n
 }
 
@@ -5719,7 +5710,6 @@ func (this *MachineRebootStatus) String() string {
 		`Hash:` + fmt.Sprintf("%v", this.Hash) + `,`,
 		`IntendedAt:` + strings.Replace(fmt.Sprintf("%v", this.IntendedAt), "Time", "v1.Time", 1) + `,`,
 		`CompletedAt:` + strings.Replace(fmt.Sprintf("%v", this.CompletedAt), "Time", "v1.Time", 1) + `,`,
-		`AcceptQuorumLoss:` + fmt.Sprintf("%v", this.AcceptQuorumLoss) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -12407,26 +12397,6 @@ func (m *MachineRebootStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 6:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field AcceptQuorumLoss", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.AcceptQuorumLoss = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

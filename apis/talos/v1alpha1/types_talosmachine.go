@@ -533,10 +533,6 @@ type MachineRebootStatus struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,5,opt,name=completedAt"`
-	// Whether the user accepted that etcd loses its quorum during the reboot.
-	// +optional
-	// +k8s:optional
-	AcceptQuorumLoss bool `json:"acceptQuorumLoss,omitempty" protobuf:"varint,6,opt,name=acceptQuorumLoss"`
 }
 
 // MachineHardware is the hardware that an approver should compare.

@@ -4596,34 +4596,6 @@ func Validate_MachineRebootStatus(
 		errs = append(errs, fn(fldPath.Child("completedAt"), obj.CompletedAt, oldVal, oldObj != nil)...)
 	}
 
-	{ // field MachineRebootStatus.AcceptQuorumLoss
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *bool {
-				return &oldObj.AcceptQuorumLoss
-			})
-		errs = append(errs, fn(fldPath.Child("acceptQuorumLoss"), &obj.AcceptQuorumLoss, oldVal, oldObj != nil)...)
-	}
-
 	return errs
 }
 

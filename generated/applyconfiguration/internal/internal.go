@@ -1947,9 +1947,6 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
   map:
     fields:
-    - name: acceptQuorumLoss
-      type:
-        scalar: boolean
     - name: completedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time

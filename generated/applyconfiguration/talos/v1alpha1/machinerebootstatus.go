@@ -22,8 +22,6 @@ type MachineRebootStatusApplyConfiguration struct {
 	IntendedAt *v1.Time `json:"intendedAt,omitempty"`
 	// When the machine was back with the new configuration.
 	CompletedAt *v1.Time `json:"completedAt,omitempty"`
-	// Whether the user accepted that etcd loses its quorum during the reboot.
-	AcceptQuorumLoss *bool `json:"acceptQuorumLoss,omitempty"`
 }
 
 // MachineRebootStatusApplyConfiguration constructs a declarative configuration of the MachineRebootStatus type for use with
@@ -69,13 +67,5 @@ func (b *MachineRebootStatusApplyConfiguration) WithIntendedAt(value v1.Time) *M
 // If called multiple times, the CompletedAt field is set to the value of the last call.
 func (b *MachineRebootStatusApplyConfiguration) WithCompletedAt(value v1.Time) *MachineRebootStatusApplyConfiguration {
 	b.CompletedAt = &value
-	return b
-}
-
-// WithAcceptQuorumLoss sets the AcceptQuorumLoss field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the AcceptQuorumLoss field is set to the value of the last call.
-func (b *MachineRebootStatusApplyConfiguration) WithAcceptQuorumLoss(value bool) *MachineRebootStatusApplyConfiguration {
-	b.AcceptQuorumLoss = &value
 	return b
 }

@@ -598,7 +598,6 @@ func TestRequestedRebootDoesNotWaitForWorkers(t *testing.T) {
 	p := pictureOf(controlPlane(1), newCluster())
 	p.peers = []peer{{worker(2), "2222"}}
 	asked(&p)
-	p.machine.Status.Reboot.AcceptQuorumLoss = true
 	_, step := decide(p)
 	assert.Equal(t, stepStage, step)
 }

@@ -79,7 +79,7 @@ func TestProbeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 		spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: pool}
 	})
 	name := s.waitForOnline(t, firstLimit, "mixer").Status.ProbePodName
-	env.MustKubectl(t, "", "cordon", "spare-1")
+	env.MustKubectl(t, "", "taint", "node", "spare-1", "example.com/spare=1:NoSchedule")
 	require.NoError(t, env.Cluster.AddNode(t.Context(), "spare-2", pool))
 	before := s.waitForProbe(t, name)
 	require.Equal(t, "spare-1", before.Spec.NodeName)

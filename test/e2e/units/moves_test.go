@@ -7,10 +7,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -55,4 +58,32 @@ func TestDrainMovesRuntimeOrHoldsUnit(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+// Req: L-03. A node with a probe and a runtime gets the label for maintenance. Both move, and the device sees only the user's values.
+// Not parallel: other tests' pods would move too.
+func TestMaintenanceMovesProbeWithoutHold(t *testing.T) {
+	pool := map[string]string{"pool": "maintained"}
+	require.NoError(t, env.Cluster.AddNode(t.Context(), "maintained-1", pool))
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "valve", d, 1, func(spec *v1alpha1.IOModuleSpec) { spec.ProbePlacement = &v1alpha1.ProbePlacement{NodeSelector: pool} })
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{NodeSelector: pool}, outputTag("valve", "valve", valve, "7"))
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+	s.set(t, "mixing", "valve", "50")
+	probe := s.waitForModule(t, onlineLimit, "valve", v1alpha1.ModuleOnline).Status.ProbePodName
+	require.NoError(t, env.Cluster.AddNode(t.Context(), "maintained-2", pool))
+
+	seen := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
+	env.MustKubectl(t, "", "label", "node", "maintained-1", talos.MaintenanceLabel+"=")
+	harness.GetUntil(t, contactLimit, probe, env.Host().CoreV1().Pods(s.name).Get, func(pod *corev1.Pod) string {
+		return testkit.Unless(pod.Spec.NodeName == "maintained-2" && pod.Status.Phase == corev1.PodRunning, "is on %q", pod.Spec.NodeName)
+	})
+	s.ready(t, "mixing")
+	assert.Equal(t, "maintained-2", s.pod(t, s.unit(t, "mixing").Status.RuntimePodName).Spec.NodeName)
+	require.NoError(t, env.Cluster.RemoveNode(t.Context(), "maintained-1"))
+	s.set(t, "mixing", "valve", "60")
+	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning}, states(seen.All()))
+	assert.Equal(t, []string{"3=50", "3=60"}, d.written(1))
 }

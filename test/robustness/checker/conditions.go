@@ -35,7 +35,8 @@ func (m *moment) triggers(u *unit) (all []trigger) {
 // judges reports whether a working runtime has the conditions of a Unit. A planned move leaves no gap.
 func (m *moment) judges(u *unit) bool {
 	lost := happened(m.Disturbances, m.last(0), func(d history.Disturbance) bool {
-		return d.Kind == history.NodeLost || d.Program == history.Runtime && d.Kind != history.Deleted && d.Kind != history.NewerMessages
+		harmless := d.Kind == history.Deleted || d.Kind == history.Drained || d.Kind == history.NewerMessages
+		return d.Kind == history.NodeLost || d.Program == history.Runtime && !harmless
 	})
 	overridden := requested(m.Edits, m.causesOf(m.now, aftermath), func(e history.Edit) bool { return e.User == history.Administrator })
 	return u.promised.plain && !lost && !overridden

@@ -131,13 +131,13 @@ func (m *moment) rebound(device int) bool {
 	})
 }
 
-// disturbed reports whether one of some programs was disturbed. Messages of a later version must change nothing, so they do not count.
+// disturbed reports whether one of some programs was disturbed. Messages of a later version and drains must change nothing.
 func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
 	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
 		if d.Kind == history.NodeLost {
 			return slices.Contains(programs, history.Probe) || slices.Contains(programs, history.Runtime)
 		}
-		return d.Kind != history.NewerMessages && slices.Contains(programs, d.Program)
+		return d.Kind != history.NewerMessages && d.Kind != history.Drained && slices.Contains(programs, d.Program)
 	})
 }
 

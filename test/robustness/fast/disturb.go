@@ -56,6 +56,8 @@ func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 		return func() {}
 	case history.NodeLost:
 		return k.lose(target.node)
+	case history.Drained:
+		return k.drain(target.node, d.Variant%2 == 0)
 	}
 	panic("unknown disturbance: " + d.Kind)
 }
@@ -75,6 +77,18 @@ func (k *kubelet) lose(n *node) (end func()) {
 		for _, s := range lost {
 			s.kill()
 		}
+	}
+}
+
+// drain cordons a node, or only gives it the label for maintenance.
+func (k *kubelet) drain(n *node, cordon bool) (end func()) {
+	n.cordoned = cordon
+	n.inMaintenance = !cordon
+	k.updateNode(n)
+	return func() {
+		n.cordoned = false
+		n.inMaintenance = false
+		k.updateNode(n)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
@@ -49,6 +50,9 @@ type node struct {
 	lostAt time.Time
 	// ready is the status of the Node's condition.
 	ready corev1.ConditionStatus
+	// since is the time of its last change.
+	since                   metav1.Time
+	cordoned, inMaintenance bool
 }
 
 // sandbox is a pod on a node. It outlives the restarts of its program.
@@ -65,7 +69,7 @@ func startKubelet(c *Cluster) *kubelet {
 	core := informers.Core().V1()
 	k := &kubelet{cluster: c, pods: core.Pods().Lister(), configMaps: core.ConfigMaps().Lister(), sandboxes: map[types.UID]*sandbox{}}
 	for i := range nodeCount {
-		n := &node{name: fmt.Sprint("node", i), ready: corev1.ConditionTrue}
+		n := &node{name: fmt.Sprint("node", i), ready: corev1.ConditionTrue, since: metav1.Now()}
 		k.nodes = append(k.nodes, n)
 		must(c.host.CoreV1().Nodes().Create(c.ctx, n.object(), metav1.CreateOptions{}))
 	}
@@ -116,16 +120,26 @@ func (k *kubelet) syncNode(n *node) {
 	}
 	if ready != n.ready {
 		n.ready = ready
-		must(k.cluster.host.CoreV1().Nodes().Update(k.cluster.ctx, n.object(), metav1.UpdateOptions{}))
+		n.since = metav1.Now()
+		k.updateNode(n)
 	}
 }
 
+func (k *kubelet) updateNode(n *node) {
+	must(k.cluster.host.CoreV1().Nodes().Update(k.cluster.ctx, n.object(), metav1.UpdateOptions{}))
+}
+
 func (n *node) object() *corev1.Node {
-	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: n.ready, LastTransitionTime: metav1.Now()}
-	return &corev1.Node{
+	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: n.ready, LastTransitionTime: n.since}
+	object := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: n.name, Labels: map[string]string{corev1.LabelHostname: n.name}},
+		Spec:       corev1.NodeSpec{Unschedulable: n.cordoned},
 		Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{ready}},
 	}
+	if n.inMaintenance {
+		object.Labels[talos.MaintenanceLabel] = ""
+	}
+	return object
 }
 
 // schedule binds pods to the best nodes in turn. Like Kubernetes, it also uses a node whose loss it has not noticed yet.
@@ -153,7 +167,7 @@ func (k *kubelet) schedule(pod *corev1.Pod) {
 
 // score returns how much a pod prefers the node, or -1 if it cannot run there.
 func (n *node) score(pod *corev1.Pod) int64 {
-	if n.ready != corev1.ConditionTrue || !must(nodeaffinity.GetRequiredNodeAffinity(pod).Match(n.object())) {
+	if n.ready != corev1.ConditionTrue || n.cordoned || !must(nodeaffinity.GetRequiredNodeAffinity(pod).Match(n.object())) {
 		return -1
 	}
 	if pod.Spec.Affinity == nil || pod.Spec.Affinity.NodeAffinity == nil {
@@ -171,6 +185,10 @@ func (k *kubelet) syncPod(s *sandbox) {
 		}
 		s.program.terminate()
 	}
+	if len(s.pod.Spec.Volumes) == 0 {
+		k.finishImagePod(s.pod)
+		return
+	}
 	configMap, err := k.configMaps.ConfigMaps(s.pod.Namespace).Get(s.pod.Spec.Volumes[0].ConfigMap.Name)
 	if err != nil {
 		return
@@ -182,6 +200,17 @@ func (k *kubelet) syncPod(s *sandbox) {
 	k.reportStatus(s)
 	if k.resizes && fieldpod.IsOurs(s.pod, fieldpod.Unit) && time.Since(s.pod.CreationTimestamp.Time) > resizeAge {
 		k.enlarge(s.pod)
+	}
+}
+
+// finishImagePod lets a pod end that only brings an image to its node.
+func (k *kubelet) finishImagePod(pod *corev1.Pod) {
+	if pod.Status.Phase != corev1.PodSucceeded {
+		pod = pod.DeepCopy()
+		pod.Status.Phase = corev1.PodSucceeded
+		ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: ended}}
+		k.update(pod)
 	}
 }
 

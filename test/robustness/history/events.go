@@ -118,6 +118,8 @@ const (
 	Deleted DisturbanceKind = "is deleted"
 	// NodeLost stops all probes and runtimes on the program's node.
 	NodeLost DisturbanceKind = "loses its node"
+	// Drained cordons the program's node, or marks it for maintenance. Nothing evicts its pods.
+	Drained DisturbanceKind = "has its node drained"
 	// NewerConfig adds an unknown field to the program's config file.
 	NewerConfig DisturbanceKind = "gets the config of a later version"
 	// NewerMessages adds an unknown field to the program's requests and responses.

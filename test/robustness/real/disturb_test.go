@@ -25,9 +25,10 @@ import (
 // repairLimit limits the start of a server or node.
 const repairLimit = 2 * time.Minute
 
-// unsupported returns the disturbances that need root or programs of another version. The fast form has them.
+// unsupported returns the disturbances that need root, programs of another version, or nodes that no other seed uses.
+// The fast form has them.
 func unsupported() []history.DisturbanceKind {
-	return []history.DisturbanceKind{history.CutOff, history.NewerConfig, history.NewerMessages}
+	return []history.DisturbanceKind{history.CutOff, history.Drained, history.NewerConfig, history.NewerMessages}
 }
 
 // Disturb affects the server, or the oldest running pod of a program.

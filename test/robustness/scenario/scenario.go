@@ -73,6 +73,12 @@ func Generate(seed uint64, options Options) Scenario {
 	for range options.Rounds {
 		g.round()
 	}
+	g.addDrains(rand.New(rand.NewPCG(seed, 2)))
+	return g.finish()
+}
+
+// finish adds the heartbeats that interlocks need, and sorts the steps.
+func (g *generator) finish() Scenario {
 	for _, unit := range g.Plant.Units {
 		if slices.ContainsFunc(unit.Interlocks, func(i Interlock) bool { return i.UnchangedFor != nil }) {
 			g.beat(unit)

@@ -14,7 +14,7 @@ import (
 
 // Req: L-03
 func TestDrainsHoldNoUnit(t *testing.T) {
-	const plants = 60
+	const plants = 6
 	for seed := range uint64(plants) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

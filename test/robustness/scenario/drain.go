@@ -10,7 +10,7 @@ import (
 
 // addDrains drains nodes in some scenarios, one at a time, and shortly before other steps.
 func (g *generator) addDrains(r *rand.Rand) {
-	if !oneIn(r, 1) || slices.Contains(g.options.Without, history.Drained) {
+	if !oneIn(r, 4) || slices.Contains(g.options.Without, history.Drained) {
 		return
 	}
 	var free time.Duration

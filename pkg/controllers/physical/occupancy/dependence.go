@@ -43,19 +43,13 @@ func (d *dependence) add(pod *corev1.Pod, obstacle string) {
 }
 
 func (p *Plant) dependence(u activeUnit, name string) dependence {
-	var health hosted.NodeHealth
-	if node := p.Nodes.Get("", name); node != nil {
-		health = hosted.HealthOf(node)
-	} else {
-		health.Lost = true
-	}
 	var d dependence
 	for _, pod := range u.runtimes {
 		switch {
 		case pod.Spec.NodeName != name:
 		case u.isWriter(pod):
 			d.add(pod, p.runtimeObstacle(u, pod))
-		case !health.Lost:
+		default:
 			// A successor is about to take over here, or a former runtime has not ended yet.
 			d.add(pod, "")
 		}
@@ -69,7 +63,7 @@ func (p *Plant) dependence(u activeUnit, name string) dependence {
 			}
 		case probe != nil && probe.Spec.NodeName == name:
 			d.add(probe, p.probeObstacle(u, module, probe))
-		case health.Drain != "" && p.awaitsProbe(module, probe):
+		case p.healthOf(name).Drain != "" && p.awaitsProbe(module, probe):
 			d.add(nil, "")
 		}
 	}
@@ -78,18 +72,24 @@ func (p *Plant) dependence(u activeUnit, name string) dependence {
 
 // runtimeObstacle returns why the writer of a Unit cannot hand over to a runtime on another node, or "".
 func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
-	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != writer.Spec.NodeName && pod.DeletionTimestamp == nil
-	})
-	if (i < 0 || u.runtimes[i].Spec.NodeName == "") && !hosted.HasDestination(p.Nodes, writer) {
+	elsewhere := func(pod *corev1.Pod) bool {
+		return pod.Spec.NodeName != "" && pod.Spec.NodeName != writer.Spec.NodeName && pod.DeletionTimestamp == nil
+	}
+	if !slices.ContainsFunc(u.runtimes, elsewhere) && !hosted.HasDestination(p.Nodes, writer) {
 		return "its runtime " + noDestination(writer)
 	}
+	return p.handoverObstacle(u)
+}
+
+// handoverObstacle returns why the move of a runtime is stuck, or "".
+func (p *Plant) handoverObstacle(u activeUnit) string {
 	// A successor that finds no room gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
 		p.lasts(deployed.LastTransitionTime, hosted.RecreateInterval) {
 		return "its next runtime cannot start: " + deployed.Message
 	}
+	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isWriter(pod) && pod.DeletionTimestamp == nil })
 	// A handover waits for the end of a sequence.
 	if i < 0 || !p.lasts(u.runtimes[i].CreationTimestamp, patience) || runsSequence(u.Unit) {
 		return ""
@@ -112,10 +112,8 @@ func (p *Plant) probeObstacle(u activeUnit, module *v1alpha1.IOModule, probe *co
 	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
 	}
-	if i := slices.IndexFunc(u.runtimes, u.isWriter); i >= 0 && len(u.runtimes) > 1 && u.Status.State != v1alpha1.UnitHeld {
-		if obstacle := p.runtimeObstacle(u, u.runtimes[i]); obstacle != "" && hosted.HasDestination(p.Nodes, u.runtimes[i]) {
-			return fmt.Sprintf("probe %s cannot move while %s", probe.Name, obstacle)
-		}
+	if obstacle := p.handoverObstacle(u); obstacle != "" && p.needsProbeForNow(u) {
+		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, obstacle)
 	}
 	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
 	if image != nil && hosted.Draining(p.Nodes, probe) && !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {
@@ -192,6 +190,13 @@ func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 	}
 	since := module.Status.LastTransitionTime
 	return since != nil && !p.lasts(*since, max(patience, unknownTime(module)))
+}
+
+func (p *Plant) healthOf(name string) hosted.NodeHealth {
+	if node := p.Nodes.Get("", name); node != nil {
+		return hosted.HealthOf(node)
+	}
+	return hosted.NodeHealth{Lost: true}
 }
 
 func (p *Plant) lasts(since metav1.Time, limit time.Duration) bool {

@@ -50,6 +50,10 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 			continue
 		}
 		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], sharesConnection: shared}
+		// The pod of a former runtime stays until its lost node is back.
+		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool {
+			return !u.isWriter(pod) && pod.DeletionTimestamp != nil && p.healthOf(pod.Spec.NodeName).Lost
+		})
 		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 		slices.Sort(required[unit.Name])
 		for _, name := range slices.Compact(required[unit.Name]) {

@@ -103,7 +103,8 @@ func differencesAreRewritten(m *moment, u *unit, report suspect) {
 func rewritesAreLimited(m *moment, u *unit, report suspect) {
 	window := history.Span{From: m.now.Add(-rewriteWindow), To: m.now}
 	for _, t := range m.dueOutputs(u) {
-		if !u.promised.plain || m.contested(u, t) || !m.calm(t.device, window.From) {
+		// A new runtime writes all hold values again.
+		if !u.promised.plain || m.contested(u, t) || !m.calm(t.device, window.From) || m.drained(m.last(rewriteWindow+aftermath)) {
 			continue
 		}
 		// The hold, the runtime's own hold before it, and each repetition of its command allow a first write.

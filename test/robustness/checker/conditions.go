@@ -51,7 +51,8 @@ func (m *moment) tripTime(c *condition) time.Duration {
 		required := c.tag.module
 		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + c.delay + m.connectionDelay(c.tag.device)
 	}
-	if m.disturbed(m.last(aftermath), history.Probe, history.Runtime) || !m.serverAway() && m.anyDisturbed(m.last(aftermath)) {
+	recently := m.last(aftermath)
+	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || !m.serverAway() && m.anyDisturbed(recently) {
 		// A new runtime counts the delay again.
 		bound += c.delay + lossTime
 	}

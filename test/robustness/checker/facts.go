@@ -131,7 +131,7 @@ func (m *moment) rebound(device int) bool {
 	})
 }
 
-// disturbed reports whether one of some programs was disturbed. Messages of a later version and drains must change nothing.
+// disturbed reports whether one of some programs was disturbed. Messages of a later version and drains excuse nothing.
 func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
 	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
 		if d.Kind == history.NodeLost {
@@ -139,6 +139,11 @@ func (m *moment) disturbed(span history.Span, programs ...history.Program) bool 
 		}
 		return d.Kind != history.NewerMessages && d.Kind != history.Drained && slices.Contains(programs, d.Program)
 	})
+}
+
+// drained reports whether a runtime or probe can have moved to another node.
+func (m *moment) drained(span history.Span) bool {
+	return happened(m.Disturbances, span, func(d history.Disturbance) bool { return d.Kind == history.Drained })
 }
 
 func (m *moment) anyDisturbed(span history.Span) bool {

@@ -211,7 +211,8 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 		return true
 	}
 	// Like users' values, steps that set equipment in motion need programs that understand each message completely.
-	if !name.EndsWithHoldValues() && happened(m.Disturbances, around, func(history.Disturbance) bool { return true }) {
+	isNoDrain := func(d history.Disturbance) bool { return d.Kind != history.Drained }
+	if !name.EndsWithHoldValues() && happened(m.Disturbances, around, isNoDrain) {
 		return true
 	}
 	return slices.ContainsFunc(u.promised.modules, func(required *module) bool { return m.rebound(required.device) }) ||

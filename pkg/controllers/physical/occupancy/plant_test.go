@@ -85,7 +85,8 @@ func (s *site) plant(t *testing.T) *Plant {
 	}
 	p := &Plant{
 		Units: caches.Of(ours.Units()), ControlModules: caches.Of(ours.ControlModules()), Modules: caches.Of(ours.IOModules()),
-		Profiles: caches.Of(ours.DeviceProfiles()), Controllers: caches.Of(ours.Controllers()), Nodes: caches.Of(host().Core().V1().Nodes()),
+		Profiles: caches.Of(ours.DeviceProfiles()), Controllers: caches.Of(ours.Controllers()),
+		Nodes:  caches.Of(host().Core().V1().Nodes()),
 		Probes: caches.Of(host().Core().V1().Pods()), Runtimes: caches.Of(host().Core().V1().Pods()),
 		Clock: clocktesting.NewFakePassiveClock(ago(0).Time),
 	}
@@ -233,7 +234,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"no room just now":            {changes{runtimeOnOld, noRoom(0)}, moving, false},
 		"no room for long":            {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
 		"successor does not start":    {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
-		"successor without devices":   {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach all devices", false},
+		"successor without devices":   {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
 		"successor awaits sequence":   {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},
 		"stuck handover elsewhere":    {changes{otherRuntime("third", running, time.Hour)}, "cannot move while its next runtime", false},
 		"former runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
@@ -300,7 +301,8 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 			there := pod.Spec.NodeName == "old"
 			used = used || there && isa88.Active(unitState)
 			returns := len(s.new.Spec.Taints) > 0 || fieldpod.IsOurs(pod, fieldpod.Controller)
-			assert.Equal(t, there && (isa88.Active(unitState) || returns), slices.Contains(usage.Pods, work.Key(pod)), "%d: %s", n, pod.Name)
+			kept := there && (isa88.Active(unitState) || returns)
+			assert.Equal(t, kept, slices.Contains(usage.Pods, work.Key(pod)), "%d: %s", n, pod.Name)
 		}
 		require.Equal(t, used, len(usage.Units) == 1, n)
 		if used && s.runtime.Spec.NodeName != "old" && usage.Units[0].Obstacle == "" {

@@ -173,6 +173,16 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	f.expectNoReboot(t)
 	f.editCluster(t, `{"paused":false}`)
 
+	// These machines have no Kubernetes API, so the server cannot drain them.
+	f.waitForMachine(t, turnLimit, "worker", func(m *v1alpha1.TalosMachine) string {
+		if op := m.Status.Operation; op == nil || op.Impact == nil || op.Impact.DrainProblem == "" {
+			return "the reboot does not wait for a drain"
+		}
+		return ""
+	})
+	f.expectNoReboot(t)
+	mustPlugin(t, "consent", "machine", m.Name, "-n", f.namespace, "--skip-drain", "--yes")
+
 	m = f.waitForChange(t, "worker", "SUBSYSTEM")
 	r := m.Status.Reboot
 	require.NotNil(t, r)

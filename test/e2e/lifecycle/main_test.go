@@ -1,0 +1,50 @@
+//go:build extended
+
+// Package lifecycle upgrades, resets and replaces simulated machines while Units run on them, with the commands of the how-to pages. The
+// machines are the only nodes of the cluster. They use the addresses 127.0.126.0/24.
+package lifecycle
+
+import (
+	"flag"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/test/localcluster"
+)
+
+// The limits are no requirements. Each wait adds harness.Loaded.
+const (
+	stepLimit    = 3 * time.Minute
+	rolloutLimit = 10 * time.Minute
+)
+
+// maxParallel lets all tests run at once. They mostly wait.
+const maxParallel = "5"
+
+// env is the cluster that all tests share.
+var env *harness.Env
+
+// serverInUse is locked by the test that reboots the server's node. The other tests hold a read lock.
+var serverInUse sync.RWMutex
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if err := flag.Set("test.parallel", maxParallel); err != nil {
+		panic(err)
+	}
+	os.Exit(harness.Run(m, harness.Options{
+		Nodes: []localcluster.Node{},
+		// Notice a dead machine sooner.
+		ComponentArgs: map[string][]string{"kube-controller-manager": {"--node-monitor-grace-period=30s"}},
+	}, func(started *harness.Env) { env = started }))
+}
+
+// parallel runs a test beside the others, while the server is up.
+func parallel(t *testing.T) {
+	t.Parallel()
+	serverInUse.RLock()
+	t.Cleanup(serverInUse.RUnlock)
+}

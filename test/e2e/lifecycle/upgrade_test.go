@@ -1,0 +1,178 @@
+//go:build extended
+
+package lifecycle
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+)
+
+// The versions in docs/howto/upgrade.md, and that of Kubernetes before its upgrade.
+const (
+	newTalos      = "v1.13.9"
+	oldKubernetes = "v1.35.4"
+	newKubernetes = "v1.36.2"
+)
+
+// The commands of that page.
+const (
+	planTalos  = `--talos \S+ --dry-run$`
+	startTalos = `--talos \S+$`
+	showStatus = `upgrade status cluster plant$`
+	waitForEnd = `upgrade status .* --wait$`
+	consent    = `consent machine`
+	resume     = `upgrade resume`
+)
+
+// The server's node has Talos 1.12, which evicts the server by itself (tuppr#310).
+//
+// Req: L-01, L-02, L-10
+func TestUnitsRunThroughBothUpgrades(t *testing.T) {
+	const host = "control-1"
+	others := []string{"control-2", "control-3", "worker-1", "worker-2", "worker-3", "worker-4", "worker-5"}
+	s := newSite(t, "v1.12.9", append([]string{host}, others...)...)
+	waitForOtherTests := s.hostServer(host)
+	t.Parallel()
+	s.runUnits(10, s.anyNode())
+	page := s.readPage("upgrade.md").on(host)
+	env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", s.namespace, "--dry-run=server", "--type=merge",
+		"--patch", page.blocks("yaml")[0])
+
+	plan := page.run(planTalos)
+	for unit := range s.devices {
+		assert.Contains(t, plan, s.namespace+"/"+unit)
+	}
+	page.run(startTalos, "--yes")
+	page.run(`upgrade pause`)
+	page.run(resume)
+	for _, name := range others {
+		s.waitFor(rolloutLimit, name, "upgraded", isUpgraded)
+	}
+
+	waitForOtherTests()
+	waiting := s.waitFor(stepLimit, host, "waiting for consent", waitsForConsent).Status.Operation
+	assert.Contains(t, waiting.Impact.Outage, "server")
+	assert.Contains(t, page.run(showStatus), "consent machine")
+	assert.Empty(t, s.nodes[host].Shutdowns(), "the server's node has rebooted without consent")
+	s.expectNoHold()
+	page.run(consent, "--yes")
+	page.run(waitForEnd)
+	s.expectInService(newTalos, oldKubernetes)
+	s.expectNoHold()
+
+	page.run(`--kubernetes \S+ --dry-run$`)
+	page.run(`--kubernetes \S+ --wait$`, "--yes")
+	s.expectInService(newTalos, newKubernetes)
+	s.expectNoHold()
+
+	for name, node := range s.nodes {
+		assert.Len(t, node.Shutdowns(), 1, name)
+	}
+	assert.Zero(t, s.nodes[host].EtcdOutages())
+	assert.Len(t, s.nodes[host].EtcdMembers(), 3)
+	page.expectAllUsed()
+}
+
+func isUpgraded(m *v1alpha1.TalosMachine) bool {
+	return m.Status.Operation == nil && m.Status.TalosVersion == newTalos
+}
+
+// Req: L-01, L-10
+func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
+	parallel(t)
+	s := newSite(t, "v1.13.2", "control")
+	s.runUnits(1, s.anyNode())
+	page := s.readPage("upgrade.md")
+
+	page.run(startTalos, "--yes")
+	impact := s.expectOutage(page, "control")
+	require.Len(t, impact.BlockingUnits, 1)
+	assert.Contains(t, impact.BlockingUnits[0], s.namespace+"/line-1")
+	s.expectNoHold()
+
+	s.acceptUntilUpgraded(page, "control")
+	page.run(waitForEnd)
+	s.expectInService(newTalos, oldKubernetes)
+	shutdowns := s.nodes["control"].Shutdowns()
+	require.Len(t, shutdowns, 1)
+	assert.True(t, shutdowns[0].Cold, "talos#14146")
+	held := s.leftSetpoint("line-1")
+	require.NotZero(t, held)
+	assert.Less(t, held, shutdowns[0].At, "the output got its hold value after the reboot")
+	assert.Zero(t, s.devices["line-1"].Value(0))
+
+	// The pods return with the machine.
+	s.waitForUnit("line-1", physical.UnitHeld)
+	s.command("line-1", physical.CommandRestart)
+	s.waitForUnit("line-1", physical.UnitRunning)
+}
+
+// Talos 1.12 itself refuses to upgrade one of two members.
+//
+// Req: L-01, L-10
+func TestTwoMembersWaitForConsent(t *testing.T) {
+	parallel(t)
+	s := newSite(t, "v1.12.9", "control-1", "control-2")
+	s.runUnits(1, s.anyNode())
+	page := s.readPage("upgrade.md")
+
+	page.run(startTalos, "--yes")
+	for _, name := range s.names() {
+		assert.Empty(t, s.expectOutage(page, name).BlockingUnits)
+		s.acceptUntilUpgraded(page, name)
+	}
+	page.run(waitForEnd)
+	s.expectInService(newTalos, oldKubernetes)
+	s.expectNoHold()
+}
+
+// expectOutage checks that a machine waits for consent because etcd would lose its quorum.
+func (s *site) expectOutage(page page, name string) *v1alpha1.RebootImpact {
+	s.Helper()
+	impact := s.waitFor(stepLimit, name, "waiting for consent", waitsForConsent).Status.Operation.Impact
+	assert.True(s, impact.QuorumLoss)
+	assert.Contains(s, impact.Outage, "Kubernetes API")
+	assert.Contains(s, impact.Namespaces, s.namespace)
+	assert.Contains(s, page.run(showStatus), "quorum")
+	assert.Equal(s, talosnode.StageRunning, s.nodes[name].Stage())
+	assert.Empty(s, s.nodes[name].Shutdowns())
+	return impact
+}
+
+// acceptUntilUpgraded gives consent whenever a machine waits for it. The Units of other tests can make a consent incomplete.
+func (s *site) acceptUntilUpgraded(page page, name string) {
+	s.Helper()
+	s.waitFor(rolloutLimit, name, "upgraded", func(m *v1alpha1.TalosMachine) bool {
+		if waitsForConsent(m) {
+			page.on(name).run(consent, "--yes")
+		}
+		return isUpgraded(m)
+	})
+}
+
+// Req: L-01
+func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
+	parallel(t)
+	s := newSite(t, "v1.13.2", "control-1", "control-2", "control-3")
+	require.NoError(t, s.nodes["control-1"].Inject(talosnode.FaultFallback))
+	page := s.readPage("upgrade.md")
+
+	output, err := page.try(startTalos, "--yes", "--wait")
+	require.Error(t, err)
+	assert.Contains(t, output, "its former Talos v1.13.2")
+	assert.Contains(t, output, "upgrade resume cluster "+clusterName)
+	assert.Empty(t, s.nodes["control-2"].Shutdowns())
+	assert.Empty(t, s.nodes["control-3"].Shutdowns())
+
+	require.NoError(t, s.nodes["control-1"].Heal())
+	page.run(resume)
+	page.run(waitForEnd)
+	s.expectInService(newTalos, oldKubernetes)
+	assert.Zero(t, s.nodes["control-1"].EtcdOutages())
+}

@@ -260,6 +260,22 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 	}
 }
 
+// Req: E-01, E-02
+func TestInterlockWhileCompletingExecutesHoldSteps(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"armed":"Always"}],`+
+			`"completeWhen":{"tag":"m/flow","above":1},`+threeSteps(), 100*time.Millisecond)
+		s.next(isa88.Running)
+		after(time.Second)
+		plc.set("flow", uint16(8))
+		after(500 * time.Millisecond)
+		s.next(isa88.Completing, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsBegun })
+		plc.set("level", uint16(93))
+		after(time.Minute)
+		assert.Equal(t, "61 21 22 H", commands(plc))
+	})
+}
+
 // Req: E-02
 func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

@@ -179,7 +179,10 @@ func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten 
 	switch {
 	case m.goal == "":
 		return ""
-	case !before.names(pod) && !m.handedOver, m.goal == v1alpha1.SequenceComplete && !byLatch, m.order.Steps == runtimeapi.StepsBegun:
+	case !before.names(pod) && !m.handedOver:
+		return refusalInherited
+	case !byLatch && (m.goal == v1alpha1.SequenceComplete || m.order.Steps == runtimeapi.StepsBegun):
+		// StepsBegun is about the sequence of the order, not about a hold that interrupts it.
 		return refusalInherited
 	case !m.goal.EndsWithHoldValues() && !before.fresh:
 		return refusalInherited

@@ -6,18 +6,20 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
 )
 
 // Inspector answers what the controllers would do with a cluster or a machine. It changes nothing, and works on every replica.
 type Inspector struct {
 	operations operation.Options
+	kubernetes kubernetesupgrade.Options
 }
 
 // NewInspector returns an Inspector. The caller starts the informers.
 func NewInspector(d Dependencies) *Inspector {
 	s := &shared{Dependencies: d}
-	return &Inspector{operations: operationOptions(s)}
+	return &Inspector{operations: operationOptions(s), kubernetes: kubernetesUpgradeOptions(s)}
 }
 
 // PlanUpgrade returns the plan of an upgrade. Its errors have no secrets.
@@ -27,6 +29,9 @@ func (i *Inspector) PlanUpgrade(
 	cluster, err := i.operations.Client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err == nil && spec.TalosVersion != "" {
 		plan.Machines, err = operation.PlanUpgrade(ctx, i.operations, cluster, spec.TalosVersion)
+	}
+	if err == nil && spec.KubernetesVersion != "" {
+		plan.Kubernetes, err = kubernetesupgrade.Plan(ctx, i.kubernetes, cluster, spec.KubernetesVersion)
 	}
 	return plan, err
 }

@@ -42,6 +42,9 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 		assert.Len(t, pulled(f.node(3)), len(render.Components())+len(f.node(3).Calls(machine.OpTry)))
 
 		f.until("the manifests", func() bool {
+			if f.progress().Step == stepManifests {
+				return true
+			}
 			changing := 0
 			f.kubernetes.locked(func() {
 				assert.Empty(t, f.kubernetes.applied)
@@ -52,8 +55,7 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 				}
 			})
 			require.LessOrEqual(t, changing, 1, "kubelets that change at the same time")
-			f.pass(time.Second)
-			return f.progress().Step == stepManifests
+			return false
 		})
 		began := time.Now()
 		f.expectComplete(target)

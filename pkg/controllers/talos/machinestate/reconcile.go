@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"k8s.io/apimachinery/pkg/types"
@@ -125,7 +126,7 @@ func (c *Controller) proceed(ctx context.Context, in input, secrets *secrets.Bun
 		// Each step adds its result to the input and runs only once, so the loop ends.
 		switch next {
 		case stepNone:
-			return nextRetry(status).work(), c.record(ctx, in)
+			return nextReconcile(status, in.now), c.record(ctx, in)
 		case stepDryRun:
 			in.dryRun = c.dryRun(ctx, in, secrets)
 		case stepPull:
@@ -142,6 +143,17 @@ func (c *Controller) proceed(ctx context.Context, in input, secrets *secrets.Bun
 		}
 		in.now = c.Clock.Now()
 	}
+}
+
+// nextReconcile checks a machine as soon as its turn can end, because all other machines wait for that.
+func nextReconcile(status *v1alpha1.TalosMachineStatus, now time.Time) work.Again {
+	next := nextRetry(status)
+	if u := status.Update; next == retrySoon && underway(u) && u.AppliedAt != nil {
+		if remaining := u.AppliedAt.Add(minHealthyTime).Sub(now); remaining > 0 {
+			return work.After(min(remaining, shortInterval))
+		}
+	}
+	return next.work()
 }
 
 // peersAmong returns the other configured machines of the cluster, sorted by name.

@@ -21,7 +21,7 @@ import (
 func TestMachinesAreResetAndReplaced(t *testing.T) {
 	parallel(t)
 	s := newSite(t, newTalos, "control-1", "control-2", "control-3", "worker", "spare")
-	s.runUnits(1, map[string]string{corev1.LabelHostname: s.nodeName("worker")})
+	s.runUnits(map[string]string{corev1.LabelHostname: s.nodeName("worker")})
 	page := s.readPage("replace-a-machine.md")
 
 	s.resetWorker(page.on("worker"))

@@ -39,6 +39,8 @@ const (
 	installer = "factory.talos.dev/metal-installer/5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a:"
 	// siteLabel keeps the pods of a test on its own machines.
 	siteLabel = "example.com/site"
+	// pairLabel has the same value on two machines.
+	pairLabel = "example.com/pair"
 )
 
 var secretsBundle = sync.OnceValues(func() ([]byte, error) {
@@ -151,7 +153,7 @@ func (s *site) approve(name string) {
 		m.Spec.Role = v1alpha1.RoleWorker
 		m.Spec.Install = &v1alpha1.MachineInstall{Disk: installDisk}
 		m.Spec.Network = &v1alpha1.MachineNetwork{Hostname: s.nodeName(name)}
-		m.Spec.NodeLabels = map[string]string{siteLabel: s.namespace}
+		m.Spec.NodeLabels = s.pair(slices.Index(s.names(), name) / 2)
 		if strings.HasPrefix(name, "control") {
 			m.Spec.Role = v1alpha1.RoleControlPlane
 			m.Spec.AcceptedFingerprint = s.nodes[name].Fingerprint()
@@ -195,13 +197,11 @@ func (s *site) waitFor(limit time.Duration, name, what string, reached func(*v1a
 	})
 }
 
-// waitForReady waits until a machine is ready, has its configuration and its Node, and has no operation.
+// waitForReady waits until a machine is ready, has its Node, and has no operation.
 func (s *site) waitForReady(name string) *v1alpha1.TalosMachine {
 	s.Helper()
 	return s.waitFor(stepLimit, name, "ready", func(m *v1alpha1.TalosMachine) bool {
-		return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionReady) &&
-			meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) &&
-			m.Status.NodeName != "" && m.Status.Operation == nil
+		return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionReady) && m.Status.NodeName != "" && m.Status.Operation == nil
 	})
 }
 
@@ -263,11 +263,11 @@ func (s *site) explain() {
 // setpoint is the value of the output of each running Unit. Its hold value is 0.
 const setpoint = 30
 
-// runUnits starts Units on the nodes with some labels. Each has its own device with one output.
-func (s *site) runUnits(count int, nodeSelector map[string]string) {
+// runUnits starts a Unit for each selector of nodes. Each has its own device with one output.
+func (s *site) runUnits(nodeSelectors ...map[string]string) {
 	s.Helper()
 	client := env.Admin(s).PhysicalV1alpha1()
-	for i := range count {
+	for i, nodeSelector := range nodeSelectors {
 		name := fmt.Sprint("line-", i+1)
 		device, err := devices.Start(devices.Options{Protocol: physical.ProtocolModbus, Points: []physical.DataType{physical.DataTypeInt16}})
 		require.NoError(s, err)
@@ -306,6 +306,10 @@ func (s *site) runUnits(count int, nodeSelector map[string]string) {
 }
 
 func (s *site) anyNode() map[string]string { return map[string]string{siteLabel: s.namespace} }
+
+func (s *site) pair(number int) map[string]string {
+	return map[string]string{siteLabel: s.namespace, pairLabel: fmt.Sprint(number)}
+}
 
 // command sends a command until the Unit takes it.
 func (s *site) command(unit string, name physical.UnitCommandName) {

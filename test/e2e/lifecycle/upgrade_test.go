@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -39,7 +41,12 @@ func TestUnitsRunThroughBothUpgrades(t *testing.T) {
 	s := newSite(t, "v1.12.9", append([]string{host}, others...)...)
 	waitForOtherTests := s.hostServer(host)
 	t.Parallel()
-	s.runUnits(10, s.anyNode())
+	// Without selectors, all runtimes might start on one machine, and most drains would move nothing.
+	var selectors []map[string]string
+	for i := range 10 {
+		selectors = append(selectors, s.pair(i%(len(s.nodes)/2)))
+	}
+	s.runUnits(selectors...)
 	page := s.readPage("upgrade.md").on(host)
 	env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", s.namespace, "--dry-run=server", "--type=merge",
 		"--patch", page.blocks("yaml")[0])
@@ -66,12 +73,20 @@ func TestUnitsRunThroughBothUpgrades(t *testing.T) {
 	s.expectInService(newTalos, oldKubernetes)
 	s.expectNoHold()
 
-	page.run(`--kubernetes \S+ --dry-run$`)
+	plan = page.run(`--kubernetes \S+ --dry-run$`)
+	assert.Contains(t, plan, "kube-apiserver")
+	assert.Contains(t, plan, "DaemonSet kube-system/kube-proxy")
 	page.run(`--kubernetes \S+ --wait$`, "--yes")
 	s.expectInService(newTalos, newKubernetes)
 	s.expectNoHold()
 
+	proxy, err := env.Host().AppsV1().DaemonSets(metav1.NamespaceSystem).Get(t.Context(), "kube-proxy", metav1.GetOptions{})
+	require.NoError(t, err)
+	assert.Contains(t, proxy.Spec.Template.Spec.Containers[0].Image, newKubernetes)
 	for name, node := range s.nodes {
+		s.waitFor(stepLimit, name, "up to date", func(m *v1alpha1.TalosMachine) bool {
+			return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate)
+		})
 		assert.Len(t, node.Shutdowns(), 1, name)
 	}
 	assert.Zero(t, s.nodes[host].EtcdOutages())
@@ -87,7 +102,7 @@ func isUpgraded(m *v1alpha1.TalosMachine) bool {
 func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	parallel(t)
 	s := newSite(t, "v1.13.2", "control")
-	s.runUnits(1, s.anyNode())
+	s.runUnits(s.anyNode())
 	page := s.readPage("upgrade.md")
 
 	page.run(startTalos, "--yes")
@@ -119,7 +134,7 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 func TestTwoMembersWaitForConsent(t *testing.T) {
 	parallel(t)
 	s := newSite(t, "v1.12.9", "control-1", "control-2")
-	s.runUnits(1, s.anyNode())
+	s.runUnits(s.anyNode())
 	page := s.readPage("upgrade.md")
 
 	page.run(startTalos, "--yes")

@@ -116,6 +116,9 @@ func derived(k kind, subresource, member string) bool {
 		return slices.Contains([]string{
 			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift", "status.operation",
 		}, member)
+	case k.gvk.Kind == "TalosCluster" && subresource == "":
+		// A new Kubernetes version holds the components at their former one.
+		return member == "status.upgrade"
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.
 		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)

@@ -44,7 +44,8 @@ func TestUpgradePlanIsCheckedAndEndsInTime(t *testing.T) {
 		post := func(cluster string, spec talos.UpgradePlanSpec) (runtime.Object, error) {
 			storage := &UpgradePlan{clusters: plannedClusters{}, planner: plannedClusters{}}
 			admit := func(context.Context, runtime.Object) error { return admission }
-			return storage.Create(genericapirequest.WithNamespace(t.Context(), "plant"), cluster, &talos.UpgradePlan{Spec: spec}, admit, nil)
+			ctx := genericapirequest.WithNamespace(t.Context(), "plant")
+			return storage.Create(ctx, cluster, &talos.UpgradePlan{Spec: spec}, admit, nil)
 		}
 		valid := talos.UpgradePlanSpec{TalosVersion: "v1.13.9"}
 		plan, err := post("line2", valid)

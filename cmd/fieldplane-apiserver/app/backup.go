@@ -33,9 +33,9 @@ type BackupOptions struct {
 }
 
 func (o *BackupOptions) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&o.Volume, "backup-volume", "",
+	flags.StringVar(&o.Volume, "backup-volume", o.Volume,
 		"Directory for backups whose Secret has the target 'volume'. It must exist, and should be on other storage than the store.")
-	flags.StringVar(&o.Secret, "store-backup-secret", "",
+	flags.StringVar(&o.Secret, "store-backup-secret", o.Secret,
 		"Secret in the server's namespace with the target and the recipients of the store's backups. Without it, the server takes none.")
 	flags.StringVar(&o.Schedule, "store-backup-schedule", o.Schedule, "Times of the store's backups in cron format, in UTC.")
 	flags.IntVar(&o.Keep, "store-backup-keep", o.Keep, "Number of the store's backups to keep.")

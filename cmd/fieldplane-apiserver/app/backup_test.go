@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
@@ -26,6 +28,23 @@ func TestBackupVolumeMustNotOverlapTheStore(t *testing.T) {
 	} {
 		options := BackupOptions{Volume: volume, Schedule: defaultBackupSchedule, Keep: 1}
 		assert.Equal(t, overlaps, len(options.validate("/data/store")) > 0, volume)
+	}
+}
+
+// The server defines its flags a second time, for /flagz.
+func TestFlagsKeepTheirValuesWhenDefinedAgain(t *testing.T) {
+	components, err := apiserver.NewComponentGlobals()
+	require.NoError(t, err)
+	options := NewOptions(components)
+	sets := options.Flags()
+	want := map[*pflag.Flag]string{}
+	sets.FlagSet("fieldplane").VisitAll(func(flag *pflag.Flag) {
+		require.NoError(t, flag.Value.Set("1"), flag.Name)
+		want[flag] = flag.Value.String()
+	})
+	options.Flags()
+	for flag, value := range want {
+		assert.Equal(t, value, flag.Value.String(), flag.Name)
 	}
 }
 

@@ -93,7 +93,7 @@ func block(t *testing.T, page, text string, pairs ...string) string {
 // Req: L-07
 func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	t.Parallel()
-	s3 := startS3(t, "127.0.63.2")
+	s3 := startS3(t, 9340)
 	env, err := harness.Start(harness.Options{})
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -120,7 +120,7 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(offline.home, "company-ca.crt"), s3.ca, 0o600))
 	offline.run(block(t, "backup.md", "age-keygen"))
 	offline.run(block(t, "backup.md", "> backup-settings/target", "https://s3.example.com", s3.url))
-	online.run(block(t, "backup.md", "patch taloscluster"))
+	online.run(block(t, "backup.md", "patch taloscluster", "10m", patience.String()))
 	cluster, err := env.Admin(t).TalosV1alpha1().TalosClusters("site-a").Get(t.Context(), "plant", metav1.GetOptions{})
 	require.NoError(t, err)
 	require.True(t, meta.IsStatusConditionTrue(cluster.Status.Conditions, talosv1alpha1.ConditionBackedUp))
@@ -146,11 +146,11 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	offline.run(block(t, page, "gen config"))
 	offline.env = append(offline.env, "TALOSCONFIG=talosconfig")
 	offline.run(block(t, page, " reset "))
-	harness.Within(patience).For(t, "control planes without etcd", func() bool {
-		return first.Stage() == talosnode.StageRunning && second.Stage() == talosnode.StageRunning
-	})
-	require.Nil(t, first.EtcdSnapshot())
-	require.Nil(t, second.EtcdSnapshot())
+	for _, node := range []*talosnode.Node{first, second} {
+		harness.Within(patience).For(t, "a control plane without etcd", func() bool {
+			return node.EtcdSnapshot() == nil && node.Stage() == talosnode.StageRunning
+		})
+	}
 	offline.retry(block(t, page, "--recover-from"))
 	offline.retry(block(t, page, "etcd status"))
 	harness.Within(patience).For(t, "two members", func() bool { return len(second.EtcdMembers()) == 2 })
@@ -212,7 +212,7 @@ spec:
 EOF`, firstAddress, secondAddress))
 	for _, node := range nodes {
 		admin.retry("kubectl fieldplane approve machine " + node.Hardware().UUID +
-			" -n site-a --yes --role controlplane --install-disk /dev/sda --cert-fingerprint " + node.Fingerprint())
+			" -n site-a --yes --role controlplane --install-disk /dev/sda --fingerprint " + node.Fingerprint())
 	}
 	harness.Within(patience).For(t, "two members", func() bool { return len(nodes[0].EtcdMembers()) == 2 })
 	return nodes[0], nodes[1]

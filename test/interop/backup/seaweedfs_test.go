@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -45,8 +46,11 @@ type s3Server struct {
 	ca    []byte
 }
 
-// startS3 runs a server at a loopback address until the test ends.
-func startS3(t *testing.T, ip string) s3Server {
+// startS3 runs a server on four ports from the first one, until the test ends. Servers cannot share ports at different addresses, because
+// their parts also connect through sockets in /tmp that are named by the port.
+func startS3(t *testing.T, firstPort int) s3Server {
+	const ip = "127.0.63.1"
+	port := func(offset int) string { return strconv.Itoa(firstPort + offset) }
 	require.FileExists(t, weed, "run hack/prerequisites.sh extended")
 	dir := t.TempDir()
 	file := func(name string, content []byte) string {
@@ -60,6 +64,7 @@ func startS3(t *testing.T, ip string) s3Server {
 		"credentials": [{"accessKey": %q, "secretKey": %q}]}]}`, accessKeyID, secretAccessKey)
 	var log bytes.Buffer
 	command := exec.CommandContext(t.Context(), weed, "-logtostderr", "server", "-dir="+dir, "-ip="+ip, "-master.telemetry=false",
+		"-master.port="+port(0), "-volume.port="+port(1), "-filer.port="+port(2), "-s3.port="+port(3),
 		"-master.volumeSizeLimitMB=64", "-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket="+dir+"/filer",
 		"-s3", "-s3.config="+file("users.json", users), "-s3.cert.file="+file("tls.crt", chain), "-s3.key.file="+file("tls.key", key),
 		"-s3.port.iceberg=0", "-s3.localSocket="+dir+"/s3")
@@ -74,7 +79,7 @@ func startS3(t *testing.T, ip string) s3Server {
 		}
 	})
 
-	server := s3Server{url: "https://" + ip + ":8333", files: "http://" + ip + ":8888/buckets/backups/", ca: chain}
+	server := s3Server{url: "https://" + ip + ":" + port(3), files: "http://" + ip + ":" + port(2) + "/buckets/backups/", ca: chain}
 	settings, err := backup.ParseSettings(server.secret(backuptest.NewVolume(t), "probe"), "")
 	require.NoError(t, err)
 	testkit.Within(patience).Every(time.Second).NoError(t, func() error {
@@ -113,7 +118,7 @@ func (s s3Server) secret(keys backuptest.Volume, prefix string) map[string][]byt
 // Req: L-07
 func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	t.Parallel()
-	server := startS3(t, "127.0.63.1")
+	server := startS3(t, 9330)
 	keys := backuptest.NewVolume(t)
 	parse := func(data map[string][]byte) backup.Settings {
 		settings, err := backup.ParseSettings(data, "")

@@ -118,6 +118,7 @@ const (
 	ReasonNetworkChanged   = "NetworkChanged"
 	ReasonImagePullFailed  = "ImagePullFailed"
 	ReasonQuorumAtRisk     = "QuorumAtRisk"
+	ReasonWaitingForUnits  = "WaitingForUnits"
 	ReasonWaitingForDrain  = "WaitingForDrain"
 	ReasonTalosDiffers     = "TalosDiffers"
 )

@@ -14,6 +14,8 @@ const (
 	OperationUpgrade OperationType = "Upgrade"
 	// OperationReboot reboots into a waiting configuration.
 	OperationReboot OperationType = "Reboot"
+	// OperationRestart restarts the only Kubernetes API server of the host cluster, for an upgrade of Kubernetes.
+	OperationRestart OperationType = "Restart"
 	// OperationReset removes the machine from its cluster and erases its configuration and data.
 	OperationReset OperationType = "Reset"
 	// OperationReplace removes a dead machine from its cluster.
@@ -42,7 +44,7 @@ const (
 
 // MachineOperation is work that takes a running machine out of service.
 type MachineOperation struct {
-	// Upgrade, Reboot, Reset or Replace.
+	// Upgrade, Reboot, Restart, Reset or Replace.
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
 	// Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.

@@ -5181,7 +5181,7 @@ func Validate_OperationStep(
 	return errs
 }
 
-var symbolsForOperationType = sets.New(OperationReboot, OperationReplace, OperationReset, OperationUpgrade)
+var symbolsForOperationType = sets.New(OperationReboot, OperationReplace, OperationReset, OperationRestart, OperationUpgrade)
 
 // Validate_OperationType validates an instance of OperationType according
 // to declarative validation rules in the API schema.

@@ -102,7 +102,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 	consent := neededConsent(operation)
 	consent.SkipDrain = c.skipDrain
 	consent.Reason = c.reason
-	accepted := acceptedEffects(impact, consent)
+	accepted := acceptedEffects(operation.Type, impact, consent)
 	if len(accepted) == 0 {
 		return terminal.NewError("the operation waits only because the Node cannot be drained",
 			"Repair the Kubernetes API of the cluster. To continue without a drain, add --skip-drain.")
@@ -124,13 +124,15 @@ func (c *consentCommand) run(ctx context.Context) error {
 }
 
 // acceptedEffects returns what a consent allows, as sentences.
-func acceptedEffects(impact *v1alpha1.RebootImpact, consent v1alpha1.Consent) []string {
+func acceptedEffects(kind v1alpha1.OperationType, impact *v1alpha1.RebootImpact, consent v1alpha1.Consent) []string {
 	var accepted []string
 	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
-		accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
-			". This includes Units that start later.")
+		if kind != v1alpha1.OperationRestart {
+			accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
+				". This includes Units that start later.")
+		}
 		if impact.Outage != "" {
-			accepted = append(accepted, "The other active Units keep running, but no user can hold them until the machine is back.")
+			accepted = append(accepted, "Units that are not held keep running, but no user can hold them until the operation ends.")
 		}
 	}
 	if consent.AcceptQuorumLoss {

@@ -144,6 +144,9 @@ type Status struct {
 	ControlPlaneImages map[string]string
 }
 
+// IsUp reports whether the node is neither installing nor on its way down.
+func (s Status) IsUp() bool { return s.Stage == StageRunning || s.Stage == StageBooting }
+
 // Image is a container image on a node.
 type Image struct {
 	Name string

@@ -12,7 +12,7 @@ import (
 //
 // MachineOperation is work that takes a running machine out of service.
 type MachineOperationApplyConfiguration struct {
-	// Upgrade, Reboot, Reset or Replace.
+	// Upgrade, Reboot, Restart, Reset or Replace.
 	Type *talosv1alpha1.OperationType `json:"type,omitempty"`
 	// Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.
 	Step *talosv1alpha1.OperationStep `json:"step,omitempty"`

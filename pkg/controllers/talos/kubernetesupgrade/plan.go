@@ -41,6 +41,10 @@ func Plan(ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, 
 		return plan, nil
 	}
 
+	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m member) bool { return !m.isControlPlane() })
+	if len(controlPlanes) == 1 && controlPlanes[0].Status.NodeName != "" {
+		plan.Steps[stepIndex(stepImages)+1] += " No HOLD can be sent meanwhile, so this waits until all Units are at rest, or for consent."
+	}
 	plan.PinnedImages = s.pinnedImages()
 	if drifted := s.drifted(); !drifted.done() {
 		plan.Problems = append(plan.Problems, drifted.message)

@@ -114,7 +114,7 @@ type configurations struct {
 
 // steady reports whether the machine can take a configuration. Without etcd a control plane stays in stage booting.
 func (s observedState) steady() bool {
-	return s.contactProblem == nil && s.statusProblem == nil && (s.status.Stage == machine.StageRunning || s.status.Stage == machine.StageBooting)
+	return s.contactProblem == nil && s.statusProblem == nil && s.status.IsUp()
 }
 
 // healthy reports whether the machine is ready.

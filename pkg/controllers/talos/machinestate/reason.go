@@ -104,6 +104,7 @@ func meanings() map[string]meaning {
 		// The update waits.
 		v1alpha1.ReasonNotAnswering:     {v1alpha1.ConditionUpToDate, no, "", retryLater},
 		v1alpha1.ReasonMachineBusy:      {v1alpha1.ConditionUpToDate, no, "", retrySoon},
+		v1alpha1.ReasonWaitingForUnits:  {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForDrain:  {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForTurn:   {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForHealth: {v1alpha1.ConditionUpToDate, no, "", retrySoon},

@@ -1,10 +1,13 @@
 package machinestate
 
 import (
+	"slices"
+
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // peer is another machine of the cluster.
@@ -29,13 +32,11 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(d.turnProblem.reason, d.turnProblem.message)
 		return false
 	}
-	op := d.status.Operation
-	drained := op != nil && op.Type == v1alpha1.OperationReboot && op.Step == v1alpha1.StepRebooting
 	switch {
-	case askedFor && !drained:
+	case askedFor && !d.clearedFor(v1alpha1.OperationReboot):
 		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits until the Node is drained. See status.operation")
 		return false
-	case !askedFor && op.Underway():
+	case !askedFor && d.status.Operation.Underway() && !d.clearedFor(v1alpha1.OperationRestart):
 		d.set(v1alpha1.ReasonWaitingForTurn, "the update waits for the end of the machine's operation")
 		return false
 	}
@@ -76,7 +77,25 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForHealth, "the update waits until all machines of the cluster are ready: "+problem)
 		return false
 	}
+	if !askedFor && d.stopsHostAPI() && !d.clearedFor(v1alpha1.OperationRestart) {
+		d.set(v1alpha1.ReasonWaitingForUnits,
+			"the restart of the only API server waits until all Units are at rest, or for consent: "+d.command("consent"))
+		return false
+	}
 	return true
+}
+
+// clearedFor reports whether package operation has checked that the plant allows an operation of this machine now.
+func (d *decision) clearedFor(kind v1alpha1.OperationType) bool {
+	op := d.status.Operation
+	return op != nil && op.Type == kind && op.Step == v1alpha1.StepRebooting
+}
+
+// stopsHostAPI reports whether the update replaces the only Kubernetes API server of the host cluster. No user can send HOLD meanwhile.
+func (d *decision) stopsHostAPI() bool {
+	running := d.observed.summary.Components[render.APIServer]
+	return d.status.NodeName != "" && running != "" && running != d.desired.summary.Components[render.APIServer] &&
+		!slices.ContainsFunc(d.peers, func(p peer) bool { return p.machine.Spec.Role == v1alpha1.RoleControlPlane })
 }
 
 func turnTaken(holder string) string {

@@ -24,6 +24,9 @@ func (r run) begin(ctx context.Context, m *member) error {
 	switch op.Type {
 	case v1alpha1.OperationReplace:
 		return r.step(ctx, m, op, v1alpha1.StepRemoving, removing)
+	case v1alpha1.OperationRestart:
+		// Package machinestate looks for other claims before it sends the change.
+		return r.step(ctx, m, op, v1alpha1.StepRebooting, "the Kubernetes API server restarts")
 	case v1alpha1.OperationUpgrade:
 		return r.beginUpgrade(ctx, m, op)
 	default:

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 const (
 	// drainTime is the usual time of a drain. A longer drain counts as waiting, and does not outlast its maintenance window.
 	drainTime = 5 * time.Minute
+	// moveTime is the time for which Units may move before those that cannot move are held.
+	moveTime = time.Minute
 	// evictionTimeout bounds one request for an eviction.
 	evictionTimeout = 3 * time.Second
 
@@ -77,7 +80,11 @@ func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 		return "", err
 	}
 	if moving := op.Impact.MovingUnits; len(moving) > 0 {
-		return "Units move to other nodes: " + shortlist.Join(moving, maxNamed), nil
+		pending = "Units move to other nodes: " + shortlist.Join(moving, maxNamed)
+		// A shared probe may move only after a Unit that needs it is held.
+		if len(op.Impact.BlockingUnits) == 0 || !r.stepLasts(op, moveTime) {
+			return pending, nil
+		}
 	}
 	keep := slices.Clone(usage.Pods)
 	if r.hasOnlyServer(m) {
@@ -90,7 +97,8 @@ func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	if err != nil || len(pods) > 0 {
 		return "pods leave the Node: " + shortlist.Join(pods, maxNamed), err
 	}
-	return r.holdUnits(ctx, m, op, usage.Units)
+	unsafe, err := r.holdUnits(ctx, m, op, usage.Units)
+	return cmp.Or(unsafe, pending), err
 }
 
 // holdUnits holds the Units that cannot move. It returns those that do not have their hold values yet, or "".
@@ -98,7 +106,7 @@ func (r run) holdUnits(ctx context.Context, m *member, op *v1alpha1.MachineOpera
 	var unsafe []string
 	var failures []error
 	for _, unit := range units {
-		if unit.Safe {
+		if unit.Safe || unit.Obstacle == "" {
 			continue
 		}
 		// The operation has no obstacle, so its consent covers all these Units.

@@ -111,6 +111,8 @@ type unit struct {
 	// since is the start of its move or its hold.
 	since time.Time
 	holds bool
+	// waitsFor is a Unit that must be held before this one can move.
+	waitsFor *unit
 }
 
 func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
@@ -363,7 +365,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, u := range s.units {
-		moves := u.node == node && marked && u.obstacle == ""
+		moves := u.node == node && marked && u.obstacle == "" && (u.waitsFor == nil || u.waitsFor.holds)
 		if moves && u.since.IsZero() {
 			u.since = time.Now()
 		}

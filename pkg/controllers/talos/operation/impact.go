@@ -62,6 +62,11 @@ func (s *survey) usageOf(m *member) evacuation.Usage {
 // impactOf returns what happens while a machine is away. usage is the result of usageOf.
 func (s *survey) impactOf(m *member, kind v1alpha1.OperationType, usage evacuation.Usage) v1alpha1.RebootImpact {
 	impact := v1alpha1.RebootImpact{DrainProblem: m.nodeProblem}
+	if kind == v1alpha1.OperationRestart {
+		// No pod stops.
+		impact.DrainProblem = ""
+		usage.Units = nil
+	}
 	for _, unit := range usage.Units {
 		if unit.Obstacle == "" {
 			impact.MovingUnits = append(impact.MovingUnits, unit.String())
@@ -81,7 +86,7 @@ func (s *survey) impactOf(m *member, kind v1alpha1.OperationType, usage evacuati
 
 	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
 	impact.QuorumLoss = reboots && m.controlPlane() && s.bootstrapped() && len(s.controlPlanes()) < redundantMembers
-	if outage := s.outageOf(m, impact.QuorumLoss); outage != "" {
+	if outage := s.outageOf(m, kind, impact.QuorumLoss); outage != "" {
 		for _, unit := range s.Plant.Active() {
 			impact.Outage = outage
 			impact.Namespaces = append(impact.Namespaces, unit.Namespace)
@@ -93,11 +98,12 @@ func (s *survey) impactOf(m *member, kind v1alpha1.OperationType, usage evacuati
 }
 
 // outageOf returns why no HOLD can be sent while a machine is away, or "".
-func (s *survey) outageOf(m *member, quorumLoss bool) string {
+func (s *survey) outageOf(m *member, kind v1alpha1.OperationType, quorumLoss bool) string {
+	restarts := kind == v1alpha1.OperationRestart
 	switch {
-	case s.hasOnlyServer(m):
+	case !restarts && s.hasOnlyServer(m):
 		return "fieldplane's server runs on this machine"
-	case quorumLoss && slices.ContainsFunc(s.members, func(other *member) bool { return other.hostNode != "" }):
+	case (restarts || quorumLoss) && slices.ContainsFunc(s.members, func(other *member) bool { return other.hostNode != "" }):
 		return "the Kubernetes API that fieldplane needs is down"
 	}
 	return ""

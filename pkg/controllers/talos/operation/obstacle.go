@@ -37,7 +37,7 @@ func (s *survey) obstacleOf(m *member, op *v1alpha1.MachineOperation) obstacle {
 // unhealthy returns why the cluster cannot spare a machine for a reboot, or "".
 func (s *survey) unhealthy(m *member, kind v1alpha1.OperationType) string {
 	// A new configuration may repair a machine. If it is a control plane, the other machines may depend on that.
-	repair := kind == v1alpha1.OperationReboot && s.unready(m) != ""
+	repair := kind != v1alpha1.OperationUpgrade && s.unready(m) != ""
 	for _, other := range s.members {
 		exempt := repair && (other == m || m.controlPlane())
 		if problem := s.unready(other); other.managed() && problem != "" && !exempt {

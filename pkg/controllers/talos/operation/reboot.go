@@ -3,6 +3,8 @@ package operation
 import (
 	"context"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
@@ -32,4 +34,22 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 // sendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
 func sendsUpdate(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Update != nil && m.Status.Update.IntendedAt != nil
+}
+
+// awaitsRestart reports whether package machinestate waits for an operation Restart.
+func awaitsRestart(m *v1alpha1.TalosMachine) bool {
+	upToDate := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionUpToDate)
+	return upToDate != nil && upToDate.Reason == v1alpha1.ReasonWaitingForUnits
+}
+
+// verifyRestart waits until package machinestate has taken over the turn, and sends the new API server.
+func (r run) verifyRestart(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
+	switch {
+	case sendsUpdate(m.TalosMachine):
+		return r.store(ctx, m, nil)
+	case r.stepLasts(op, reactionTime):
+		// Units may have started since the check.
+		return r.step(ctx, m, op, v1alpha1.StepWaiting, "the restart has not begun. See the condition UpToDate")
+	}
+	return nil
 }

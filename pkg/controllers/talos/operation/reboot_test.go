@@ -121,3 +121,36 @@ func TestUpgradeAndUpdatesTakeTurns(t *testing.T) {
 		s.expectUpgraded()
 	})
 }
+
+// Req: L-01, L-03
+func TestOnlyAPIServerRestartsAfterUnitsOrConsent(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		members int
+		allow   func(*site)
+	}{
+		"consent":            {1, func(s *site) { s.consent(1) }},
+		"all Units at rest":  {1, func(s *site) { s.locked(func() { s.units = nil }) }},
+		"another API server": {2, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, c.members, 0, newTalos)
+			s.addUnit("mixer", 1, "no other node")
+			s.startWithUpdates()
+			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
+				spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {apiServer: {image: registry.k8s.io/kube-apiserver:v1.35.3}}"}}
+			})
+			s.pass(3 * time.Minute)
+			if c.allow != nil {
+				assert.Contains(t, s.operation(1).Message, "could get no HOLD", name)
+				assert.Empty(t, s.node(1).Calls(machine.OpApply), name)
+				c.allow(s)
+				s.pass(time.Minute)
+			}
+			assert.Len(t, s.node(1).Calls(machine.OpApply), 1, name)
+			s.expectInService(1)
+			assert.Empty(t, s.reboots(), name)
+			assert.Empty(t, s.held, name)
+		})
+	}
+}

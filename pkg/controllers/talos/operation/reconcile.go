@@ -68,7 +68,7 @@ func needsWork(cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine)
 		return true
 	}
 	return slices.ContainsFunc(members, func(stored *v1alpha1.TalosMachine) bool {
-		return stored.Status.Operation != nil || (&member{TalosMachine: stored}).needs(target)
+		return stored.Status.Operation != nil || awaitsRestart(stored) || (&member{TalosMachine: stored}).needs(target)
 	})
 }
 
@@ -77,7 +77,7 @@ func (m *member) needs(target string) bool {
 	return target != "" && m.managed() && m.version() != "" && m.version() != target
 }
 
-// tidy ends an operation that is no longer needed, and plans a missing upgrade.
+// tidy ends an operation that is no longer needed, and plans one that no user requests.
 func (r run) tidy(ctx context.Context, m *member) error {
 	if op := m.Status.Operation; op != nil && r.isObsolete(m, op) {
 		if err := r.end(ctx, m, ""); err != nil {
@@ -91,14 +91,19 @@ func (r run) tidy(ctx context.Context, m *member) error {
 			return err
 		}
 	}
-	policy := r.cluster.Spec.Upgrade
-	if op != nil || !m.needs(policy.TalosVersion) {
+	planned := &v1alpha1.MachineOperation{Step: v1alpha1.StepWaiting, CreatedAt: r.now()}
+	switch target := r.cluster.Spec.Upgrade.TalosVersion; {
+	case op != nil:
+		return nil
+	case m.needs(target):
+		planned.Type = v1alpha1.OperationUpgrade
+		planned.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target}
+	case awaitsRestart(m.TalosMachine):
+		planned.Type = v1alpha1.OperationRestart
+	default:
 		return nil
 	}
-	return r.store(ctx, m, &v1alpha1.MachineOperation{
-		Type: v1alpha1.OperationUpgrade, Step: v1alpha1.StepWaiting, CreatedAt: r.now(),
-		Upgrade: &v1alpha1.MachineUpgrade{TalosVersion: policy.TalosVersion},
-	})
+	return r.store(ctx, m, planned)
 }
 
 func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
@@ -116,6 +121,8 @@ func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 		return r.unready(m) == ""
 	case op.Type == v1alpha1.OperationReboot:
 		return op.Step != v1alpha1.StepRebooting && !m.RebootRequested()
+	case op.Type == v1alpha1.OperationRestart:
+		return !op.Underway() && !awaitsRestart(m.TalosMachine)
 	case op.Upgrade == nil:
 		return true
 	case op.Step == v1alpha1.StepRebooting:
@@ -142,6 +149,8 @@ func (r run) advance(ctx context.Context, m *member) error {
 		return r.verifyUpgrade(ctx, m, op)
 	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationReboot:
 		return r.verifyReboot(ctx, m, op)
+	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationRestart:
+		return r.verifyRestart(ctx, m, op)
 	case op.Step == v1alpha1.StepRemoving && op.Removes():
 		return r.remove(ctx, m, op)
 	}
@@ -192,7 +201,7 @@ func (r run) fail(ctx context.Context, m *member, op *v1alpha1.MachineOperation,
 		problem += ". To try again: " + r.command("upgrade resume cluster "+r.cluster.Name)
 	case v1alpha1.OperationReset:
 		problem += ". To try again: " + r.command("reset machine "+m.Name)
-	case v1alpha1.OperationReboot, v1alpha1.OperationReplace:
+	default:
 	}
 	return r.step(ctx, m, op, v1alpha1.StepFailed, problem)
 }

@@ -90,11 +90,6 @@ func (m *member) controlPlane() bool { return m.Spec.Role == v1alpha1.RoleContro
 // version returns the Talos version that the machine reports, or else the one that it reported last.
 func (m *member) version() string { return cmp.Or(m.observed.TalosVersion, m.Status.TalosVersion) }
 
-// steady reports whether the machine is neither installing nor on its way down.
-func (m *member) steady() bool {
-	return m.observed.Stage == machine.StageRunning || m.observed.Stage == machine.StageBooting
-}
-
 func (m *member) nodeReady() bool {
 	return m.node != nil && slices.ContainsFunc(m.node.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
@@ -106,7 +101,7 @@ func (s *survey) unready(m *member) string {
 	switch {
 	case m.silence != "":
 		return "TalosMachine " + m.Name + " does not answer"
-	case !s.bootstrapped() && m.steady():
+	case !s.bootstrapped() && m.observed.IsUp():
 		return ""
 	case m.observed.Stage != machine.StageRunning || !m.observed.Ready:
 		return "TalosMachine " + m.Name + " is not ready"

@@ -162,7 +162,7 @@ func (r run) verifyUpgrade(ctx context.Context, m *member, op *v1alpha1.MachineO
 		}
 	case running == upgrade.TalosVersion && pending == "":
 		return r.end(ctx, m, fmt.Sprintf("The machine was upgraded from Talos %s to %s", upgrade.FormerVersion, running))
-	case running != upgrade.TalosVersion && running != "" && m.steady():
+	case running != upgrade.TalosVersion && running != "" && m.observed.IsUp():
 		return r.checkFormerVersion(ctx, m, op)
 	}
 	if pending != "" && r.stepLasts(op, returnTime) {

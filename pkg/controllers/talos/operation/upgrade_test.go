@@ -497,3 +497,19 @@ func TestTwoLeadersRebootOneMachineAtATime(t *testing.T) {
 		assert.Equal(t, []int{1, 2, 3, 4}, slices.Sorted(slices.Values(s.reboots())))
 	})
 }
+
+// Req: L-03
+func TestUnitMovesAfterAnotherOneIsHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, midTalos)
+		s.addUnit("mixer", 1, "the runtime uses the probe's connection")
+		s.addUnit("packer", 1, "")
+		s.units[1].waitsFor = s.units[0]
+		s.start()
+		s.upgrade()
+		s.untilMessage(1, "waits for consent")
+		s.consent(1)
+		s.untilPhase(v1alpha1.UpgradeComplete)
+		assert.Equal(t, []string{"mixer"}, s.held)
+	})
+}

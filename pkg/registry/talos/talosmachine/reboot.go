@@ -98,7 +98,7 @@ func checkRebootable(machine *talos.TalosMachine) error {
 	case operation == nil || operation.Type == talos.OperationReboot:
 	case operation.Step == talos.StepFailed:
 		return conflict(machine, "the operation %s has failed: follow status.operation.message first", operation.Type)
-	case operation.Type != talos.OperationUpgrade:
+	case operation.Type == talos.OperationReset || operation.Type == talos.OperationReplace:
 		return conflict(machine, "the machine waits for the operation %s, which removes it from its cluster", operation.Type)
 	}
 	return nil

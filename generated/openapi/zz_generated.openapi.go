@@ -6932,7 +6932,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Upgrade, Reboot, Restart, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Restart\"` restarts the only Kubernetes API server of the host cluster, for an upgrade of Kubernetes.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Description: "Upgrade, Reboot, Restart, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Restart\"` restarts the only Kubernetes API server of the host cluster, for another version or setting.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

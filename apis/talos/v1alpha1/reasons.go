@@ -117,7 +117,6 @@ const (
 	ReasonDriftNotAccepted = "DriftNotAccepted"
 	ReasonNetworkChanged   = "NetworkChanged"
 	ReasonImagePullFailed  = "ImagePullFailed"
-	ReasonQuorumAtRisk     = "QuorumAtRisk"
 	ReasonWaitingForUnits  = "WaitingForUnits"
 	ReasonWaitingForDrain  = "WaitingForDrain"
 	ReasonTalosDiffers     = "TalosDiffers"

@@ -14,7 +14,7 @@ const (
 	OperationUpgrade OperationType = "Upgrade"
 	// OperationReboot reboots into a waiting configuration.
 	OperationReboot OperationType = "Reboot"
-	// OperationRestart restarts the only Kubernetes API server of the host cluster, for an upgrade of Kubernetes.
+	// OperationRestart restarts the only Kubernetes API server of the host cluster, for another version or setting.
 	OperationRestart OperationType = "Restart"
 	// OperationReset removes the machine from its cluster and erases its configuration and data.
 	OperationReset OperationType = "Reset"

@@ -2,12 +2,13 @@ package machinestate
 
 import (
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
 // peer is another machine of the cluster.
@@ -91,11 +92,14 @@ func (d *decision) clearedFor(kind v1alpha1.OperationType) bool {
 	return op != nil && op.Type == kind && op.Step == v1alpha1.StepRebooting
 }
 
-// stopsHostAPI reports whether the update replaces the only Kubernetes API server of the host cluster. No user can send HOLD meanwhile.
+// stopsHostAPI reports whether the update restarts the only Kubernetes API server of the host cluster. No user can send HOLD meanwhile.
 func (d *decision) stopsHostAPI() bool {
-	running := d.observed.summary.Components[render.APIServer]
-	return d.status.NodeName != "" && running != "" && running != d.desired.summary.Components[render.APIServer] &&
-		!slices.ContainsFunc(d.peers, func(p peer) bool { return p.machine.Spec.Role == v1alpha1.RoleControlPlane })
+	isControlPlane := func(p peer) bool { return p.machine.Spec.Role == v1alpha1.RoleControlPlane }
+	if d.status.NodeName == "" || d.machine.Spec.Role != v1alpha1.RoleControlPlane || slices.ContainsFunc(d.peers, isControlPlane) {
+		return false
+	}
+	paths, err := setting.ChangedPaths(d.desired.config, d.observed.config)
+	return err != nil || slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, "cluster.apiServer") })
 }
 
 func turnTaken(holder string) string {

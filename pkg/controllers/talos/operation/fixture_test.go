@@ -66,7 +66,7 @@ const (
 	newTalos = "v1.13.9"
 
 	bootTime = 5 * time.Second
-	moveTime = 3 * time.Second
+	handoverTime = 3 * time.Second
 )
 
 var bundleYAML = sync.OnceValues(rendertest.GenerateBundle)
@@ -358,7 +358,7 @@ func (s *site) switchOn(n int) {
 
 func (s *site) Synced() bool { return true }
 
-// On moves each Unit that can move, moveTime after its Node got the label.
+// On moves each Unit that can move, handoverTime after its Node got the label.
 func (s *site) On(node string) (usage evacuation.Usage) {
 	object := s.kubeNode(node)
 	marked := object != nil && object.Labels[v1alpha1.MaintenanceLabel] != ""
@@ -369,7 +369,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 		if moves && u.since.IsZero() {
 			u.since = time.Now()
 		}
-		if moves && time.Since(u.since) >= moveTime {
+		if moves && time.Since(u.since) >= handoverTime {
 			*u = unit{name: u.name, node: nodeName(s.machines)}
 			if node == u.node {
 				u.node = nodeName(1)
@@ -378,7 +378,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 		if u.node == node {
 			usage.Units = append(usage.Units, evacuation.Unit{
 				NamespacedName: types.NamespacedName{Namespace: namespace, Name: u.name},
-				Obstacle:       u.obstacle, Safe: u.holds && time.Since(u.since) >= moveTime,
+				Obstacle:       u.obstacle, Safe: u.holds && time.Since(u.since) >= handoverTime,
 			})
 		}
 	}

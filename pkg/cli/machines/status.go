@@ -126,7 +126,7 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 		if rank == 0 || reason != "" && !upgrade.Failed() || upgrade.Phase == v1alpha1.UpgradeComplete {
 			continue
 		}
-		reason = "Upgrade" + string(upgrade.Phase)
+		reason = string(v1alpha1.OperationUpgrade) + string(upgrade.Phase)
 		message = joinParts(upgrade.Title, upgrade.Describe(nil))
 		if upgrade.Phase == v1alpha1.UpgradeFailed {
 			rank = 0

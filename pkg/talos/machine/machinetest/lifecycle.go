@@ -2,13 +2,13 @@ package machinetest
 
 import (
 	"context"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 func (s *session) BootID(ctx context.Context) (id string, err error) {
@@ -53,8 +53,8 @@ func (s *session) install(op machine.Op, image string) error {
 // bootInstalled starts the Talos that install has written, if any. The caller must hold the lock.
 func (n *Node) bootInstalled() {
 	if n.installed != "" {
-		n.status.TalosVersion = render.ImageVersion(n.installed)
-		n.status.Schematic = render.ImageSchematic(n.installed)
+		// The image of a factory ends with SCHEMATIC:VERSION.
+		n.status.Schematic, n.status.TalosVersion, _ = strings.Cut(path.Base(n.installed), ":")
 		n.installed = ""
 	}
 }

@@ -201,7 +201,8 @@ func (s *site) waitFor(limit time.Duration, name, what string, reached func(*v1a
 func (s *site) waitForReady(name string) *v1alpha1.TalosMachine {
 	s.Helper()
 	return s.waitFor(stepLimit, name, "ready", func(m *v1alpha1.TalosMachine) bool {
-		return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionReady) && m.Status.NodeName != "" && m.Status.Operation == nil
+		ready := meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionReady)
+		return ready && m.Status.NodeName != "" && m.Status.Operation == nil
 	})
 }
 
@@ -269,7 +270,8 @@ func (s *site) runUnits(nodeSelectors ...map[string]string) {
 	client := env.Admin(s).PhysicalV1alpha1()
 	for i, nodeSelector := range nodeSelectors {
 		name := fmt.Sprint("line-", i+1)
-		device, err := devices.Start(devices.Options{Protocol: physical.ProtocolModbus, Points: []physical.DataType{physical.DataTypeInt16}})
+		points := []physical.DataType{physical.DataTypeInt16}
+		device, err := devices.Start(devices.Options{Protocol: physical.ProtocolModbus, Points: points})
 		require.NoError(s, err)
 		s.devices[name] = device
 

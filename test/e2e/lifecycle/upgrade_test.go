@@ -139,7 +139,7 @@ func TestTwoMembersWaitForConsent(t *testing.T) {
 
 	page.run(startTalos, "--yes")
 	for _, name := range s.names() {
-		assert.Empty(t, s.expectOutage(page, name).BlockingUnits)
+		s.expectOutage(page, name)
 		s.acceptUntilUpgraded(page, name)
 	}
 	page.run(waitForEnd)

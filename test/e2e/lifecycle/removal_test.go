@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
-// Req: L-03
+// Req: L-06, L-10
 func TestMachinesAreResetAndReplaced(t *testing.T) {
 	parallel(t)
 	s := newSite(t, newTalos, "control-1", "control-2", "control-3", "worker", "spare")

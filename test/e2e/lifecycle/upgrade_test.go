@@ -7,11 +7,16 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
@@ -34,7 +39,7 @@ const (
 
 // The server's node has Talos 1.12, which evicts the server by itself (tuppr#310).
 //
-// Req: L-01, L-02, L-10
+// Req: L-01, L-02, L-03
 func TestUnitsRunThroughBothUpgrades(t *testing.T) {
 	const host = "control-1"
 	others := []string{"control-2", "control-3", "worker-1", "worker-2", "worker-3", "worker-4", "worker-5"}
@@ -98,7 +103,7 @@ func isUpgraded(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Operation == nil && m.Status.TalosVersion == newTalos
 }
 
-// Req: L-01, L-10
+// Req: L-02, L-03
 func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	parallel(t)
 	s := newSite(t, "v1.13.2", "control")
@@ -130,7 +135,7 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 
 // Talos 1.12 itself refuses to upgrade one of two members.
 //
-// Req: L-01, L-10
+// Req: L-02, L-03
 func TestTwoMembersWaitForConsent(t *testing.T) {
 	parallel(t)
 	s := newSite(t, "v1.12.9", "control-1", "control-2")
@@ -171,7 +176,7 @@ func (s *site) acceptUntilUpgraded(page page, name string) {
 	})
 }
 
-// Req: L-01
+// Req: L-02
 func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 	parallel(t)
 	s := newSite(t, "v1.13.2", "control-1", "control-2", "control-3")
@@ -190,4 +195,26 @@ func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 	page.run(waitForEnd)
 	s.expectInService(newTalos, oldKubernetes)
 	assert.Zero(t, s.nodes["control-1"].EtcdOutages())
+}
+
+// talos#9882: Talos's own drain goes on despite a budget. So only the server's drain keeps the Units of the other tests running.
+func TestDrainOfTalosIgnoresBudgets(t *testing.T) {
+	parallel(t)
+	s := newSite(t, "v1.12.9", "control")
+	s.runUnits(s.anyNode())
+	node := s.nodes["control"]
+	data, err := secretsBundle()
+	require.NoError(t, err)
+	bundle, err := render.ParseBundle(data)
+	require.NoError(t, err)
+	session, err := machine.Dial(t.Context(), node.Address(), machine.Access{Bundle: bundle, Role: machine.RoleAdmin})
+	require.NoError(t, err)
+	defer session.Close()
+
+	require.NoError(t, session.Upgrade(t.Context(), installer+newTalos, false))
+	harness.GetUntil(t, stepLimit, "unit-runtime-line-1", env.Host().CoreV1().Pods(s.namespace).Get, func(pod *corev1.Pod) string {
+		containers := pod.Status.ContainerStatuses
+		return testkit.Unless(len(containers) > 0 && containers[0].RestartCount > 0, "was not ended by the reboot")
+	})
+	s.expectInService(newTalos, oldKubernetes)
 }

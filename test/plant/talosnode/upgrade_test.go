@@ -104,7 +104,7 @@ func expectClass(t *testing.T, want nodeerror.Class, text string, err error) {
 	assert.ErrorContains(t, err, text)
 }
 
-// Req: L-01
+// Req: L-02
 func TestInstalledVersionRunsAfterPowerCut(t *testing.T) {
 	t.Parallel()
 
@@ -161,7 +161,7 @@ func TestBrokenStreamDoesNotCancelInstaller(t *testing.T) {
 	assert.Equal(t, "v1.13.9", node.TalosVersion())
 }
 
-// Req: L-01
+// Req: L-02
 func TestFaultDeterminesVersionAfterUpgrade(t *testing.T) {
 	t.Parallel()
 
@@ -251,7 +251,7 @@ func TestOldUpgradeReportsEachRefusal(t *testing.T) {
 
 // talos#8993: a reset of the whole disk also erases the firmware of a board.
 //
-// Req: L-03
+// Req: L-06
 func TestResetErasesDataAndKeepsInstallation(t *testing.T) {
 	t.Parallel()
 
@@ -285,7 +285,7 @@ func TestLeaderHandsOver(t *testing.T) {
 
 // omni#1995: a peer removes a member whose etcd is broken.
 //
-// Req: L-03
+// Req: L-10
 func TestMemberRemovalNeedsQuorum(t *testing.T) {
 	t.Parallel()
 

@@ -121,7 +121,7 @@ func newNetworkProbe(w *wiring) Controller {
 		Dependencies: w.probes, Controllers: w.controllers, Recorder: w.Recorder,
 		Silence:           w.ioModule.Silence,
 		Rollout:           w.rollout,
-		MayMove:           newPlant(w.Dependencies).ProbeMayMove,
+		PlanMove:          newPlant(w.Dependencies).PlanMove,
 		Problems:          &w.probeProblems,
 		CertificateErrors: &w.probeCertificateErrors,
 	})

@@ -48,7 +48,7 @@ OPC UA servers. Without it, io-probe creates a new certificate at each start.`,
 		},
 	}
 	o.AddFlags(cmd.Flags(), "the modules to supervise", "the modules")
-	cmd.AddCommand(newScanCommand())
+	cmd.AddCommand(newScanCommand(), newReachCommand())
 	cmd.CompletionOptions.DisableDefaultCmd = true
 	return cmd
 }

@@ -129,7 +129,7 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 	case !SameSpec(have, want):
 		return Decision{Action: Recreate, Reason: "the pod's spec changed"}
 	case AvoidsOtherNodes(have, want):
-		return Decision{Action: Recreate, Reason: "other nodes are in maintenance now"}
+		return Decision{Action: Recreate, Reason: "the pod finds no node, and may use other nodes now"}
 	case have.Annotations[fieldpod.ConfigHashAnnotation] != want.Annotations[fieldpod.ConfigHashAnnotation]:
 		return Decision{Action: Patch, Reason: "the configuration changed"}
 	default:

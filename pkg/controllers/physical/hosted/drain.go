@@ -21,6 +21,8 @@ const (
 	DrainCheck = 5 * time.Second
 	// AvoidedNodesAnnotation lists the nodes that a pod must not use, because they were in maintenance when it was created.
 	AvoidedNodesAnnotation = "fieldplane.dev/avoided-nodes"
+	// AllowedNodesAnnotation lists the only nodes that a pod may use.
+	AllowedNodesAnnotation = "fieldplane.dev/allowed-nodes"
 )
 
 // drainOf returns why runtimes and probes must leave a node, or "".
@@ -43,12 +45,25 @@ func Draining(nodes caches.Nodes, pod *corev1.Pod) bool {
 
 // HasDestination reports whether a ready node other than its own would take a pod. It does not know whether that node has room.
 func HasDestination(nodes caches.Nodes, pod *corev1.Pod) bool {
-	return !fieldpod.IsOurs(pod, fieldpod.Controller) && slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool {
-		return node.Name != pod.Spec.NodeName && takes(node, pod)
-	})
+	return slices.ContainsFunc(nodes.All(), func(node *corev1.Node) bool { return takes(node, pod) })
+}
+
+// Destinations returns the names of all such nodes, sorted.
+func Destinations(nodes caches.Nodes, pod *corev1.Pod) []string {
+	var names []string
+	for _, node := range nodes.All() {
+		if takes(node, pod) {
+			names = append(names, node.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func takes(node *corev1.Node, pod *corev1.Pod) bool {
+	if node.Name == pod.Spec.NodeName || fieldpod.IsOurs(pod, fieldpod.Controller) {
+		return false
+	}
 	repels := func(taint corev1.Taint) bool {
 		tolerates := func(t corev1.Toleration) bool { return t.ToleratesTaint(klog.Background(), &taint, true) }
 		return taint.Effect != corev1.TaintEffectPreferNoSchedule && !slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
@@ -80,7 +95,18 @@ func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod, leaves bool) {
 
 // AvoidsOtherNodes reports whether a pod finds no node, and a new one would have other nodes to choose from.
 func AvoidsOtherNodes(have, want *corev1.Pod) bool {
-	return Unschedulable(have) && have.Annotations[AvoidedNodesAnnotation] != want.Annotations[AvoidedNodesAnnotation]
+	differs := func(key string) bool { return have.Annotations[key] != want.Annotations[key] }
+	return Unschedulable(have) && (differs(AvoidedNodesAnnotation) || differs(AllowedNodesAnnotation))
+}
+
+// Restrict allows the scheduler to use only some nodes for a pod. Call it before Exclude.
+func Restrict(pod *corev1.Pod, nodes ...string) {
+	var allowed corev1.NodeSelector
+	for _, node := range nodes {
+		allowed.NodeSelectorTerms = append(allowed.NodeSelectorTerms, fieldpod.NodeTerm(node))
+	}
+	nodeAffinityOf(pod).RequiredDuringSchedulingIgnoredDuringExecution = &allowed
+	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, AllowedNodesAnnotation, strings.Join(nodes, ","))
 }
 
 // Exclude forbids the scheduler to use some nodes for a pod.
@@ -89,8 +115,10 @@ func Exclude(pod *corev1.Pod, nodes ...string) {
 	if affinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
 		affinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{}}}
 	}
-	term := &affinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms[0]
-	term.MatchFields = append(term.MatchFields, NotOn(nodes...).MatchFields...)
+	terms := affinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
+	for i := range terms {
+		terms[i].MatchFields = append(terms[i].MatchFields, NotOn(nodes...).MatchFields...)
+	}
 }
 
 // Prefer makes the scheduler prefer some nodes for a pod.

@@ -2,6 +2,7 @@ package hosted
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 
 	corev1 "k8s.io/api/core/v1"
@@ -129,15 +130,20 @@ func (o Objects) CreatePod(ctx context.Context, want *corev1.Pod) (foreign *core
 
 // PatchConfigHash makes the kubelet refresh the mounted ConfigMap at once.
 func (o Objects) PatchConfigHash(ctx context.Context, pod *corev1.Pod, configHash string) error {
-	return o.annotate(ctx, pod, fieldpod.ConfigHashAnnotation, configHash)
+	return o.Annotate(ctx, pod, fieldpod.ConfigHashAnnotation, configHash)
 }
 
-func (o Objects) annotate(ctx context.Context, pod *corev1.Pod, key, value string) error {
+// Annotate sets an annotation of a pod, unless it has that value.
+func (o Objects) Annotate(ctx context.Context, pod *corev1.Pod, key, value string) error {
+	if pod.Annotations[key] == value {
+		return nil
+	}
 	if _, err := o.Installation(ctx); err != nil {
 		return err
 	}
-	patch := fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, pod.UID, key, value)
-	_, err := o.Host.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
+	// Encoding strings never fails.
+	patch, _ := json.Marshal(map[string]any{"metadata": map[string]any{"uid": pod.UID, "annotations": map[string]string{key: value}}})
+	_, err := o.Host.CoreV1().Pods(pod.Namespace).Patch(ctx, pod.Name, types.MergePatchType, patch, metav1.PatchOptions{})
 	if err != nil {
 		return fmt.Errorf("patch pod %s/%s: %w", pod.Namespace, pod.Name, err)
 	}
@@ -156,7 +162,7 @@ func (o Objects) ResizePod(ctx context.Context, pod, want *corev1.Pod) error {
 	if _, err := client.Patch(ctx, pod.Name, types.StrategicMergePatchType, []byte(resize), metav1.PatchOptions{}, "resize"); err != nil {
 		return fmt.Errorf("resize pod %s/%s: %w", pod.Namespace, pod.Name, err)
 	}
-	return o.annotate(ctx, pod, fieldpod.SizeAnnotation, fieldpod.SizeOf(want).String())
+	return o.Annotate(ctx, pod, fieldpod.SizeAnnotation, fieldpod.SizeOf(want).String())
 }
 
 // RetirePod deletes a pod that is no longer needed. If its node is lost, it does not wait for the kubelet.

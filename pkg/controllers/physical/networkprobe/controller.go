@@ -55,8 +55,8 @@ type Options struct {
 	Problems *Problems
 	// Rollout contains the turns in which probes and runtimes are replaced.
 	Rollout *hosted.Rollout
-	// MayMove reports whether the Units can do without a shared probe while it moves to another node.
-	MayMove  func(probe *corev1.Pod) bool
+	// PlanMove returns what the Units need of the next node of a shared probe. It returns false while they cannot do without the probe.
+	PlanMove func(probe *corev1.Pod) (Move, bool)
 	Recorder record.EventRecorder
 }
 

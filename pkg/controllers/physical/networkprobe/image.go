@@ -2,10 +2,13 @@ package networkprobe
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -26,28 +29,20 @@ func ImagePodName(probe string) string { return probe + "-image" }
 // until its next node has the image, and until it is its turn. Until then, want gets the present spec.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
-	if have == nil {
-		if image != nil && image.Spec.NodeName != "" && want.Spec.Affinity == nil {
-			hosted.Prefer(want, fieldpod.NodeTerm(image.Spec.NodeName))
-		}
-		return 0, nil
+	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
+		return c.followImage(ctx, image, have, want)
 	}
-	var after time.Duration
-	if c.mustLeave(have) {
-		if hosted.HasDestination(c.Nodes, have) && c.MayMove(have) {
-			return hosted.TurnCheck, c.move(ctx, configMap, image, have, want)
-		}
-		after = hosted.DrainCheck
+	if fieldpod.IsOurs(have, fieldpod.Network) && hosted.Draining(c.Nodes, have) {
+		return c.leave(ctx, configMap, image, have, want)
+	}
+	if err := c.recordAttempts(ctx, have, nil, ""); err != nil {
+		return 0, err
 	}
 	switch {
 	case hosted.Updated(have, want):
-		c.Rollout.End(c.objects.Program, work.Key(want))
-		if image != nil && image.DeletionTimestamp == nil {
-			return after, c.objects.DeletePod(ctx, image, false, "the probe does not need it any longer")
-		}
-		return after, nil
+		return 0, c.endReplacement(ctx, image, have)
 	case !hosted.Outdated(have, want):
-		return after, nil
+		return 0, nil
 	}
 	wanted := imagePod(configMap, want)
 	wanted.Spec.NodeName = have.Spec.NodeName
@@ -64,32 +59,42 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	return hosted.TurnCheck, err
 }
 
-// mustLeave reports whether a shared probe runs on a node that is drained.
-func (c *Controller) mustLeave(probe *corev1.Pod) bool {
-	runs := probe.DeletionTimestamp == nil && probe.Status.Phase == corev1.PodRunning
-	return runs && fieldpod.IsOurs(probe, fieldpod.Network) && hosted.Draining(c.Nodes, probe)
-}
-
-// move deletes a probe when another node has its image. The scheduler chooses that node, so it also has room for the next probe.
-func (c *Controller) move(ctx context.Context, configMap *corev1.ConfigMap, image, have, want *corev1.Pod) error {
-	wanted := imagePod(configMap, want)
-	fieldpod.SetSize(wanted, c.Template, fieldpod.Smallest)
-	hosted.AvoidMaintenance(c.Nodes, wanted, true)
-	misplaced := image != nil && (hosted.Draining(c.Nodes, image) || hosted.AvoidsOtherNodes(image, wanted))
-	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
-	hosted.KeepSpec(have, want)
-	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
-		return c.objects.DeletePod(ctx, have, false, "its node is drained")
+// followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.
+func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.Pod) (time.Duration, error) {
+	if image == nil || !isPrepared(image) || !slices.Contains(hosted.Destinations(c.Nodes, want), image.Spec.NodeName) {
+		return 0, nil
 	}
-	return err
+	hosted.Restrict(want, image.Spec.NodeName)
+	switch {
+	case have == nil || !hosted.Unschedulable(have):
+		return 0, nil
+	case c.Clock.Since(have.CreationTimestamp.Time) < hosted.RecreateInterval:
+		return hosted.TurnCheck, nil
+	default:
+		// Without any probe, the Units would be held for certain.
+		return hosted.TurnCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
+	}
 }
 
-// pull starts an image pod, so that a kubelet pulls the image while the probe runs. It reports whether the node has the image.
+// endReplacement gives up the turn of a probe, and deletes its image pod.
+func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Pod) error {
+	c.Rollout.End(c.objects.Program, work.Key(probe))
+	if image == nil || image.DeletionTimestamp != nil {
+		return nil
+	}
+	return c.objects.DeletePod(ctx, image, false, "the probe no longer needs it")
+}
+
+// pull starts an image pod, so that a kubelet pulls the image while the probe runs. It reports whether the node is prepared.
 // So a probe is away only for the time of a restart, and an image that cannot be pulled replaces no probe.
 func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod, misplaced bool) (pulled bool, err error) {
 	switch {
 	case image == nil:
-		if _, err = c.objects.CreatePod(ctx, wanted); err != nil {
+		var foreign *corev1.Pod
+		if foreign, err = c.objects.CreatePod(ctx, wanted); foreign != nil {
+			err = apierrors.NewForbidden(corev1.Resource("pods"), wanted.Name, errors.New(nameConflict("Pod", wanted.Name)))
+		}
+		if err != nil {
 			c.events.Warn(notice.Reference("v1", "Pod", probe), v1alpha1.ReasonProbeImageNotPulled,
 				"The probe keeps its image. "+notice.Sentence(err.Error()))
 		}
@@ -97,7 +102,7 @@ func (c *Controller) pull(ctx context.Context, probe, image, wanted *corev1.Pod,
 	case misplaced || !hosted.SameSpec(image, wanted):
 		return false, c.objects.DeletePod(ctx, image, true, "the probe needs another image or node")
 	case HasImage(image):
-		return true, nil
+		return isPrepared(image), nil
 	}
 	c.reportPull(probe, image)
 	if image.Status.Phase == corev1.PodFailed && c.Clock.Since(image.CreationTimestamp.Time) >= hosted.RecreateInterval {

@@ -58,6 +58,7 @@ type plant struct {
 	silent time.Duration
 	// needed is true while the Units cannot do without their probes.
 	needed bool
+	move   Move
 }
 
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
@@ -93,7 +94,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		CertificateErrors: &watch.Topic[string]{},
 		Problems:          &Problems{},
 		Rollout:           hosted.NewRollout(p.clock),
-		MayMove:           func(*corev1.Pod) bool { return !p.needed },
+		PlanMove:          func(*corev1.Pod) (Move, bool) { return p.move, !p.needed },
 		Recorder:          p.recorder,
 	})
 	t.Cleanup(p.c.queue.ShutDown)
@@ -326,8 +327,7 @@ func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 	p.expect("its turn", "delete pod network-io-probe", "create pod network-io-probe")
 	probe := p.pod(BaseName)
 	assert.Equal(t, "io-probe:v2", probe.Spec.Containers[0].Image)
-	assert.Equal(t, "edge-1",
-		probe.Spec.Affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution[0].Preference.MatchFields[0].Values[0])
+	assert.Equal(t, []string{"edge-1"}, allowedNodes(probe))
 	assert.False(t, p.c.Rollout.Begin("runtime", types.NamespacedName{Namespace: ns, Name: "mixer"}),
 		"a runtime may be replaced before the probe is ready")
 	p.start(BaseName, "edge-1")

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -42,7 +43,8 @@ func (d *dependence) add(pod *corev1.Pod, obstacle string) {
 	}
 }
 
-func (p *Plant) dependence(u activeUnit, name string) dependence {
+// dependence returns what a Unit needs of a node. active are all active Units of its namespace.
+func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) dependence {
 	var d dependence
 	for _, pod := range u.runtimes {
 		switch {
@@ -62,7 +64,7 @@ func (p *Plant) dependence(u activeUnit, name string) dependence {
 				d.add(nil, fmt.Sprintf("IOModule %s belongs to Controller %s, and its probe runs only on this node", module.Name, ref.Name))
 			}
 		case probe != nil && probe.Spec.NodeName == name:
-			d.add(probe, p.probeObstacle(u, module, probe))
+			d.add(probe, cmp.Or(p.probeObstacle(u, module, probe), p.reachObstacle(u, active, module, probe)))
 		case p.healthOf(name).Drain != "" && p.awaitsProbe(module, probe):
 			d.add(nil, "")
 		}
@@ -106,6 +108,9 @@ func (p *Plant) probeObstacle(u activeUnit, module *v1alpha1.IOModule, probe *co
 	if !hosted.HasDestination(p.Nodes, probe) {
 		return fmt.Sprintf("probe %s %s", probe.Name, noDestination(probe))
 	}
+	if problem := probe.Annotations[networkprobe.MoveProblemAnnotation]; problem != "" {
+		return fmt.Sprintf("probe %s cannot move: %s", probe.Name, notice.Printable(problem, notice.Max))
+	}
 	if need := u.needsProbe(module); need != "" {
 		return fmt.Sprintf("probe %s cannot move: %s", probe.Name, need)
 	}
@@ -135,7 +140,7 @@ func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
 	switch limit := u.Spec.UnknownHoldAfter; {
 	case u.Status.State == v1alpha1.UnitHeld:
 		return ""
-	case u.sharesConnection(module.Name):
+	case u.lacksConnections(module.Name, false):
 		return "the runtime uses its connection to " + module.Name
 	case slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown):
 		return "spec.holdOn has Unknown"
@@ -164,7 +169,7 @@ func (p *Plant) needsProbeForNow(u activeUnit) bool {
 	if u.Status.State == v1alpha1.UnitHeld {
 		return false
 	}
-	if len(u.runtimes) != 1 {
+	if len(u.runtimes) != 1 || !u.isWriter(u.runtimes[0]) {
 		return true
 	}
 	leaves := hosted.Draining(p.Nodes, u.runtimes[0]) && hosted.HasDestination(p.Nodes, u.runtimes[0])

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
@@ -67,8 +66,9 @@ func (p *Plant) On(node string) evacuation.Usage {
 	}
 	kept := map[types.NamespacedName]bool{}
 	for _, namespace := range slices.Sorted(maps.Keys(namespaces)) {
-		for _, u := range p.activeIn(namespace) {
-			d := p.dependence(u, node)
+		active := p.activeIn(namespace)
+		for _, u := range active {
+			d := p.dependence(u, active, node)
 			if d.exists {
 				usage.Units = append(usage.Units, evacuation.Unit{NamespacedName: work.Key(u), Obstacle: d.obstacle, Safe: isSafe(u.Unit)})
 			}
@@ -86,21 +86,6 @@ func (p *Plant) On(node string) evacuation.Usage {
 	}
 	usage.Pods = slices.SortedFunc(maps.Keys(kept), byName)
 	return usage
-}
-
-// ProbeMayMove reports whether a shared probe can be away for the time of a move now, without a hold or an unsupervised device.
-func (p *Plant) ProbeMayMove(probe *corev1.Pod) bool {
-	if !p.Synced() {
-		return false
-	}
-	for _, u := range p.activeIn(probe.Namespace) {
-		for _, module := range u.modules {
-			if module.Status.ProbePodName == probe.Name && (u.needsProbe(module) != "" || p.needsProbeForNow(u)) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 func isActive(unit *v1alpha1.Unit) bool {

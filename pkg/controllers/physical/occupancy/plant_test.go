@@ -27,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -90,7 +91,7 @@ func (s *site) plant(t *testing.T) *Plant {
 		Probes: caches.Of(host().Core().V1().Pods()), Runtimes: caches.Of(host().Core().V1().Pods()),
 		Clock: clocktesting.NewFakePassiveClock(ago(0).Time),
 	}
-	require.False(t, p.ProbeMayMove(s.probe), "the caches are empty")
+	require.False(t, mayMove(p, s.probe), "the caches are empty")
 	fill(t, &p.Nodes, s.old, s.new)
 	fill(t, &p.Modules, s.module)
 	fill(t, &p.Profiles)
@@ -118,6 +119,11 @@ func (s *site) plant(t *testing.T) *Plant {
 	return p
 }
 
+func mayMove(p *Plant, probe *corev1.Pod) bool {
+	_, allowed := p.PlanMove(probe)
+	return allowed
+}
+
 type synced struct{ cache.SharedIndexInformer }
 
 func (synced) HasSynced() bool { return true }
@@ -142,6 +148,9 @@ func overridden(s *site)    { s.unit.Status.Overridden = []v1alpha1.OverriddenMo
 func slowChecks(s *site) {
 	s.module.Spec.Probe = &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: time.Minute}}
 }
+
+func refused(s *site)          { s.probe.Annotations[networkprobe.MoveProblemAnnotation] = "exceeded quota" }
+func runtimeElsewhere(s *site) { s.runtime.Spec.NodeName = "third" }
 
 func inSequence(s *site) {
 	s.unit.Status.State = v1alpha1.UnitStarting
@@ -228,6 +237,9 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"override":                    {changes{overridden}, "override of pump", false},
 		"one connection":              {changes{connections(1)}, "uses its connection to pump", false},
 		"two connections":             {changes{connections(2)}, moving, true},
+		"two connections, other node": {changes{connections(2), runtimeElsewhere}, "only node third is known", true},
+		"two connections, own node":   {changes{connections(2), runtimeOnOld}, moving, false},
+		"image pod is refused":        {changes{refused}, "cannot move: exceeded quota", true},
 		"two connections, handover":   {changes{connections(2), runtimeOnOld, otherRuntime("new", running, 0)}, moving, false},
 		"device lost just now":        {changes{blind(0)}, moving, false},
 		"device lost for long":        {changes{blind(time.Hour)}, "DevicesLost", false},
@@ -250,7 +262,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 				change(s)
 			}
 			p := s.plant(t)
-			assert.Equal(t, tc.probeMoves, p.ProbeMayMove(s.probe), "ProbeMayMove")
+			assert.Equal(t, tc.probeMoves, mayMove(p, s.probe), "PlanMove")
 			units := p.On("old").Units
 			if tc.want == free {
 				assert.Empty(t, units)
@@ -259,6 +271,54 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 			require.Len(t, units, 1)
 			assert.Contains(t, units[0].Obstacle, tc.want)
 			assert.Equal(t, tc.want == moving, units[0].Obstacle == "", units[0].Obstacle)
+		})
+	}
+}
+
+// withOven adds a second running Unit for the module. Its runtime is on "third".
+func withOven(s *site) {
+	runtime := podOn("third", fieldpod.Unit, fieldpod.RuntimeName("oven"))
+	runtime.Annotations[fieldpod.UnitAnnotation] = "oven"
+	oven := s.unit.DeepCopy()
+	oven.Name = "oven"
+	oven.Status.RuntimePodUID = runtime.UID
+	s.otherUnits = append(s.otherUnits, oven)
+	s.otherPods = append(s.otherPods, runtime)
+}
+
+// Req: L-03
+func TestNextNodeMustReachTheDevices(t *testing.T) {
+	checked := &networkprobe.Move{Devices: []string{"192.0.2.1:502"}}
+	unchecked := &networkprobe.Move{Devices: []string{}}
+	fault := func(s *site) { s.module.Status.State = v1alpha1.ModuleFault }
+	for name, tc := range map[string]struct {
+		changes []change
+		// want is nil if the probe stays.
+		want *networkprobe.Move
+	}{
+		"runtimes on several nodes":     {[]change{withOven}, checked},
+		"Held":                          {[]change{state(v1alpha1.UnitHeld)}, checked},
+		"at rest":                       {[]change{state(v1alpha1.UnitIdle)}, unchecked},
+		"device is away":                {[]change{fault}, unchecked},
+		"a free connection":             {[]change{connections(3)}, checked},
+		"no free connection":            {[]change{connections(2)}, &networkprobe.Move{Devices: []string{}, Node: "new"}},
+		"no free connection, Held":      {[]change{connections(2), state(v1alpha1.UnitHeld)}, unchecked},
+		"no free connection, two Units": {[]change{connections(3), withOven}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite()
+			for _, change := range tc.changes {
+				change(s)
+			}
+			p := s.plant(t)
+			move, allowed := p.PlanMove(s.probe)
+			require.Equal(t, tc.want != nil, allowed)
+			if allowed {
+				assert.Equal(t, *tc.want, move)
+			}
+			for _, unit := range p.On("old").Units {
+				assert.Equal(t, allowed, unit.Obstacle == "", unit)
+			}
 		})
 	}
 }
@@ -306,7 +366,7 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 		}
 		require.Equal(t, used, len(usage.Units) == 1, n)
 		if used && s.runtime.Spec.NodeName != "old" && usage.Units[0].Obstacle == "" {
-			assert.True(t, p.ProbeMayMove(s.probe), "%d: the probe stays, and no obstacle shows it", n)
+			assert.True(t, mayMove(p, s.probe), "%d: the probe stays, and no obstacle shows it", n)
 		}
 	}
 }

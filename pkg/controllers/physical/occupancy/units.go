@@ -19,8 +19,8 @@ type activeUnit struct {
 	runtimes []*corev1.Pod
 	// modules are the required modules that have a device, with their profiles, sorted by name.
 	modules []*v1alpha1.IOModule
-	// sharesConnection reports whether the runtime always uses the probe's connection to the device of a module.
-	sharesConnection func(module string) bool
+	// lacksConnections reports whether the device of a module has more clients than connections, optionally with one more client.
+	lacksConnections func(module string, oneMore bool) bool
 }
 
 // activeIn returns the active Units of a namespace, sorted by name.
@@ -49,7 +49,7 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 		if !isActive(unit) {
 			continue
 		}
-		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], sharesConnection: shared}
+		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], lacksConnections: shared}
 		// The pod of a former runtime stays until its lost node is back.
 		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool {
 			return !u.isWriter(pod) && pod.DeletionTimestamp != nil && p.healthOf(pod.Spec.NodeName).Lost

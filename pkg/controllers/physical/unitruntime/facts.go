@@ -223,11 +223,11 @@ func (f *facts) shared(module types.NamespacedName, second bool) bool {
 	return clients > limit
 }
 
-// SharedConnections returns a function that reports whether runtimes use the probe's connection for a module, even if none of them moves.
-// The arguments are all objects of a namespace. The modules include their profiles.
+// SharedConnections returns a function that reports whether the device of a module has more clients than connections, optionally with
+// one more client. The arguments are all objects of a namespace. The modules include their profiles.
 func SharedConnections(
 	namespace string, units []*v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, modules map[string]*v1alpha1.IOModule,
-) func(module string) bool {
+) func(module string, oneMore bool) bool {
 	f := newFacts()
 	for _, unit := range units {
 		f.setUnit(work.Key(unit), true)
@@ -238,8 +238,8 @@ func SharedConnections(
 	for _, module := range modules {
 		f.setModule(work.Key(module), module)
 	}
-	return func(module string) bool {
-		return f.shared(types.NamespacedName{Namespace: namespace, Name: module}, false)
+	return func(module string, oneMore bool) bool {
+		return f.shared(types.NamespacedName{Namespace: namespace, Name: module}, oneMore)
 	}
 }
 

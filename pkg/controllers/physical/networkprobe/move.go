@@ -1,0 +1,124 @@
+package networkprobe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+)
+
+const (
+	// MoveProblemAnnotation of a probe shows why it cannot leave its drained node. Every replica of the server can read it there.
+	MoveProblemAnnotation = "fieldplane.dev/move-problem"
+	// failedNodesAnnotation of a probe lists the nodes on which its image pod has failed.
+	failedNodesAnnotation = "fieldplane.dev/failed-nodes"
+	// devicesAnnotation of an image pod has the hash of the addresses to which it connects.
+	devicesAnnotation = "fieldplane.dev/devices-hash"
+
+	// retryNodesAfter is the age of the last failed image pod at which all nodes get another try.
+	retryNodesAfter = time.Minute
+)
+
+// Move is what the next node of a probe must prove. On a node that does not reach the devices, the modules would become Fault.
+type Move struct {
+	// Devices are the sorted host:port addresses to which the image pod must connect.
+	Devices []string
+	// Node is the only node that is known to reach the devices without a free connection, or "" if there are no such devices.
+	Node string
+}
+
+// leave moves a shared probe away from its drained node, if it can. Otherwise the probe also keeps its spec: a new pod would start on a
+// node that is not checked.
+func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, image, have, want *corev1.Pod) (time.Duration, error) {
+	defer hosted.KeepSpec(have, want)
+	move, allowed := c.PlanMove(have)
+	nodes := slices.DeleteFunc(hosted.Destinations(c.Nodes, have), func(node string) bool { return move.Node != "" && node != move.Node })
+	if !allowed || len(nodes) == 0 {
+		return hosted.DrainCheck, errors.Join(c.endReplacement(ctx, image, have), c.recordAttempts(ctx, have, nil, ""))
+	}
+	prepared, err := c.prepareNode(ctx, have, image, c.checkingImagePod(configMap, want, move.Devices), nodes)
+	if prepared && err == nil && c.Rollout.Begin(c.objects.Program, work.Key(have)) {
+		err = c.objects.DeletePod(ctx, have, false, "its node is drained")
+	}
+	return hosted.TurnCheck, err
+}
+
+// checkingImagePod returns an image pod that connects to devices. It has the size of a small probe, so its node has room for one.
+func (c *Controller) checkingImagePod(configMap *corev1.ConfigMap, want *corev1.Pod, devices []string) *corev1.Pod {
+	pod := imagePod(configMap, want)
+	fieldpod.SetSize(pod, c.Template, fieldpod.Smallest)
+	if len(devices) > 0 {
+		pod.Spec.Containers[0].Args = append([]string{"reach"}, devices...)
+		pod.Annotations[devicesAnnotation] = configHash([]byte(strings.Join(devices, ",")))
+	}
+	return pod
+}
+
+// prepareNode runs the image pod on one node after the other. It reports whether a node has the image and reaches the devices.
+func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *corev1.Pod, nodes []string) (prepared bool, err error) {
+	failed := strings.Fields(probe.Annotations[failedNodesAnnotation])
+	untried := without(nodes, failed...)
+	if len(untried) == 0 {
+		untried = nodes
+		failed = nil
+	}
+	hosted.Restrict(wanted, untried...)
+	misplaced := image != nil && (hosted.AvoidsOtherNodes(image, wanted) ||
+		image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName) ||
+		image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation])
+	if image != nil && !misplaced && image.Status.Phase == corev1.PodFailed && !isPrepared(image) {
+		return false, c.rejectNode(ctx, probe, image, failed, untried)
+	}
+	prepared, err = c.pull(ctx, probe, image, wanted, misplaced)
+	switch {
+	case hosted.IsRefusal(err):
+		problem := notice.Printable("the host cluster refuses its image pod: "+err.Error(), notice.Max)
+		return false, c.objects.Annotate(ctx, probe, MoveProblemAnnotation, problem)
+	case err == nil && (prepared || probe.Annotations[failedNodesAnnotation] == ""):
+		return prepared, c.recordAttempts(ctx, probe, nil, "")
+	default:
+		return false, err
+	}
+}
+
+// rejectNode records that an image pod has failed on its node. The pod of the last node stays for a while, for its log.
+func (c *Controller) rejectNode(ctx context.Context, probe, image *corev1.Pod, failed, untried []string) error {
+	problem := probe.Annotations[MoveProblemAnnotation]
+	if len(without(untried, image.Spec.NodeName)) == 0 {
+		problem = fmt.Sprintf("no other node starts its image and reaches its devices. See pod %s and its log", image.Name)
+		if c.Clock.Since(image.CreationTimestamp.Time) < retryNodesAfter {
+			return c.recordAttempts(ctx, probe, failed, problem)
+		}
+	}
+	failed = append(without(failed, image.Spec.NodeName), image.Spec.NodeName)
+	if err := c.recordAttempts(ctx, probe, failed, problem); err != nil {
+		return err
+	}
+	return c.objects.DeletePod(ctx, image, true, "it has failed on its node")
+}
+
+// recordAttempts stores in a probe what its attempts to move have shown.
+func (c *Controller) recordAttempts(ctx context.Context, probe *corev1.Pod, failed []string, problem string) error {
+	return errors.Join(
+		c.objects.Annotate(ctx, probe, failedNodesAnnotation, strings.Join(failed, " ")),
+		c.objects.Annotate(ctx, probe, MoveProblemAnnotation, problem),
+	)
+}
+
+// isPrepared reports whether the node of an image pod has the image, and has reached the devices if there are any.
+func isPrepared(image *corev1.Pod) bool {
+	return HasImage(image) && (image.Annotations[devicesAnnotation] == "" || image.Status.Phase == corev1.PodSucceeded)
+}
+
+func without(nodes []string, others ...string) []string {
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(others, node) })
+}

@@ -1,0 +1,94 @@
+package occupancy
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// PlanMove returns what the next node of a shared probe must reach. It returns false if the probe cannot be away now without a hold or an
+// unsupervised device.
+func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
+	if !p.Synced() {
+		return networkprobe.Move{}, false
+	}
+	active := p.activeIn(probe.Namespace)
+	devices := sets.New[string]()
+	for _, u := range active {
+		for _, module := range u.modules {
+			switch {
+			case module.Status.ProbePodName != probe.Name:
+			case u.needsProbe(module) != "" || p.needsProbeForNow(u):
+				return networkprobe.Move{}, false
+			case mayAnswer(module) && !u.lacksConnections(module.Name, true):
+				address, _ := protocol.Connection(&module.Spec)
+				devices.Insert(address)
+			}
+		}
+	}
+	move := networkprobe.Move{Devices: sets.List(devices.Delete(""))}
+	for _, u := range active {
+		if node := u.provenNode(probe); node != "" {
+			if move.Node != "" && move.Node != node {
+				return networkprobe.Move{}, false
+			}
+			move.Node = node
+		}
+	}
+	return move, true
+}
+
+// mayAnswer reports whether the device of a module is not known to be away. No node could reach such a device.
+func mayAnswer(module *v1alpha1.IOModule) bool {
+	return module.Status.State != v1alpha1.ModuleFault && module.Status.State != v1alpha1.ModuleOffline
+}
+
+// needsProof reports whether only the Unit's runtime can show that a node reaches the device of a module. The device has no free
+// connection for a check, and might close another one for it.
+func (u activeUnit) needsProof(module *v1alpha1.IOModule) bool {
+	return u.Status.State != v1alpha1.UnitHeld && mayAnswer(module) && u.lacksConnections(module.Name, true)
+}
+
+// provenNode returns the node of the Unit's writer if a module of the probe needs that proof, or "".
+func (u activeUnit) provenNode(probe *corev1.Pod) string {
+	needs := func(module *v1alpha1.IOModule) bool {
+		return module.Status.ProbePodName == probe.Name && u.needsProof(module)
+	}
+	if i := slices.IndexFunc(u.runtimes, u.isWriter); i >= 0 && slices.ContainsFunc(u.modules, needs) {
+		return u.runtimes[i].Spec.NodeName
+	}
+	return ""
+}
+
+// reachObstacle returns why a probe cannot move to the only node that is known to reach the device of a module, or "".
+func (p *Plant) reachObstacle(u activeUnit, active []activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
+	// The next node of a runtime that is about to move is not known yet.
+	finalNode := func(unit activeUnit) string {
+		node := unit.provenNode(probe)
+		leaves := node != "" && (node == probe.Spec.NodeName || p.healthOf(node).Drain != "")
+		if leaves && hosted.HasDestination(p.Nodes, unit.runtimes[0]) {
+			return ""
+		}
+		return node
+	}
+	if !u.needsProof(module) {
+		return ""
+	}
+	node := finalNode(u)
+	elsewhere := func(other activeUnit) bool {
+		otherNode := finalNode(other)
+		return otherNode != "" && otherNode != node
+	}
+	if node == "" || slices.Contains(hosted.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere) {
+		return ""
+	}
+	return fmt.Sprintf("probe %s cannot move: %s has no free connection for a check, and only node %s is known to reach it",
+		probe.Name, module.Name, node)
+}

@@ -34,8 +34,6 @@ const (
 	reactionTime = 100 * time.Millisecond
 	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.
 	readingTime = 300 * time.Millisecond
-	// doubtTime is how long after the loss of a runtime each successor looks for its hold values.
-	doubtTime = 10 * time.Minute
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )

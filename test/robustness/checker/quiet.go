@@ -50,8 +50,7 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	})
 	strict := slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown) || u.Spec.UnknownHoldAfter.Duration < time.Minute
 	lost := m.disturbed(span, history.Probe, history.Runtime) || strict && (m.anyDisturbed(span) || m.edited(span))
-	doubted := m.drained(span) && m.disturbed(m.last(doubtTime), history.Runtime)
-	if !u.promised.plain || commanded || overridden || failed || lost || doubted {
+	if !u.promised.plain || commanded || overridden || failed || lost {
 		return
 	}
 	from := u.stateBefore()

@@ -59,7 +59,8 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 			r.handover = operates(other)
 		}
 		r.formerHolds = r.formerHolds || other.Report.Latch.Holds() && !other.Gone
-		r.doubtful = r.doubtful || other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
+		mayHaveHeld := other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
+		r.doubtful = r.doubtful || mayHaveHeld && !wasChecked(other, contacts, writer, unit)
 		// A former writer that answers gets the new order and stands down.
 		if !other.Gone && !other.InContact && mayWrite(other, writer) {
 			r.formers = append(r.formers, former{other.Pod, other.UID})
@@ -71,6 +72,16 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 		r.established = true
 	}
 	return r
+}
+
+// wasChecked reports whether a later runtime has already looked for the hold values of a lost one, and then handed over to the writer.
+// Another look could only find what a device has changed since, and the planned move would hold the Unit.
+func wasChecked(lost *runtimelink.Contact, contacts []runtimelink.Contact, writer *runtimelink.Contact, unit *v1alpha1.Unit) bool {
+	return writer != nil && !lost.InContact && slices.ContainsFunc(contacts, func(c runtimelink.Contact) bool {
+		handedOver := c.Report.StoodDown || c.UID == unit.Status.RuntimePodUID && operates(&c)
+		hadTime := lost.Created.Before(c.Created) && writer.Created.Sub(c.Created) >= runtimeapi.Contact
+		return handedOver && hadTime && len(c.Report.Overwritten) == 0
+	})
 }
 
 // pickWriter returns the writer, or nil if the Unit has no runtime.

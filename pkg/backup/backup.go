@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -112,16 +111,15 @@ func backupsIn(files map[string]int64) []Backup {
 	return backups
 }
 
-// Prune deletes old backups in the folder of a new one. It keeps that one and its keep-1 predecessors, all later ones, and all files with
-// other names.
-func Prune(ctx context.Context, target Target, newest Backup, keep int) error {
-	files, err := target.list(ctx, path.Dir(newest.Name))
+// Prune deletes old backups in a folder. It keeps the newest keep backups up to now, all later ones, and all files with other names.
+func Prune(ctx context.Context, target Target, folder string, now time.Time, keep int) error {
+	files, err := target.list(ctx, folder)
 	if err != nil {
 		return err
 	}
-	oldestKept := newest.Time
+	var oldestKept time.Time
 	for _, backup := range slices.Backward(backupsIn(files)) {
-		if keep > 1 && backup.Time.Before(oldestKept) {
+		if keep > 0 && !backup.Time.After(now) {
 			oldestKept = backup.Time
 			keep--
 		}

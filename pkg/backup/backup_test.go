@@ -184,7 +184,7 @@ func TestPruneDeletesOnlyOwnOlderBackups(t *testing.T) {
 	write(t, volume, own+"/20260301T010000Z.db.age", "")
 	save(t, volume, own, hour(2))
 	save(t, volume, own, hour(3))
-	require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, newest, 2))
+	require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, own, newest.Time, 2))
 
 	assert.Equal(t, want, slices.Sorted(maps.Keys(files(t, volume))))
 }

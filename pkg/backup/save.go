@@ -21,6 +21,22 @@ import (
 // io.ErrUnexpectedEOF for the end of a complete file.
 var errSnapshotFailed = errors.New("the snapshot failed")
 
+// Take saves a backup and deletes old ones. If only the deletion fails, it returns both the backup and an error.
+func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, snapshot Snapshot) (*Backup, error) {
+	saved, err := Save(ctx, settings, folder, now, snapshot)
+	if _, ofTarget := errors.AsType[*TargetError](err); ofTarget {
+		// The target may be full. Then a lower keep must free space.
+		_ = Prune(ctx, settings.Target, folder, now, keep)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := Prune(ctx, settings.Target, folder, now, keep); err != nil {
+		return &saved, fmt.Errorf("cannot delete old backups: %w", err)
+	}
+	return &saved, nil
+}
+
 // Save encrypts a snapshot and stores it in a folder of the target. The backup appears only if the snapshot is complete. Save holds only
 // a part of it in memory, and writes no plain text. It returns either a *TargetError or an error of the snapshot.
 func Save(ctx context.Context, settings Settings, folder string, now time.Time, snapshot Snapshot) (Backup, error) {

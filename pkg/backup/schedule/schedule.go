@@ -48,14 +48,14 @@ func Parse(text string) (Schedule, error) {
 }
 
 // Due returns when the next backup is or was due. Several missed times cause only one backup. last is the time of the newest backup, or
-// zero. Without one, the first backup has been due since backups were enabled.
+// zero. Without one, a backup has been due since backups were enabled.
 func (s Schedule) Due(enabled, last, now time.Time) time.Time {
+	// Times in the future are from a wrong clock. They must neither stop backups nor hide that backups are late.
 	switch {
-	case last.IsZero() && enabled.Before(now):
+	case !last.IsZero() && !last.After(now):
+		return s.times.Next(last)
+	case enabled.Before(now):
 		return enabled
-	case last.IsZero(), last.After(now):
-		// A clock that was wrong must not stop backups.
-		return now
 	}
-	return s.times.Next(last)
+	return now
 }

@@ -42,7 +42,7 @@ func TestDueFollowsTheLastBackup(t *testing.T) {
 		"enabled in the future": {enabled: day(20, 8, 0), want: now},
 		"on time":               {last: day(10, 2, 30), want: day(11, 2, 30)},
 		"missed":                {last: day(3, 2, 30), want: day(4, 2, 30)},
-		"last in the future":    {last: day(20, 2, 30), want: now},
+		"last in the future":    {enabled: day(9, 8, 0), last: day(20, 2, 30), want: day(9, 8, 0)},
 		"other time zone":       {last: day(10, 2, 30).In(time.FixedZone("", 3600)), want: day(11, 2, 30)},
 	} {
 		assert.Equal(t, c.want, daily.Due(c.enabled, c.last, now).UTC(), name)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -137,12 +138,44 @@ func TestAnotherStoreNeverReplacesBackups(t *testing.T) {
 		good := f.volume.Names(t)
 
 		f.Installation = func(context.Context) (string, error) { return "", errors.New("the store is empty") }
-		f.run(3 * time.Hour)
+		_, due := f.run(3 * time.Hour)
 		assert.Equal(t, good, f.volume.Names(t))
+		assert.Equal(t, "01:00", due, "the alert needs a sample, also if no attempt begins")
 
 		f.Installation = installation("b")
 		f.run(3 * time.Hour)
 		assert.Equal(t, append(good, "store-b/20000101T051700Z.db.age", "store-b/20000101T061700Z.db.age"), f.volume.Names(t))
+	})
+}
+
+// Otherwise a full target would stay full: the server's image has no shell.
+//
+// Req: L-07
+func TestLowerKeepFreesFailingTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.run(2 * time.Hour)
+		require.NoError(t, os.Mkdir(filepath.Join(f.Volume, "store-a", "20000101T021700Z.db.age"), 0o700))
+		f.Keep = 1
+		f.run(17*time.Minute + time.Second)
+		assert.Contains(t, f.status()[keyProblem], "cannot use the volume")
+		assert.Equal(t, []string{"store-a/20000101T011700Z.db.age"}, f.volume.Names(t))
+	})
+}
+
+// Req: L-07
+func TestCorrectedClockHidesNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		const future = "2030-01-01T00:00:00Z"
+		_, err := f.ConfigMaps.Create(t.Context(), &corev1.ConfigMap{
+			ObjectMeta: metav1.ObjectMeta{Name: ConfigMapName},
+			Data:       map[string]string{keyInstallation: "a", keyEnabledAt: future, keySucceededAt: future},
+		}, metav1.CreateOptions{})
+		require.NoError(t, err)
+		f.Secret = "absent"
+		_, due := f.run(2 * time.Hour)
+		assert.Equal(t, "00:00", due)
 	})
 }
 

@@ -5,6 +5,7 @@ package storebackup
 
 import (
 	"context"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
@@ -66,6 +67,8 @@ func (c *Controller) Run(ctx context.Context) error {
 	if c.Secret != "" {
 		// A former leader must not report old times.
 		defer c.Metrics.reset()
+		// The alert needs a sample, also if the status cannot be read.
+		c.Metrics.set(time.Time{}, c.Clock.Now())
 		c.queue.Add(types.NamespacedName{Name: ConfigMapName})
 	}
 	return work.Run(ctx, c.queue, nil,

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -30,12 +31,6 @@ const (
 	keyChecksum     = "checksum"
 	// keyProblem exists only if the last attempt had a problem.
 	keyProblem = "problem"
-)
-
-// The reasons of Events.
-const (
-	reasonBackedUp = "BackedUp"
-	reasonProblem  = "BackupProblem"
 )
 
 // recordTimeout bounds the write of a result.
@@ -60,37 +55,49 @@ func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (wor
 		return work.After(min(due.Sub(now), schedule.CheckPeriod)), nil
 	}
 
-	saved, problem := c.backUp(ctx, backup.StoreFolder(installation), now)
+	outcome := c.backUp(ctx, backup.StoreFolder(installation), now)
 	switch {
-	case saved != nil:
-		return work.After(time.Second), c.record(ctx, status, saved, problem)
+	case outcome.saved != nil:
+		return work.After(time.Second), c.record(ctx, status, outcome)
 	case errors.Is(ctx.Err(), context.Canceled):
 		return work.Again{}, nil // The next leader takes this backup.
 	}
-	return work.Backoff(), c.record(ctx, status, nil, problem)
+	return work.Backoff(), c.record(ctx, status, outcome)
 }
 
-// backUp takes one backup and deletes old ones. If only the deletion fails, it returns both the backup and an error.
-func (c *Controller) backUp(ctx context.Context, folder string, now time.Time) (*backup.Backup, error) {
+// result has the new backup and the problem of an attempt. Either may be nil.
+type result struct {
+	saved   *backup.Backup
+	problem error
+	// reason is that of the problem's Event.
+	reason string
+}
+
+// backUp takes one backup and deletes old ones.
+func (c *Controller) backUp(ctx context.Context, folder string, now time.Time) result {
+	settings, err := c.readSettings(ctx)
+	if err != nil {
+		return result{problem: fmt.Errorf("--store-backup-secret=%s: %w", c.Secret, err), reason: v1alpha1.ReasonBackupSecretInvalid}
+	}
+	saved, err := backup.Take(ctx, settings, folder, now, c.Keep, c.Snapshot)
+	if saved != nil {
+		return result{saved: saved, problem: err, reason: v1alpha1.ReasonRetentionFailed}
+	}
+	if _, ofTarget := errors.AsType[*backup.TargetError](err); ofTarget {
+		return result{problem: err, reason: v1alpha1.ReasonTargetFailed}
+	}
+	return result{problem: err, reason: v1alpha1.ReasonSnapshotFailed}
+}
+
+func (c *Controller) readSettings(ctx context.Context) (backup.Settings, error) {
 	secret, err := c.Secrets.Get(ctx, c.Secret, metav1.GetOptions{})
 	if err != nil {
-		return nil, fmt.Errorf("--store-backup-secret: %w", err)
+		return backup.Settings{}, err
 	}
-	settings, err := backup.ParseSettings(secret.Data, c.Volume)
-	if err != nil {
-		return nil, fmt.Errorf("--store-backup-secret=%s: %w", c.Secret, err)
-	}
-	saved, err := backup.Save(ctx, settings, folder, now, c.Snapshot)
-	if err != nil {
-		return nil, err
-	}
-	if err := backup.Prune(ctx, settings.Target, saved, c.Keep); err != nil {
-		return &saved, fmt.Errorf("cannot delete old backups: %w", err)
-	}
-	return &saved, nil
+	return backup.ParseSettings(secret.Data, c.Volume)
 }
 
-// status returns the ConfigMap. It begins a new one for a new installation.
+// status returns the ConfigMap. It discards the content for another installation, and that from a wrong clock.
 func (c *Controller) status(ctx context.Context, installation string, now time.Time) (*corev1.ConfigMap, error) {
 	fresh := map[string]string{keyInstallation: installation, keyEnabledAt: now.UTC().Format(time.RFC3339)}
 	status, err := c.ConfigMaps.Get(ctx, ConfigMapName, metav1.GetOptions{})
@@ -100,7 +107,7 @@ func (c *Controller) status(ctx context.Context, installation string, now time.T
 			ObjectMeta: metav1.ObjectMeta{Name: ConfigMapName, Labels: map[string]string{"app.kubernetes.io/part-of": "fieldplane"}},
 			Data:       fresh,
 		}, metav1.CreateOptions{})
-	case err == nil && status.Data[keyInstallation] != installation:
+	case err == nil && (status.Data[keyInstallation] != installation || timeIn(status, keyEnabledAt).After(now)):
 		status.Data = fresh
 		return c.ConfigMaps.Update(ctx, status, metav1.UpdateOptions{})
 	}
@@ -114,22 +121,23 @@ func timeIn(status *corev1.ConfigMap, key string) time.Time {
 }
 
 // record stores the result of an attempt. It sends an Event for each backup, and for the first attempt that has a problem.
-func (c *Controller) record(ctx context.Context, before *corev1.ConfigMap, saved *backup.Backup, problem error) error {
+func (c *Controller) record(ctx context.Context, before *corev1.ConfigMap, r result) error {
 	subject := notice.Reference("v1", "ConfigMap", before)
 	status := before.DeepCopy()
 	delete(status.Data, keyProblem)
-	if saved != nil {
+	if saved := r.saved; saved != nil {
 		status.Data[keySucceededAt] = saved.Time.Format(time.RFC3339)
 		status.Data[keyName] = saved.Name
 		status.Data[keySize] = strconv.FormatInt(saved.Size, 10)
 		status.Data[keyChecksum] = saved.Checksum
-		c.Recorder.Eventf(subject, corev1.EventTypeNormal, reasonBackedUp, "Saved %s with the SHA-256 %s", saved.Name, saved.Checksum)
+		c.Recorder.Eventf(subject, corev1.EventTypeNormal, v1alpha1.ReasonBackedUp,
+			"Saved %s with the SHA-256 %s", saved.Name, saved.Checksum)
 	}
-	if problem != nil {
-		klog.FromContext(ctx).Error(problem, "The backup of the store has a problem")
-		status.Data[keyProblem] = notice.Bounded(backup.Explain(problem))
+	if r.problem != nil {
+		klog.FromContext(ctx).Error(r.problem, "The backup of the store has a problem")
+		status.Data[keyProblem] = notice.Bounded(backup.Explain(r.problem))
 		if before.Data[keyProblem] == "" {
-			c.Recorder.Event(subject, corev1.EventTypeWarning, reasonProblem, status.Data[keyProblem])
+			c.Recorder.Event(subject, corev1.EventTypeWarning, r.reason, status.Data[keyProblem])
 		}
 	}
 	if maps.Equal(before.Data, status.Data) {

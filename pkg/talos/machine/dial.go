@@ -167,7 +167,7 @@ type credentials struct {
 
 var (
 	errNoBundle   = errors.New("there is no secrets bundle with an OS CA")
-	errNoRole     = errors.New("the role is not reader, backup, operator or admin")
+	errNoRole     = errors.New("the role is not reader, operator or admin")
 	errCannotSign = errors.New("the secrets bundle's OS CA cannot sign a client certificate")
 )
 
@@ -190,9 +190,6 @@ func newCredentials(access Access) (*credentials, error) {
 		return nil, errCannotSign
 	}
 	roles := role.MakeSet(role.Role(access.Role))
-	if access.Role == RoleBackup {
-		roles = role.MakeSet(role.EtcdBackup, role.Reader)
-	}
 	pair, err := secrets.NewAdminCertificateAndKey(clock.Now().Add(-clockSkew), ca, roles, clockSkew+certificateLife)
 	if err != nil {
 		return nil, errCannotSign

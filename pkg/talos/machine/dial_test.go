@@ -222,7 +222,7 @@ func TestDialNeedsBundleRoleAndAddress(t *testing.T) {
 }
 
 func TestRolesCoverEachOther(t *testing.T) {
-	order := []Role{RoleReader, RoleBackup, RoleOperator, RoleAdmin}
+	order := []Role{RoleReader, RoleOperator, RoleAdmin}
 	for i, a := range order {
 		for j, b := range order {
 			assert.Equal(t, i >= j, a.Covers(b), "%s covers %s", a, b)

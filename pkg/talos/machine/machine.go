@@ -21,9 +21,7 @@ type Role string
 const (
 	// RoleReader can read all data that are not secret.
 	RoleReader = Role(role.Reader)
-	// RoleBackup can also read snapshots of etcd. Its certificate also has RoleReader, without which it could not read the identity.
-	RoleBackup = Role(role.EtcdBackup)
-	// RoleOperator can also reboot the node and pull images.
+	// RoleOperator can also reboot the node, pull images and read snapshots of etcd.
 	RoleOperator = Role(role.Operator)
 	// RoleAdmin can also read and write the configuration and bootstrap etcd.
 	RoleAdmin = Role(role.Admin)
@@ -33,7 +31,7 @@ const (
 func (r Role) Covers(other Role) bool { return r.rank() > 0 && r.rank() >= other.rank() }
 
 func (r Role) rank() int {
-	return slices.Index([]Role{RoleReader, RoleBackup, RoleOperator, RoleAdmin}, r) + 1
+	return slices.Index([]Role{RoleReader, RoleOperator, RoleAdmin}, r) + 1
 }
 
 // Op is an operation of a session. It is part of errors and of the calls that machinetest records.
@@ -60,10 +58,8 @@ func (o Op) Role() Role {
 	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap, OpArguments, OpManifests,
 		OpBootID, OpInstall, OpUpgrade, OpPowerCycle, OpReset, OpForfeitLeadership, OpRemoveEtcdMember:
 		return RoleAdmin
-	case OpReboot, OpPull:
+	case OpReboot, OpPull, OpEtcdSnapshot:
 		return RoleOperator
-	case OpEtcdSnapshot:
-		return RoleBackup
 	}
 	return RoleReader
 }
@@ -105,7 +101,7 @@ type Client interface {
 	// node. After any other error, this is unknown. Needs RoleReader.
 	EtcdMembers(ctx context.Context) ([]EtcdMember, error)
 	// EtcdSnapshot writes a snapshot of the etcd on this node. It also returns nil if the node cannot read the rest of the snapshot, so
-	// verify the SHA-256 at its end. Errors of w are returned unchanged. Needs RoleBackup.
+	// verify the SHA-256 at its end. Errors of w are returned unchanged. Needs RoleOperator.
 	EtcdSnapshot(ctx context.Context, w io.Writer) error
 	// Bootstrap makes this node the first member of a new etcd cluster. Call it once per cluster. The node may still lose the
 	// request in a crash or reboot until EtcdMembers returns members. Needs RoleAdmin.

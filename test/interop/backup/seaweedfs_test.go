@@ -167,7 +167,7 @@ func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	assert.Equal(t, newest.Checksum, checksum)
 	assert.True(t, bytes.Equal(large, fetched.Bytes()), "the snapshot has changed")
 
-	require.NoError(t, backup.Prune(t.Context(), own.Target, newest, 2))
+	require.NoError(t, backup.Prune(t.Context(), own.Target, "store-1", newest.Time, 2))
 	assert.Equal(t, []string{"store-1/20260301T020000Z.db.age", newest.Name, "store-12/20260301T000000Z.db.age"}, names(own))
 	assert.Len(t, names(other), 1)
 

@@ -27,17 +27,12 @@ func TestCutSnapshotEndsWithoutError(t *testing.T) {
 	configure(t, node, bundle, v1alpha1.RoleControlPlane)
 	require.NoError(t, session(t, node, bundle, machine.RoleAdmin).Bootstrap(timeoutContext(t)))
 
-	client := session(t, node, bundle, machine.RoleBackup)
-	_, err := client.Identity(timeoutContext(t))
-	require.NoError(t, err)
-
+	client := session(t, node, bundle, machine.RoleOperator)
 	var snapshot bytes.Buffer
-
 	require.NoError(t, backup.Copy(timeoutContext(t), &snapshot, client.EtcdSnapshot))
 	assert.Equal(t, node.EtcdSnapshot(), snapshot.Bytes())
 
-	assert.Equal(t, nodeerror.Denied, nodeerror.ClassOf(client.Reboot(timeoutContext(t))))
-	err = session(t, node, bundle, machine.RoleReader).EtcdSnapshot(timeoutContext(t), io.Discard)
+	err := session(t, node, bundle, machine.RoleReader).EtcdSnapshot(timeoutContext(t), io.Discard)
 	assert.Equal(t, nodeerror.Denied, nodeerror.ClassOf(err))
 
 	inject(t, node, talosnode.FaultCutSnapshot)

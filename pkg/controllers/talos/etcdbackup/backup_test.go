@@ -2,6 +2,8 @@ package etcdbackup
 
 import (
 	"context"
+	"encoding/base64"
+	"fmt"
 	"os"
 	"path"
 	"sync"
@@ -29,6 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
@@ -62,6 +65,11 @@ func newFixture(t *testing.T) *fixture {
 	}
 	cluster.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBootstrapped, Status: metav1.ConditionTrue}}
 	f := &fixture{t: t, network: machinetest.NewNetwork(), volume: backuptest.NewVolume(t)}
+	data, err := bundleYAML()
+	require.NoError(t, err)
+	loaded, err := render.ParseBundle(data)
+	require.NoError(t, err)
+	keys := fmt.Appendf(nil, "version: v1alpha1\nmachine: {ca: {key: %s}}", base64.StdEncoding.EncodeToString(loaded.Certs.OS.Key))
 	controlPlane := func(number string) (*v1alpha1.TalosMachine, *machinetest.Node) {
 		m := &v1alpha1.TalosMachine{
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: uuidPrefix + number},
@@ -74,15 +82,13 @@ func newFixture(t *testing.T) *fixture {
 			},
 			Status: v1alpha1.TalosMachineStatus{Configuration: &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.Now())}},
 		}
-		return m, f.network.Node(m.Spec.Endpoint + ":50000").SetHardware(hardware(m.Name)).
+		return m, f.network.Node(m.Spec.Endpoint + ":50000").SetHardware(hardware(m.Name)).SetConfiguration(keys).
 			SetEtcd(machine.EtcdMember{ID: 1}).SetSnapshot(backuptest.Complete("etcd " + number))
 	}
 	var first, second *v1alpha1.TalosMachine
 	first, f.first = controlPlane("1")
 	second, f.second = controlPlane("2")
 	f.api = fakeapi.New(cluster, first, second)
-	data, err := bundleYAML()
-	require.NoError(t, err)
 	f.host = kubefake.NewSimpleClientset(
 		bundle.NewSecret(cluster, "server", "bundle", map[string][]byte{bundle.Key: data}),
 		bundle.NewSecret(cluster, "server", "backup", f.volume.Secret()))
@@ -188,9 +194,6 @@ func TestBackupsFollowScheduleAndRetention(t *testing.T) {
 		assert.Equal(t, backuptest.Complete("etcd 1"), f.volume.Fetch(t, status.Name))
 		assert.Equal(t, "True BackedUp: saved "+status.Name+" with the SHA-256 "+status.Checksum, f.condition())
 		assert.Len(t, f.events.With("Normal BackedUp"), 4)
-		for _, call := range f.first.Calls() {
-			assert.Equal(t, machine.RoleBackup, call.Role, call.Op)
-		}
 
 		f.edit(func(spec *v1alpha1.TalosClusterSpec) { spec.Backup = nil })
 		f.pass(2 * time.Hour)
@@ -222,6 +225,7 @@ func TestAnotherControlPlaneReplacesFaultyOne(t *testing.T) {
 	}{
 		"unreachable":     {func(n *machinetest.Node) { n.Fail(machine.OpDial, nodeerror.Unreachable) }, "Unreachable"},
 		"another machine": {func(n *machinetest.Node) { n.SetHardware(hardware(uuidPrefix + "9")) }, "another machine answers"},
+		"a worker lies":   {func(n *machinetest.Node) { n.SetConfiguration([]byte("version: v1alpha1")) }, "no control plane keys"},
 		"no quorum":       {func(n *machinetest.Node) { n.Fail(machine.OpEtcdMembers, nodeerror.NodeError) }, "list etcd members"},
 		"broken stream":   {func(n *machinetest.Node) { n.Fail(machine.OpEtcdSnapshot, nodeerror.Unreachable) }, "read etcd snapshot"},
 		"silently cut":    {func(n *machinetest.Node) { n.SetSnapshot(backuptest.Complete("etcd 1")[:35]) }, "is incomplete"},

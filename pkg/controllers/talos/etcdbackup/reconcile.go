@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // reconcile takes a backup of a cluster, if one is due.
@@ -85,19 +86,21 @@ func (c *Controller) backUp(ctx context.Context, cluster *v1alpha1.TalosCluster,
 		return failed(v1alpha1.ReasonBundleInvalid, err.Error()), nil
 	}
 
+	take := func(snapshot backup.Snapshot) (*backup.Backup, error) {
+		folder := backup.ClusterFolder(cluster.Namespace, cluster.Name, hash)
+		return backup.Take(ctx, settings, folder, now, int(cluster.Spec.Backup.Keep), snapshot)
+	}
 	var failures []string
 	for _, controlPlane := range c.controlPlanes(cluster) {
-		saved, err := saveFrom(ctx, c.Dial, controlPlane, loaded, func(snapshot backup.Snapshot) (backup.Backup, error) {
-			return backup.Save(ctx, settings, backup.ClusterFolder(cluster.Namespace, cluster.Name, hash), now, snapshot)
-		})
-		if err == nil {
-			return prune(ctx, settings.Target, saved, int(cluster.Spec.Backup.Keep)), nil
+		saved, err := takeFrom(ctx, c.Dial, controlPlane, loaded, take)
+		if saved != nil {
+			return succeeded(ctx, saved, err), nil
 		}
 		if _, ofTarget := errors.AsType[*backup.TargetError](err); ofTarget {
 			return failed(v1alpha1.ReasonTargetFailed, logTargetError(ctx, err)), nil
 		}
 		text := machines.Explain(err, loaded)
-		if errors.Is(err, backup.ErrIncomplete) {
+		if errors.Is(err, backup.ErrIncomplete) || errors.Is(err, errNoKeys) {
 			text = err.Error()
 		}
 		failures = append(failures, "machine "+controlPlane.Name+": "+text)
@@ -119,38 +122,49 @@ func (c *Controller) controlPlanes(cluster *v1alpha1.TalosCluster) []*v1alpha1.T
 	return slices.Concat(found[first:], found[:first])
 }
 
-// saveFrom verifies a control plane, and passes its snapshot to save.
-func saveFrom(
+var errNoKeys = errors.New("the machine that answers has no control plane keys of this cluster")
+
+// takeFrom verifies a control plane, and passes its snapshot to take.
+func takeFrom(
 	ctx context.Context, dial machine.Factory, controlPlane *v1alpha1.TalosMachine, loaded *secrets.Bundle,
-	save func(backup.Snapshot) (backup.Backup, error),
-) (backup.Backup, error) {
+	take func(backup.Snapshot) (*backup.Backup, error),
+) (*backup.Backup, error) {
 	var session machine.Client
 	err := errors.New("the machine has no address")
-	access := machine.Access{Bundle: loaded, Role: machine.RoleBackup}
+	access := machine.Access{Bundle: loaded, Role: machine.RoleAdmin}
 	for _, address := range addresses.Of(controlPlane) {
 		if session, err = machine.Connect(ctx, dial, machines.Target(address), controlPlane.Spec.Identity.UUID, access); err == nil {
 			break
 		}
 	}
 	if err != nil {
-		return backup.Backup{}, err
+		return nil, err
 	}
 	defer session.Close()
+	config, err := session.Configuration(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// A compromised worker has a certificate of the cluster and can report any UUID. Its snapshots would replace all real ones.
+	if !render.HasKeys(config, loaded) {
+		return nil, errNoKeys
+	}
 	// A member that is cut off from the others would send old data. It cannot list the members.
 	if _, err := session.EtcdMembers(ctx); err != nil {
-		return backup.Backup{}, err
+		return nil, err
 	}
-	return save(session.EtcdSnapshot)
+	return take(session.EtcdSnapshot)
 }
 
-func prune(ctx context.Context, target backup.Target, saved backup.Backup, keep int) result {
+// succeeded returns the result for a new backup. retentionErr is the error from the deletion of old ones, or nil.
+func succeeded(ctx context.Context, saved *backup.Backup, retentionErr error) result {
 	done := result{
-		status: metav1.ConditionTrue, reason: v1alpha1.ReasonBackedUp, saved: &saved,
+		status: metav1.ConditionTrue, reason: v1alpha1.ReasonBackedUp, saved: saved,
 		message: fmt.Sprintf("saved %s with the SHA-256 %s", saved.Name, saved.Checksum),
 	}
-	if err := backup.Prune(ctx, target, saved, keep); err != nil {
+	if retentionErr != nil {
 		done.reason = v1alpha1.ReasonRetentionFailed
-		done.message += ", but cannot delete old backups: " + logTargetError(ctx, err)
+		done.message += ", but " + logTargetError(ctx, retentionErr)
 	}
 	return done
 }

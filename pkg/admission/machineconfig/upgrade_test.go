@@ -36,6 +36,14 @@ func TestTalosTargetMustFitEachMachine(t *testing.T) {
 	expect(t, p.write(t, nil, created), "")
 }
 
+// Req: L-01, L-02
+func TestTalosTargetMustSupportOlderKubelet(t *testing.T) {
+	p := newPlant()
+	p.control.Status.Components = &v1alpha1.KubernetesComponents{Kubelet: "v1.31.0"}
+	expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = "v1.14.0" }),
+		"must support Kubernetes v1.31.0")
+}
+
 // The machines run a newer Talos than the target, so they would support the version.
 //
 // Req: L-01, L-02

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/version"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -85,7 +86,9 @@ func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosM
 	if err != nil {
 		return errors.New("must be a full version such as v1.13.9")
 	}
-	for _, kubernetes := range []string{kubernetesVersion, machine.Status.KubernetesVersion} {
+	// During an upgrade of Kubernetes, the kubelet of a control plane is older than its API server.
+	kubelet := ptr.Deref(machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet
+	for _, kubernetes := range []string{kubernetesVersion, machine.Status.KubernetesVersion, kubelet} {
 		if kubernetes != "" && checkPairing(to, kubernetes) != nil {
 			return fmt.Errorf("must support Kubernetes %s: upgrade Kubernetes first, or choose another Talos", kubernetes)
 		}

@@ -33,10 +33,11 @@ func (s *subject) checks(ctx context.Context) outcome {
 	return outcome{}
 }
 
-// drifted returns the outcome for the first machine that would get no configuration, if any.
+// drifted returns the outcome for the first machine that needs a configuration and would get none. A machine that already runs the version
+// needs none: its drift ends when the upgrade has released all components.
 func (s *subject) drifted() outcome {
 	for _, m := range s.members {
-		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift {
+		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift && m.lacks(render.Components()) != "" {
 			return waiting(m.Name, "TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.Name)
 		}
 	}

@@ -265,6 +265,16 @@ func (f *fixture) edit(change func(*v1alpha1.TalosCluster)) {
 	synctest.Wait()
 }
 
+func (f *fixture) editMachine(n int, change func(*v1alpha1.TalosMachine)) {
+	m := f.machine(n)
+	change(m)
+	f.edits++
+	m.Generation++
+	m.ResourceVersion = fmt.Sprintf("edit-%d", f.edits)
+	require.NoError(f.t, f.api.Fake.Tracker().Update(v1alpha1.SchemeGroupVersion.WithResource("talosmachines"), m, namespace))
+	synctest.Wait()
+}
+
 // upgradeTo changes spec.kubernetesVersion, and holds the components like the registry.
 func (f *fixture) upgradeTo(version string) {
 	f.edit(func(c *v1alpha1.TalosCluster) {

@@ -81,7 +81,12 @@ func obstacleOf(cluster *v1alpha1.TalosCluster, now time.Time) outcome {
 // isNew reports whether the progress in the status belongs to an earlier upgrade.
 func isNew(cluster *v1alpha1.TalosCluster) bool {
 	p := cluster.Status.Upgrade.Kubernetes
-	return p == nil || p.Version != cluster.Spec.KubernetesVersion || p.Phase == v1alpha1.UpgradeComplete || stepIndex(p.Step) < 0
+	if p == nil || p.Version != cluster.Spec.KubernetesVersion || p.Phase == v1alpha1.UpgradeComplete || stepIndex(p.Step) < 0 {
+		return true
+	}
+	// The release is lost if a user has gone back and forward again since the last reconcile.
+	released := steps()[stepIndex(p.Step)].component
+	return released != "" && *released.In(cluster.Status.Upgrade.Components) != p.Version
 }
 
 // begin returns the status at the start of an upgrade.

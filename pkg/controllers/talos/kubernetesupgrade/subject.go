@@ -58,8 +58,14 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 	}
 	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle}
 	for i := range list.Items {
-		if m := &list.Items[i]; m.Spec.ClusterRef.Name == cluster.Name && machines.Approved(m) && machines.Configured(m) {
+		switch m := &list.Items[i]; {
+		case m.Spec.ClusterRef.Name != cluster.Name || !machines.Configured(m):
+		case machines.Approved(m):
 			s.members = append(s.members, member{TalosMachine: m})
+		// Its API server keeps running, and no other component may be newer than an API server.
+		case m.Spec.Role == v1alpha1.RoleControlPlane && render.MinorOf(m.Status.KubernetesVersion) < render.MinorOf(version):
+			return nil, waiting(m.Name, "TalosMachine %s is not approved, so its API server gets no upgrade. "+
+				"Approve it, or delete it if it is gone", m.Name), nil
 		}
 	}
 	slices.SortFunc(s.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })

@@ -473,3 +473,92 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 		assert.Empty(t, f.node(1).Calls(machine.OpPull, machine.OpTry, machine.OpApply))
 	})
 }
+
+// A restore of the store withdraws approvals, but the machines keep running.
+//
+// Req: L-01
+func TestUnapprovedAPIServerMakesUpgradeWait(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		unapproved := f.machine(1)
+		unapproved.Name = name(9)
+		unapproved.Spec.Approved = nil
+		unapproved.Spec.Identity.UUID = name(9)
+		unapproved.Spec.Endpoint = "192.0.2.9"
+		require.NoError(t, f.api.Fake.Tracker().Add(unapproved))
+		f.upgradeTo(target)
+		assert.Contains(t, f.reach(stepChecks, v1alpha1.UpgradeWaiting).Message, name(9)+" is not approved")
+		f.pass(time.Minute)
+		assert.Empty(t, f.sent())
+
+		require.NoError(t, f.api.Fake.TalosV1alpha1().TalosMachines(namespace).Delete(t.Context(), name(9), metav1.DeleteOptions{}))
+		f.expectComplete(target)
+	})
+}
+
+// Req: L-01
+func TestUnseenChangeOfMindReleasesAPIServerAgain(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, controlPlane), func(_ *testing.T, f *fixture) {
+		f.upgradeTo(target)
+		f.reach("APIServers", v1alpha1.UpgradeRunning)
+		f.stop()
+		f.upgradeTo(former)
+		f.upgradeTo(target)
+		f.run()
+		f.expectComplete(target)
+	})
+}
+
+// runTarget gives all machines the target version without the server, like talosctl or the upgrade that a restored store has forgotten.
+func (f *fixture) runTarget() {
+	for i := range f.roles {
+		config, err := rendered(render.Input{Cluster: render.AfterUpgrade(f.cluster(), target), Machine: f.machine(i + 1), Bundle: f.bundle})
+		require.NoError(f.t, err)
+		f.node(i + 1).SetConfiguration(config)
+	}
+	f.pass(10 * time.Minute)
+	require.NotEmpty(f.t, f.machine(1).Status.Drift)
+}
+
+// Req: L-01
+func TestSpecCatchesUpWithNewerMachines(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		f.runTarget()
+		f.upgradeTo(target)
+		f.expectComplete(target)
+		assert.Empty(t, f.sent())
+		assert.Empty(t, f.machine(1).Status.Drift)
+	})
+}
+
+// Req: L-01
+func TestAcceptedDriftNeverDowngradesAPIServer(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.runTarget()
+		f.editMachine(1, func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedDrift = m.Status.Drift })
+		f.pass(2 * time.Minute)
+		assert.Empty(t, f.sent())
+		assert.Contains(t, meta.FindStatusCondition(f.machine(1).Status.Conditions, v1alpha1.ConditionUpToDate).Message, "downgraded")
+	})
+}
+
+// The right to reboot must not include the right to resume an upgrade.
+//
+// Req: L-01
+func TestPausedUpgradeOffersNoReboot(t *testing.T) {
+	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
+		f.stop()
+		f.upgradeTo(target)
+		f.edit(func(c *v1alpha1.TalosCluster) {
+			c.Status.Upgrade.Components.APIServer = target
+			c.Spec.Upgrade.Paused = true
+		})
+		config, err := rendered(render.Input{Cluster: f.cluster(), Machine: f.machine(1), Bundle: f.bundle})
+		require.NoError(t, err)
+		f.editMachine(1, func(m *v1alpha1.TalosMachine) {
+			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), Since: new(metav1.Now()), RebootRequired: true}
+		})
+		f.run()
+		f.pass(time.Minute)
+		assert.Nil(t, f.machine(1).Status.Update)
+	})
+}

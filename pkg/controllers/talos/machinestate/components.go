@@ -134,20 +134,28 @@ func (d *decision) awaitedComponent() string {
 }
 
 // upgradeObstacle returns why the machine may not get other versions of Kubernetes now. It is "" if the change has none.
-func (in input) upgradeObstacle() string {
+func (d *decision) upgradeObstacle() string {
 	changes := func(component render.Component) bool {
-		from := in.observed.summary.Version(component)
-		to := in.desired.summary.Version(component)
+		from := d.observed.summary.Version(component)
+		to := d.desired.summary.Version(component)
 		return from != "" && to != "" && from != to
 	}
-	// A machine that was drained for this change finishes it.
-	if !bootstrapped(in.cluster) || in.machine.Status.Operation.Underway() || !slices.ContainsFunc(render.Components(), changes) {
+	if !bootstrapped(d.cluster) || !slices.ContainsFunc(render.Components(), changes) {
 		return ""
 	}
-	if render.UpgradeFailed(in.cluster) {
-		return "the upgrade has failed. See status.upgrade of TalosCluster " + in.cluster.Name
+	// After talosctl upgrade-k8s or a restore of the store, the machine is newer than the spec that admission has checked.
+	ran := ptr.Deref(d.status.Components, v1alpha1.KubernetesComponents{}).APIServer
+	if changes(render.APIServer) && render.MinorOf(d.desired.summary.Version(render.APIServer)) < render.MinorOf(ran) {
+		return "the machine has run kube-apiserver " + ran + ", and Kubernetes cannot be downgraded. Set spec.kubernetesVersion to it"
 	}
-	_, obstacle := in.cluster.Spec.Upgrade.Obstacle(in.now)
+	// A machine that was drained for this change finishes it.
+	if d.machine.Status.Operation.Underway() {
+		return ""
+	}
+	if render.UpgradeFailed(d.cluster) {
+		return "the upgrade has failed. See status.upgrade of TalosCluster " + d.cluster.Name
+	}
+	_, obstacle := d.cluster.Spec.Upgrade.Obstacle(d.now)
 	return obstacle
 }
 
@@ -157,10 +165,8 @@ func (d *decision) versionsAllowed() bool {
 	if obstacle == "" {
 		return true
 	}
-	// A refused configuration needs another dry run, and the new reason hides the refusal.
-	if reasonOf(d.status, v1alpha1.ConditionUpToDate) == v1alpha1.ReasonRefused {
-		d.status.Update = nil
-	}
+	// Otherwise a user could request the reboot into it. And a refused configuration needs another dry run.
+	d.status.Update = nil
 	d.set(v1alpha1.ReasonWaitingForUpgrade, "the change of the Kubernetes version waits: "+obstacle)
 	return false
 }

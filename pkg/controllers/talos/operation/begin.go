@@ -37,7 +37,10 @@ func (r run) begin(ctx context.Context, m *member) error {
 func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obstacle {
 	if op.Type == v1alpha1.OperationUpgrade {
 		if failed := r.firstUpgrade(func(other *v1alpha1.MachineOperation) bool { return other.Step == v1alpha1.StepFailed }); failed != nil {
-			return obstacle{message: "the upgrade has stopped, because TalosMachine " + failed.Name + " has failed"}
+			return stoppedBy(failed.Name)
+		}
+		if failure := unresumedFailure(r.cluster); failure != nil {
+			return stoppedBy(failure.MachineName)
 		}
 		if _, message := r.cluster.Spec.Upgrade.Obstacle(r.Clock.Now()); message != "" {
 			return obstacle{message: message}
@@ -49,6 +52,10 @@ func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obsta
 		return obstacle{message: waitsForTurn}
 	}
 	return r.obstacleOf(m, op)
+}
+
+func stoppedBy(machine string) obstacle {
+	return obstacle{message: "the upgrade has stopped, because TalosMachine " + machine + " has failed"}
 }
 
 // firstUpgrade returns the first machine with an upgrade that matches, or nil.

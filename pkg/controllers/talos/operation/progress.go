@@ -17,6 +17,17 @@ func progressOf(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
 	return cluster.Status.Upgrade.Talos
 }
 
+// unresumedFailure returns the stored progress if the current attempt has failed, or nil. It outlasts the removal of the failed machine.
+func unresumedFailure(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
+	policy := cluster.Spec.Upgrade
+	progress := progressOf(cluster)
+	if progress == nil || progress.Phase != v1alpha1.UpgradeFailed || progress.Version != policy.TalosVersion ||
+		progress.Attempt != policy.Attempt {
+		return nil
+	}
+	return progress
+}
+
 // report stores the progress of the upgrade of Talos.
 func (r run) report(ctx context.Context) error {
 	progress := v1alpha1.UpgradeProgress{Version: r.cluster.Spec.Upgrade.TalosVersion, Attempt: r.cluster.Spec.Upgrade.Attempt}
@@ -46,13 +57,21 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 	failed := r.firstUpgrade(func(op *v1alpha1.MachineOperation) bool { return op.Step == v1alpha1.StepFailed })
 	active := r.firstUpgrade((*v1alpha1.MachineOperation).Underway)
 	waiting := r.firstUpgrade(func(*v1alpha1.MachineOperation) bool { return true })
+	former := unresumedFailure(r.cluster)
 	switch {
-	case failed != nil:
+	// An obsolete failure only waits for the release of its Node. It must not count for the next attempt.
+	case failed != nil && !r.isObsolete(failed, failed.Status.Operation):
 		show(v1alpha1.UpgradeFailed, failed)
 		// The machine may start the new version later, although its installer has failed.
 		if running := failed.observed.TalosVersion; running != "" {
 			progress.Message = fmt.Sprintf("the machine runs Talos %s now, and its upgrade has failed: %s", running, progress.Message)
 		}
+	case former != nil && progress.Done < progress.Total:
+		progress.Phase = v1alpha1.UpgradeFailed
+		progress.MachineName = former.MachineName
+		progress.Step = former.Step
+		progress.StepStartedAt = former.StepStartedAt
+		progress.Message = former.Message
 	case active != nil && active.blocked:
 		show(v1alpha1.UpgradeWaiting, active)
 	case active != nil:

@@ -166,7 +166,9 @@ func TestResetCountsOnlyWhenMachineIsErased(t *testing.T) {
 	}
 }
 
-// Req: L-10
+// The new version may have broken the machine. So only a user who may resume the upgrade lets the next machine begin.
+//
+// Req: L-02, L-10
 func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 3, 2, midTalos)
@@ -176,6 +178,11 @@ func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
 		s.untilPhase(v1alpha1.UpgradeFailed)
 		s.request(4, v1alpha1.OperationReplace)
 		s.untilRemoved(4)
+		s.pass(5 * time.Minute)
+		assert.Equal(t, v1alpha1.UpgradeFailed, s.progress().Phase)
+		assert.Equal(t, []int{1, 2, 3, 4}, s.reboots())
+
+		s.resume()
 		s.untilPhase(v1alpha1.UpgradeComplete)
 		assert.Equal(t, []int{1, 2, 3, 4, 5}, s.reboots())
 	})

@@ -312,9 +312,19 @@ func TestRebootAddsQuorumLossToTheConsent(t *testing.T) {
 	}
 	assert.Equal(t, []string{`ConsentChanged: user "ada" accepts for the operation Reboot: etcd loses its quorum`}, w.events)
 
-	w.machine.Status.Operation.Consent = &talos.Consent{Namespaces: []string{"a"}, User: "bo"}
+	w.machine.Status.Operation.Consent = &talos.Consent{Namespaces: []string{"a"}, User: "ada"}
 	require.NoError(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: true}))
-	assert.Equal(t, &talos.Consent{Namespaces: []string{"a"}, AcceptQuorumLoss: true, User: "bo"}, w.machine.Status.Operation.Consent)
+	assert.Equal(t, &talos.Consent{Namespaces: []string{"a"}, AcceptQuorumLoss: true, User: "ada"}, w.machine.Status.Operation.Consent)
+}
+
+// Req: L-03
+func TestRebootCannotExtendConsentOfAnotherUser(t *testing.T) {
+	w := running(nil)
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
+	w.machine.Status.Operation.Consent = &talos.Consent{Namespaces: []string{"a"}, User: "bo"}
+	before := w.machine.DeepCopy()
+	assert.ErrorContains(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: true}), `user "bo"`)
+	assert.Equal(t, before, w.machine)
 }
 
 // Req: L-06, T-13

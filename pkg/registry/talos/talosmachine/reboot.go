@@ -82,11 +82,22 @@ func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, us
 	if !active {
 		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: user, Hash: update.Hash}
 	}
-	if operation := machine.Status.Operation; spec.AcceptQuorumLoss {
-		// An earlier consent keeps its user, who may have more rights than this one.
-		operation.Consent = cmp.Or(operation.Consent, &talos.Consent{User: user})
-		operation.Consent.AcceptQuorumLoss = true
+	if spec.AcceptQuorumLoss {
+		return acceptQuorumLoss(machine, user)
 	}
+	return nil
+}
+
+// acceptQuorumLoss adds the loss of the quorum to the user's own consent. Another user may have accepted the effects on Units only
+// because the Kubernetes API stays up.
+func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
+	operation := machine.Status.Operation
+	consent := cmp.Or(operation.Consent, &talos.Consent{User: user})
+	if consent.User != user && !consent.AcceptQuorumLoss {
+		return conflict(machine, "user %q has not accepted the loss of the quorum: give a new consent for all effects", consent.User)
+	}
+	consent.AcceptQuorumLoss = true
+	operation.Consent = consent
 	return nil
 }
 

@@ -65,7 +65,7 @@ const (
 	midTalos = "v1.13.2"
 	newTalos = "v1.13.9"
 
-	bootTime = 5 * time.Second
+	bootTime     = 5 * time.Second
 	handoverTime = 3 * time.Second
 )
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
 	// The images have no time zones.
 	_ "time/tzdata"
 )

@@ -33,7 +33,10 @@ func TestUpgradeImageKeepsTheBuild(t *testing.T) {
 		{factory + "/" + own + ":" + target + digest, Build{Schematic: own}, factory + "/" + own + ":" + target + digest},
 		{factory + "/" + other + ":" + target + digest, Build{Schematic: own}, factory + "/" + own + ":" + target},
 		{DefaultInstaller("v1.12"), Build{Schematic: own, SecureBoot: true}, factory + "-secureboot/" + own + ":" + target},
-		{factory + "-secureboot/" + own + ":v1.12.3", Build{Schematic: own, SecureBoot: true}, factory + "-secureboot/" + own + ":" + target},
+		{
+			factory + "-secureboot/" + own + ":v1.12.3", Build{Schematic: own, SecureBoot: true},
+			factory + "-secureboot/" + own + ":" + target,
+		},
 		{"registry.example/rk1:v1.12.3", Build{Extensions: []string{"iscsi"}}, "registry.example/rk1:" + target},
 		{plainInstaller + ":v1.12.3", Build{Schematic: vanillaSchematic}, plainInstaller + ":" + target},
 		{plainInstaller + ":v1.12.3", Build{Schematic: own}, "lacks the machine's schematic"},

@@ -544,7 +544,8 @@ func TestTurnOfTheCluster(t *testing.T) {
 		{"worker, another worker waits", worker(1), []peer{{worker(2, changed), newHash}}, nil, v1alpha1.ReasonUpdating},
 		{"etcd healthy", worker(1), nil, func(p *input) { p.peerHealth.etcd = whole }, v1alpha1.ReasonUpdating},
 		{"etcd does not answer", worker(1), nil,
-			func(p *input) { p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Problem: "no"}} }, v1alpha1.ReasonWaitingForHealth},
+			func(p *input) { p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Problem: "no"}} },
+			v1alpha1.ReasonWaitingForHealth},
 		{
 			"etcd member missing", worker(1), nil,
 			func(p *input) {
@@ -561,7 +562,8 @@ func TestTurnOfTheCluster(t *testing.T) {
 			v1alpha1.ReasonWaitingForHealth,
 		},
 		{"etcd member is a learner", worker(1), nil, func(p *input) {
-			p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Members: []machine.EtcdMember{{ID: 1}, {ID: 2, Learner: true}}}}
+			members := []machine.EtcdMember{{ID: 1}, {ID: 2, Learner: true}}
+			p.peerHealth.etcd = []machines.EtcdView{whole[0], {Machine: "b", Members: members}}
 		}, v1alpha1.ReasonWaitingForHealth},
 		{"no etcd", worker(1), nil, func(p *input) { p.peerHealth.etcd = none }, v1alpha1.ReasonWaitingForHealth},
 		{"no etcd, no machine ready", worker(1), []peer{{controlPlane(2, unready), oldHash}}, func(p *input) {

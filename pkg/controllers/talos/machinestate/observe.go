@@ -237,7 +237,11 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 }
 
 // askPeer asks a machine whether it is ready, and a control plane also for etcd.
-func (c *Controller) askPeer(ctx context.Context, m *v1alpha1.TalosMachine, bundle *secrets.Bundle) (unready string, view *machines.EtcdView) {
+func (c *Controller) askPeer(
+	ctx context.Context,
+	m *v1alpha1.TalosMachine,
+	bundle *secrets.Bundle,
+) (unready string, view *machines.EtcdView) {
 	if m.Spec.Role == v1alpha1.RoleControlPlane {
 		view = new(machines.SilentEtcd(m.Name))
 	}

@@ -132,7 +132,12 @@ func (r run) leaveService(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	if r.hasOnlyServer(m) && m.node != nil {
 		// The server's pod must find its Node after the reboot. The label still keeps runtimes and probes away.
 		if m.node.Spec.Unschedulable && m.node.Labels[v1alpha1.MaintenanceLabel] == markOnly {
-			return r.wait(ctx, m, op, obstacle{"the server would not start again on its cordoned Node: kubectl uncordon " + m.node.Name, true})
+			return r.wait(
+				ctx,
+				m,
+				op,
+				obstacle{"the server would not start again on its cordoned Node: kubectl uncordon " + m.node.Name, true},
+			)
 		}
 		if err := r.mark(ctx, m, markOnly); err != nil {
 			return err

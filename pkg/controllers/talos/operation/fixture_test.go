@@ -125,8 +125,12 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 	s.bundle, err = render.ParseBundle(data)
 	require.NoError(t, err)
 	s.kube = kubefake.NewSimpleClientset(&corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Namespace: serverNamespace, Name: "b", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"}},
-		Data:       map[string][]byte{bundle.Key: data},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace: serverNamespace,
+			Name:      "b",
+			Labels:    map[string]string{bundle.ClusterLabel: namespace + ".c"},
+		},
+		Data: map[string][]byte{bundle.Key: data},
 	})
 	s.kube.PrependReactor("create", "pods", s.evict)
 	s.kube.PrependReactor("patch", "nodes", func(action clienttesting.Action) (bool, runtime.Object, error) {
@@ -433,15 +437,23 @@ func (s *site) launch() (kill func()) {
 	require.NoError(s.t, err)
 	s.options = Options{
 		Dependencies: fleet.Dependencies{
-			Client: s.api, Recorder: s.events, Clock: clock.RealClock{},
-			Clusters: caches.Of(factory.Talos().V1alpha1().TalosClusters()), Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
+			Client:   s.api,
+			Recorder: s.events,
+			Clock:    clock.RealClock{},
+			Clusters: caches.Of(
+				factory.Talos().V1alpha1().TalosClusters(),
+			),
+			Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
 		},
 		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s,
 		Host: s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}
 	runs := []func(context.Context) error{New(s.options).Run}
 	if s.withUpdates {
-		runs = append(runs, machinestate.New(machinestate.Options{Dependencies: s.options.Dependencies, Bundles: bundles, Dial: s.net.Dial}).Run)
+		runs = append(
+			runs,
+			machinestate.New(machinestate.Options{Dependencies: s.options.Dependencies, Bundles: bundles, Dial: s.net.Dial}).Run,
+		)
 	}
 	factory.Start(ctx.Done())
 	hostFactory.Start(ctx.Done())

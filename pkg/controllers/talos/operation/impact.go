@@ -128,7 +128,10 @@ func unaccepted(impact v1alpha1.RebootImpact, given *v1alpha1.Consent) string {
 func effectsOnUnits(impact v1alpha1.RebootImpact) []string {
 	var effects []string
 	if len(impact.BlockingUnits) > 0 {
-		effects = append(effects, fmt.Sprintf("active Units need the machine (%s)", shortlist.JoinWith(impact.BlockingUnits, maxNamed, "; ")))
+		effects = append(
+			effects,
+			fmt.Sprintf("active Units need the machine (%s)", shortlist.JoinWith(impact.BlockingUnits, maxNamed, "; ")),
+		)
 	}
 	if impact.Outage != "" {
 		effects = append(effects, "active Units could get no HOLD, because "+impact.Outage)

@@ -138,7 +138,9 @@ func TestOnlyAPIServerRestartsAfterUnitsOrConsent(t *testing.T) {
 			s.addUnit("mixer", 1, "no other node")
 			s.startWithUpdates()
 			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
-				spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {apiServer: {image: registry.k8s.io/kube-apiserver:v1.35.3}}"}}
+				spec.ConfigPatches = []v1alpha1.ConfigPatch{
+					{Inline: "cluster: {apiServer: {image: registry.k8s.io/kube-apiserver:v1.35.3}}"},
+				}
 			})
 			s.pass(3 * time.Minute)
 			if c.allow != nil {

@@ -57,8 +57,13 @@ func (r run) leaveEtcd(ctx context.Context, m *member, op *v1alpha1.MachineOpera
 // erase requests the reset until the machine shows that it got the request.
 func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	if r.stepLasts(op, returnTime) && !m.observed.IsUp() {
-		return r.fail(ctx, m, op, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
-			returnTime, r.command("replace machine "+m.Name)))
+		return r.fail(
+			ctx,
+			m,
+			op,
+			fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
+				returnTime, r.command("replace machine "+m.Name)),
+		)
 	}
 	if !m.observed.IsUp() {
 		return nil

@@ -81,7 +81,9 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 		}},
 		{"no quorum", replace, 3, func(s *site) { // talos#7903
 			s.switchOff(1)
-			s.setEtcd([]machine.EtcdMember{{ID: 1, Hostname: "node-1"}, {ID: 2, Hostname: "node-2"}, {ID: 3, Hostname: "node-3", Learner: true}})
+			s.setEtcd([]machine.EtcdMember{
+				{ID: 1, Hostname: "node-1"}, {ID: 2, Hostname: "node-2"}, {ID: 3, Hostname: "node-3", Learner: true},
+			})
 		}},
 		{"no member of etcd has", replace, 3, func(s *site) { // omni#750
 			s.switchOff(1)

@@ -284,7 +284,9 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 		fault   func(*site)
 		message string
 	}{
-		"the image does not exist": {midTalos, func(s *site) { s.node(2).Fail(machine.OpInstall, nodeerror.Rejected) }, "installation failed"},
+		"the image does not exist": {
+			midTalos, func(s *site) { s.node(2).Fail(machine.OpInstall, nodeerror.Rejected) }, "installation failed",
+		},
 		"the registry never answers": {
 			oldTalos, func(s *site) { s.node(2).Fail(machine.OpPull, nodeerror.NodeError) }, "installation failed",
 		},
@@ -303,7 +305,8 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 			midTalos, func(s *site) { s.afterBoot[2] = func() { s.switchOff(2) } }, "does not answer, 20m0s after",
 		},
 		"it starts in maintenance mode": {
-			oldTalos, func(s *site) { s.afterBoot[2] = func() { s.node(2).Fail(machine.OpDial, nodeerror.InMaintenance) } }, "maintenance mode",
+			oldTalos, func(s *site) { s.afterBoot[2] = func() { s.node(2).Fail(machine.OpDial, nodeerror.InMaintenance) } },
+			"maintenance mode",
 		},
 		"talos#10999: the installer fails, and the new version runs": {midTalos, func(s *site) {
 			s.node(2).After(machine.OpInstall, func(context.Context, machinetest.Call) error {

@@ -140,7 +140,7 @@ func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
 	switch limit := u.Spec.UnknownHoldAfter; {
 	case u.Status.State == v1alpha1.UnitHeld:
 		return ""
-	case u.lacksConnections(module.Name, false):
+	case u.lacksConnections(module.Name, u.hasStuckPod):
 		return "the runtime uses its connection to " + module.Name
 	case slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown):
 		return "spec.holdOn has Unknown"

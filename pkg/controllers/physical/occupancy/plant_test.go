@@ -142,9 +142,10 @@ func probeOnNew(s *site)   { s.probe.Spec.NodeName = "new" }
 func noOtherNode(s *site) {
 	s.new.Spec.Taints = []corev1.Taint{{Key: "office", Effect: corev1.TaintEffectNoSchedule}}
 }
-func holdOnUnknown(s *site) { s.unit.Spec.HoldOn = []v1alpha1.ModuleState{v1alpha1.ModuleUnknown} }
-func deleted(s *site)       { s.otherPods[0].DeletionTimestamp = new(ago(0)) }
-func overridden(s *site)    { s.unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: "pump"}} }
+func holdOnUnknown(s *site)  { s.unit.Spec.HoldOn = []v1alpha1.ModuleState{v1alpha1.ModuleUnknown} }
+func deleted(s *site)        { s.otherPods[0].DeletionTimestamp = new(ago(0)) }
+func deletedLongAgo(s *site) { s.otherPods[0].DeletionTimestamp = new(ago(time.Hour)) }
+func overridden(s *site)     { s.unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: "pump"}} }
 func slowChecks(s *site) {
 	s.module.Spec.Probe = &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: time.Minute}}
 }
@@ -251,6 +252,8 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"stuck handover elsewhere":    {changes{otherRuntime("third", running, time.Hour)}, "cannot move while its next runtime", false},
 		"former runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
 		"former runtime on lost node": {changes{otherRuntime("third", running, time.Hour), deleted}, moving, true},
+		"former runtime never ends":   {changes{otherRuntime("new", running, time.Hour), deletedLongAgo}, moving, true},
+		"two connections, stuck pod":  {changes{connections(2), otherRuntime("third", running, 0), deleted}, "uses its connection", false},
 		"image is being pulled":       {changes{withPod("new", "image", "probe-image", pending, 0)}, moving, true},
 		"image cannot be pulled":      {changes{withPod("new", "image", "probe-image", pending, time.Hour)}, "See pod probe-image", true},
 		"next probe has no result":    {changes{probeOnNew, unknownFor(time.Second)}, moving, true},

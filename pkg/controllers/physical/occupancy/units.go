@@ -17,6 +17,8 @@ type activeUnit struct {
 	*v1alpha1.Unit
 	// runtimes are the pods of its runtime, sorted by name.
 	runtimes []*corev1.Pod
+	// hasStuckPod is true if the pod of a former runtime does not end. It is not in runtimes, but still counts as a client of the devices.
+	hasStuckPod bool
 	// modules are the required modules that have a device, with their profiles, sorted by name.
 	modules []*v1alpha1.IOModule
 	// lacksConnections reports whether the device of a module has more clients than connections, optionally with one more client.
@@ -50,10 +52,9 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 			continue
 		}
 		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], lacksConnections: shared}
-		// The pod of a former runtime stays until its lost node is back.
-		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool {
-			return !u.isWriter(pod) && pod.DeletionTimestamp != nil && p.healthOf(pod.Spec.NodeName).Lost
-		})
+		count := len(u.runtimes)
+		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isWriter(pod) && p.isStuck(pod) })
+		u.hasStuckPod = len(u.runtimes) < count
 		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 		slices.Sort(required[unit.Name])
 		for _, name := range slices.Compact(required[unit.Name]) {
@@ -65,6 +66,11 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 	}
 	slices.SortFunc(active, func(a, b activeUnit) int { return strings.Compare(a.Name, b.Name) })
 	return active
+}
+
+// isStuck reports whether a deleted pod stays, because its node is lost or it has a finalizer.
+func (p *Plant) isStuck(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp != nil && (p.healthOf(pod.Spec.NodeName).Lost || p.lasts(*pod.DeletionTimestamp, patience))
 }
 
 func (u activeUnit) isWriter(pod *corev1.Pod) bool { return pod.UID == u.Status.RuntimePodUID }

@@ -74,13 +74,28 @@ type Runtime struct {
 	publisher *publish.Publisher
 
 	// applyMu serializes changes of the config and of the devices.
-	applyMu sync.Mutex
+	applyMu slowMutex
 	configs atomic.Pointer[configs]
+}
+
+// slowMutex is a mutex that is held while devices close. Virtual time in tests would not pass while a goroutine waits for a sync.Mutex.
+type slowMutex chan struct{}
+
+func (m slowMutex) Lock()   { m <- struct{}{} }
+func (m slowMutex) Unlock() { <-m }
+
+func (m slowMutex) TryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 // New returns a runtime without a config. It loads the order and the latch from the state file.
 func New(o Options) *Runtime {
-	r := &Runtime{options: o, store: values.NewStore(o.Clock)}
+	r := &Runtime{options: o, store: values.NewStore(o.Clock), applyMu: make(slowMutex, 1)}
 	r.configs.Store(&configs{current: &config.Config{}})
 	r.metrics = newMetrics(o.Registry, r)
 	r.devices = values.NewDevices(values.Options{

@@ -3,6 +3,7 @@ package machinestate
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -10,6 +11,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
+
+// clearanceTime is the time for which a check of the plant is valid. Package operation repeats it afterwards.
+const clearanceTime = time.Minute
 
 // peer is another machine of the cluster.
 type peer struct {
@@ -78,7 +82,11 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForHealth, "the update waits until all machines of the cluster are ready: "+problem)
 		return false
 	}
-	if !askedFor && d.stopsHostAPI() && !d.clearedFor(v1alpha1.OperationRestart) {
+	if askedFor && d.clearanceExpired() {
+		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits for a new check of the Units. See status.operation")
+		return false
+	}
+	if !askedFor && d.stopsHostAPI() && (!d.clearedFor(v1alpha1.OperationRestart) || d.clearanceExpired()) {
 		d.set(v1alpha1.ReasonWaitingForUnits,
 			"the restart of the only API server waits until all Units are at rest, or for consent: "+d.command("consent"))
 		return false
@@ -90,6 +98,12 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 func (d *decision) clearedFor(kind v1alpha1.OperationType) bool {
 	op := d.status.Operation
 	return op != nil && op.Type == kind && op.Step == v1alpha1.StepRebooting
+}
+
+// clearanceExpired reports whether the check of the plant is too old to begin an update, for example after a pause. It needs an operation.
+func (d *decision) clearanceExpired() bool {
+	checked := d.status.Operation.StepStartedAt
+	return !underway(d.status.Update) && checked != nil && d.now.Sub(checked.Time) >= clearanceTime
 }
 
 // stopsHostAPI reports whether the update restarts the only Kubernetes API server of the host cluster. No user can send HOLD meanwhile.

@@ -17,6 +17,10 @@ func (r run) begin(ctx context.Context, m *member) error {
 	if op == nil || op.Step != v1alpha1.StepWaiting || r.isObsolete(m, op) {
 		return nil
 	}
+	if op.Type == v1alpha1.OperationReplace && m.silence == "" {
+		// Otherwise the next power cut would remove the machine.
+		return r.end(ctx, m, "The replacement was cancelled, because the machine answers again")
+	}
 	op.Impact = new(r.impactOf(m, op.Type, r.usageOf(m)))
 	if o := r.obstacleBeforeStart(m, op); o.message != "" {
 		return r.wait(ctx, m, op, o)

@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +24,13 @@ const (
 	draining = "the server drains the Node"
 )
 
+// remainder is what a drain waits for. The zero value means that the Node is empty.
+type remainder struct {
+	message string
+	// advice is what a user can do if the drain takes too long.
+	advice string
+}
+
 // drain empties the Node of a machine. It has no time limit, because it never overrides a Unit or a PodDisruptionBudget.
 func (r run) drain(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	if op.Type == v1alpha1.OperationUpgrade && m.observed.TalosVersion == op.Upgrade.TalosVersion {
@@ -45,12 +51,17 @@ func (r run) drain(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	switch {
 	case err != nil:
 		return r.wait(ctx, m, op, obstacle{message: err.Error()})
-	case pending != "" && r.stepLasts(op, drainTime):
-		return r.wait(ctx, m, op, obstacle{pending, true})
-	case pending != "":
-		return r.show(ctx, m, op, pending)
+	case pending.message == "":
+		return r.leaveService(ctx, m, op)
+	case !r.stepLasts(op, drainTime):
+		return r.show(ctx, m, op, pending.message)
 	}
-	return r.leaveService(ctx, m, op)
+	stop := "unapprove machine " + m.Name
+	if op.Type == v1alpha1.OperationUpgrade {
+		stop = "upgrade pause cluster " + r.cluster.Name
+	}
+	message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, r.command(stop))
+	return r.wait(ctx, m, op, obstacle{message, true})
 }
 
 // suspension returns why a drain is undone and waits again, or "".
@@ -62,8 +73,6 @@ func (r run) suspension(m *member, op *v1alpha1.MachineOperation) string {
 	phase, message := r.cluster.Spec.Upgrade.Obstacle(r.Clock.Now())
 	lasts := op.StepStartedAt == nil || r.Clock.Since(op.StepStartedAt.Time) >= drainTime
 	switch {
-	case m.nodeProblem != "":
-		return "" // The server cannot uncordon the Node.
 	case op.Type == v1alpha1.OperationUpgrade && (phase == v1alpha1.UpgradePaused || phase != "" && lasts):
 		return message
 	case lasts && !op.Removes():
@@ -73,17 +82,18 @@ func (r run) suspension(m *member, op *v1alpha1.MachineOperation) string {
 	return ""
 }
 
-// empty does the next part of a drain, and returns what has not left the Node yet, or "". Units move first. Those that cannot move are
-// held last, so that the process stops only when nothing else delays the reboot.
-func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation, usage evacuation.Usage) (pending string, err error) {
+// empty does the next part of a drain. Units move first. Those that cannot move are held last, so that the process stops only when nothing
+// else delays the reboot.
+func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation, usage evacuation.Usage) (remainder, error) {
 	if err := r.cordon(ctx, m); err != nil {
-		return "", err
+		return remainder{}, err
 	}
-	if moving := op.Impact.MovingUnits; len(moving) > 0 {
-		pending = "Units move to other nodes: " + shortlist.Join(moving, maxNamed)
+	var moving remainder
+	if units := op.Impact.MovingUnits; len(units) > 0 {
+		moving = remainder{"Units move to other nodes: " + shortlist.Join(units, maxNamed), "Check these Units, or bring them to rest"}
 		// A shared probe may move only after a Unit that needs it is held.
 		if len(op.Impact.BlockingUnits) == 0 || !r.stepLasts(op, moveTime) {
-			return pending, nil
+			return moving, nil
 		}
 	}
 	keep := slices.Clone(usage.Pods)
@@ -93,52 +103,43 @@ func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 			keep = append(keep, work.Key(&r.servers[i]))
 		}
 	}
-	pods, err := r.evict(ctx, m, keep)
+	pods, err := r.evict(ctx, m, op.StepStartedAt, keep)
 	if err != nil || len(pods) > 0 {
-		return "pods leave the Node: " + shortlist.Join(pods, maxNamed), err
+		return remainder{"pods leave the Node: " + shortlist.Join(pods, maxNamed), "Delete these pods, or change their budgets"}, err
 	}
-	unsafe, err := r.holdUnits(ctx, m, op, usage.Units)
-	return cmp.Or(unsafe, pending), err
+	unsafe := slices.DeleteFunc(slices.Clone(usage.Units), func(unit evacuation.Unit) bool { return unit.Safe || unit.Obstacle == "" })
+	if len(unsafe) == 0 {
+		return moving, nil
+	}
+	var names []string
+	for _, unit := range unsafe {
+		names = append(names, unit.String())
+	}
+	holding := remainder{"Units get their hold values: " + shortlist.Join(names, maxNamed), "Check their devices, or bring them to rest"}
+	return holding, r.hold(ctx, m, op, unsafe)
 }
 
-// holdUnits holds the Units that cannot move. It returns those that do not have their hold values yet, or "".
-func (r run) holdUnits(ctx context.Context, m *member, op *v1alpha1.MachineOperation, units []evacuation.Unit) (string, error) {
-	var unsafe []string
+// hold holds Units that cannot move. The operation has no obstacle, so its consent covers them.
+func (r run) hold(ctx context.Context, m *member, op *v1alpha1.MachineOperation, units []evacuation.Unit) error {
+	if current, err := r.isCurrent(ctx, m); !current {
+		return err
+	}
+	reason := fmt.Sprintf("node %s reboots, with the consent of %s", m.hostNode, op.Consent.User)
 	var failures []error
 	for _, unit := range units {
-		if unit.Safe || unit.Obstacle == "" {
-			continue
-		}
-		// The operation has no obstacle, so its consent covers all these Units.
-		reason := fmt.Sprintf("node %s reboots, with the consent of %s", m.hostNode, op.Consent.User)
-		if err := r.Plant.Hold(ctx, unit.NamespacedName, reason); err != nil {
-			failures = append(failures, fmt.Errorf("cannot hold Unit %s: %w", unit.NamespacedName, err))
-		}
-		unsafe = append(unsafe, unit.String())
+		failures = append(failures, r.Plant.Hold(ctx, unit.NamespacedName, reason))
 	}
-	if len(unsafe) == 0 {
-		return "", nil
-	}
-	return "Units get their hold values: " + shortlist.Join(unsafe, maxNamed), errors.Join(failures...)
+	return errors.Join(failures...)
 }
 
 // leaveService begins the step that stops a drained machine.
 func (r run) leaveService(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
-	// The survey can take minutes, and its pause must be as new as the stored step.
-	cluster, err := r.LiveCluster(ctx, r.cluster.Namespace, r.cluster.Name)
-	if cluster == nil || cluster.Generation != r.cluster.Generation {
+	current, err := r.isCurrent(ctx, m)
+	if !current {
 		return err
 	}
-	if r.hasOnlyServer(m) && m.node != nil {
+	if r.hasOnlyServer(m) {
 		// The server's pod must find its Node after the reboot. The label still keeps runtimes and probes away.
-		if m.node.Spec.Unschedulable && m.node.Labels[v1alpha1.MaintenanceLabel] == markOnly {
-			return r.wait(
-				ctx,
-				m,
-				op,
-				obstacle{"the server would not start again on its cordoned Node: kubectl uncordon " + m.node.Name, true},
-			)
-		}
 		if err := r.mark(ctx, m, markOnly); err != nil {
 			return err
 		}

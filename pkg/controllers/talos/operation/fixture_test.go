@@ -102,7 +102,9 @@ type site struct {
 	afterBoot map[int]func()
 	// onEffect is called after each change that the controller makes.
 	onEffect func()
-	apiDown  bool
+	// apiDown and connectTime apply to the Kubernetes API of the managed cluster.
+	apiDown     bool
+	connectTime time.Duration
 }
 
 // unit is an active Unit.
@@ -289,12 +291,13 @@ func (s *site) setNodeReady(n int, ready bool) {
 		clienttesting.NewRootPatchAction(corev1.SchemeGroupVersion.WithResource("nodes"), nodeName(n), types.MergePatchType, patch))
 }
 
+// podsOn returns the pods that a drain can keep away from a Node.
 func (s *site) podsOn(n int) []string {
 	list, err := s.kube.CoreV1().Pods("").List(context.Background(), metav1.ListOptions{})
 	require.NoError(s.t, err)
 	var names []string
 	for _, pod := range list.Items {
-		if pod.Spec.NodeName == nodeName(n) && !strings.HasPrefix(pod.Name, "daemon") {
+		if pod.Spec.NodeName == nodeName(n) && !strings.HasPrefix(pod.Name, "daemon") && len(pod.Spec.Tolerations) == 0 {
 			names = append(names, pod.Name)
 		}
 	}
@@ -415,11 +418,14 @@ func (s *site) Hold(_ context.Context, name types.NamespacedName, _ string) erro
 func (s *site) connect(
 	context.Context, *v1alpha1.TalosCluster, []*v1alpha1.TalosMachine, *secrets.Bundle, time.Time,
 ) (client kubernetes.Interface, err error) {
+	var delay time.Duration
 	s.locked(func() {
+		delay = s.connectTime
 		if s.apiDown {
 			err = errors.New("the Kubernetes API does not answer")
 		}
 	})
+	time.Sleep(delay)
 	return s.kube, err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
@@ -61,7 +62,7 @@ func (s *survey) usageOf(m *member) evacuation.Usage {
 
 // impactOf returns what happens while a machine is away. usage is the result of usageOf.
 func (s *survey) impactOf(m *member, kind v1alpha1.OperationType, usage evacuation.Usage) v1alpha1.RebootImpact {
-	impact := v1alpha1.RebootImpact{DrainProblem: m.nodeProblem}
+	impact := v1alpha1.RebootImpact{DrainProblem: notice.Bounded(m.nodeProblem)}
 	if kind == v1alpha1.OperationRestart {
 		// No pod stops.
 		impact.DrainProblem = ""
@@ -78,7 +79,7 @@ func (s *survey) impactOf(m *member, kind v1alpha1.OperationType, usage evacuati
 	impact.MovingUnits = impact.MovingUnits[:min(len(impact.MovingUnits), maxListed)]
 	impact.BlockingUnits = impact.BlockingUnits[:min(len(impact.BlockingUnits), maxListed)]
 	if m.node != nil {
-		impact.NodeName = m.node.Name
+		impact.NodeName = notice.Bounded(m.node.Name)
 	} else {
 		// Without the Node, it is not proven that the machine is in the host cluster. So its viewers do not get the names of Units.
 		impact.BlockingUnits = nil

@@ -25,10 +25,14 @@ const (
 
 // cordon keeps all new pods away from a machine's Node.
 func (s *survey) cordon(ctx context.Context, m *member) error {
-	if m.node != nil && m.node.Spec.Unschedulable && m.node.Labels[v1alpha1.MaintenanceLabel] != markCordoned {
+	if m.node != nil && hasForeignCordon(m.node) {
 		return s.mark(ctx, m, markOnly)
 	}
 	return s.mark(ctx, m, markCordoned)
+}
+
+func hasForeignCordon(node *corev1.Node) bool {
+	return node.Spec.Unschedulable && node.Labels[v1alpha1.MaintenanceLabel] != markCordoned
 }
 
 // release undoes cordon.
@@ -40,7 +44,7 @@ func (s *survey) mark(ctx context.Context, m *member, value string) error {
 		return nil
 	}
 	former := m.node.Labels[v1alpha1.MaintenanceLabel]
-	unschedulable := value == markCordoned || m.node.Spec.Unschedulable && former != markCordoned
+	unschedulable := value == markCordoned || hasForeignCordon(m.node)
 	if former == value && unschedulable == m.node.Spec.Unschedulable {
 		return nil
 	}
@@ -65,8 +69,8 @@ func (s *survey) mark(ctx context.Context, m *member, value string) error {
 }
 
 // evict evicts the pods of a machine's Node, except those in keep. It returns the pods that have not left yet, each with the reason.
-// It never overrides a PodDisruptionBudget.
-func (s *survey) evict(ctx context.Context, m *member, keep []types.NamespacedName) ([]string, error) {
+// It never overrides a PodDisruptionBudget. began is the start of the drain.
+func (s *survey) evict(ctx context.Context, m *member, began *metav1.Time, keep []types.NamespacedName) ([]string, error) {
 	if m.node == nil {
 		return nil, nil
 	}
@@ -78,7 +82,7 @@ func (s *survey) evict(ctx context.Context, m *member, keep []types.NamespacedNa
 	var remaining []string
 	for i := range pods.Items {
 		pod := &pods.Items[i]
-		if pod.Spec.NodeName != m.node.Name || staysInDrain(pod) || slices.Contains(keep, work.Key(pod)) {
+		if pod.Spec.NodeName != m.node.Name || staysInDrain(pod) || hasReturned(pod, began) || slices.Contains(keep, work.Key(pod)) {
 			continue
 		}
 		if why := s.evictPod(ctx, m, pod); why != "" {
@@ -93,6 +97,14 @@ func staysInDrain(pod *corev1.Pod) bool {
 	_, static := pod.Annotations[corev1.MirrorPodAnnotationKey]
 	owner := metav1.GetControllerOf(pod)
 	return static || hasEnded(pod) || owner != nil && owner.Kind == "DaemonSet"
+}
+
+// hasReturned reports whether a pod has come to the Node in spite of the cordon. Its eviction would only bring the next one.
+func hasReturned(pod *corev1.Pod, began *metav1.Time) bool {
+	toleratesCordon := func(t corev1.Toleration) bool {
+		return (t.Key == "" || t.Key == corev1.TaintNodeUnschedulable) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)
+	}
+	return !pod.CreationTimestamp.Before(began) && slices.ContainsFunc(pod.Spec.Tolerations, toleratesCordon)
 }
 
 // evictPod returns why a pod has not left yet, or "".

@@ -23,6 +23,9 @@ func (s *survey) obstacleOf(m *member, op *v1alpha1.MachineOperation) obstacle {
 	} else if problem := s.unhealthy(m, op.Type); problem != "" {
 		return obstacle{message: "waits until the cluster is healthy: " + problem}
 	}
+	if op.Type != v1alpha1.OperationRestart && s.strandsServer(m) {
+		return obstacle{"the server would not start again on its cordoned Node: kubectl uncordon " + m.hostNode, true}
+	}
 	effects := unaccepted(*op.Impact, op.Consent)
 	if effects == "" || op.Type == v1alpha1.OperationReplace {
 		return obstacle{}
@@ -32,6 +35,18 @@ func (s *survey) obstacleOf(m *member, op *v1alpha1.MachineOperation) obstacle {
 		advice = "Bring the Units to rest, or accept that: "
 	}
 	return obstacle{"waits for consent: " + effects + ". " + advice + s.command("consent machine "+m.Name), true}
+}
+
+// strandsServer reports whether the only server is on a Node with a cordon that it cannot undo.
+func (s *survey) strandsServer(m *member) bool {
+	if !s.hasOnlyServer(m) {
+		return false
+	}
+	if m.node != nil {
+		return hasForeignCordon(m.node)
+	}
+	node := s.HostNodes.Get("", m.hostNode)
+	return node != nil && node.Spec.Unschedulable
 }
 
 // unhealthy returns why the cluster cannot spare a machine for a reboot, or "".
@@ -61,7 +76,7 @@ func (s *survey) refusals(m *member, kind v1alpha1.OperationType, impact v1alpha
 	case kind == v1alpha1.OperationReset && m.silence != "":
 		out = append(out, "the machine does not answer. If it is gone for good: "+s.command("replace machine "+m.Name))
 	case kind == v1alpha1.OperationReset && len(impact.Namespaces) > 0:
-		out = append(out, strings.Join(effectsOnUnits(impact), "; ")+". Bring the Units to rest")
+		out = append(out, refusalForUnits(impact))
 	case kind == v1alpha1.OperationReset:
 	case m.silence == "":
 		out = append(out, "the machine still answers. Erase it first: "+s.command("reset machine "+m.Name))
@@ -80,4 +95,8 @@ func (s *survey) refusals(m *member, kind v1alpha1.OperationType, impact v1alpha
 		out = append(out, problem)
 	}
 	return out
+}
+
+func refusalForUnits(impact v1alpha1.RebootImpact) string {
+	return strings.Join(effectsOnUnits(impact), "; ") + ". Bring the Units to rest"
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -13,9 +15,13 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	request := m.Status.Reboot
 	completed := request != nil && request.CompletedAt != nil
 	switch {
-	case m.RebootRequested() && !sendsUpdate(m.TalosMachine) && r.stepLasts(op, reactionTime):
-		// Units may have started since the drain.
-		return r.step(ctx, m, op, v1alpha1.StepDraining, "the reboot has not begun. See the condition UpToDate")
+	case m.RebootRequested() && !r.stepLasts(op, reactionTime):
+		return nil
+	case m.RebootRequested() && !sendsUpdate(m.TalosMachine):
+		return r.postponeReboot(ctx, m, op)
+	case m.RebootRequested() && m.Status.Update.RebootRequired && m.observed.IsUp() && !r.consentCovers(m, op):
+		// Package machinestate must not repeat a lost request under a Unit that has started since.
+		return r.step(ctx, m, op, v1alpha1.StepDraining, "the machine did not get the request to reboot")
 	case m.RebootRequested():
 		if !r.stepLasts(op, returnTime) {
 			return nil
@@ -31,6 +37,32 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	return r.fail(ctx, m, op, "the machine is not ready after the reboot. See its conditions Ready and UpToDate")
 }
 
+func (s *survey) consentCovers(m *member, op *v1alpha1.MachineOperation) bool {
+	return unaccepted(s.impactOf(m, op.Type, s.usageOf(m)), op.Consent) == ""
+}
+
+// postponeReboot handles a reboot that package machinestate has not begun in time.
+func (r run) postponeReboot(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
+	cause := upToDate(m.TalosMachine)
+	message := "the reboot has not begun: " + cause.Message
+	switch {
+	case cause.Reason == v1alpha1.ReasonWaitingForDrain:
+		// Units may have started since the drain.
+		return r.step(ctx, m, op, v1alpha1.StepDraining, draining)
+	case !r.stepLasts(op, drainTime):
+		return r.wait(ctx, m, op, obstacle{message: message})
+	}
+	if err := r.storeStatus(ctx, m, func(status *v1alpha1.TalosMachineStatus) { status.Reboot = nil }); err != nil {
+		return err
+	}
+	return r.fail(ctx, m, op, message+". To try again: "+r.command("reboot machine "+m.Name))
+}
+
+// upToDate returns the condition UpToDate of a machine, or an empty one.
+func upToDate(m *v1alpha1.TalosMachine) metav1.Condition {
+	return ptr.Deref(meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionUpToDate), metav1.Condition{})
+}
+
 // sendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
 func sendsUpdate(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Update != nil && m.Status.Update.IntendedAt != nil
@@ -38,8 +70,7 @@ func sendsUpdate(m *v1alpha1.TalosMachine) bool {
 
 // awaitsRestart reports whether package machinestate waits for an operation Restart.
 func awaitsRestart(m *v1alpha1.TalosMachine) bool {
-	upToDate := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionUpToDate)
-	return upToDate != nil && upToDate.Reason == v1alpha1.ReasonWaitingForUnits
+	return upToDate(m).Reason == v1alpha1.ReasonWaitingForUnits
 }
 
 // verifyRestart waits until package machinestate has taken over the turn, and sends the new API server.

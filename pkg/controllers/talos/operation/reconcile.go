@@ -28,7 +28,7 @@ type run struct {
 }
 
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
-	if cached := c.Clusters.ByKey(key); cached == nil || !needsWork(cached, machines.Of(key, c.Machines)) {
+	if cached := c.Clusters.ByKey(key); cached == nil || !c.needsWork(cached, machines.Of(key, c.Machines)) {
 		return work.Again{}, nil
 	}
 	cluster, err := c.LiveCluster(ctx, key.Namespace, key.Name)
@@ -60,15 +60,19 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(waitingInterval), errors.Join(failures...)
 }
 
-// needsWork reports whether a cluster has an operation, or an upgrade that is not reported as complete.
-func needsWork(cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine) bool {
+// needsWork reports whether a cluster has an operation, a Node with the label of one, or an upgrade that is not reported as complete.
+func (c *Controller) needsWork(cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine) bool {
 	target := cluster.Spec.Upgrade.TalosVersion
 	progress := ptr.Deref(progressOf(cluster), v1alpha1.UpgradeProgress{Phase: v1alpha1.UpgradeComplete})
 	if progress.Version != target || progress.Phase != v1alpha1.UpgradeComplete {
 		return true
 	}
 	return slices.ContainsFunc(members, func(stored *v1alpha1.TalosMachine) bool {
-		return stored.Status.Operation != nil || awaitsRestart(stored) || (&member{TalosMachine: stored}).needs(target)
+		m := &member{TalosMachine: stored}
+		// The label outlasts an operation that has skipped the drain, or that a restored store does not have.
+		node := c.HostNodes.Get("", m.Status.NodeName)
+		labelled := m.managed() && node != nil && node.Labels[v1alpha1.MaintenanceLabel] != ""
+		return m.Status.Operation != nil || labelled || awaitsRestart(stored) || m.needs(target)
 	})
 }
 
@@ -112,7 +116,8 @@ func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	case !machines.Configured(m.TalosMachine) || op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt):
 		return true // The machine was installed again.
 	case op.Step == v1alpha1.StepRemoving:
-		return false // It ends with the withdrawal of the approval.
+		// The server withdraws the approval last. Before that, a user does it to stop the removal.
+		return !m.managed() && !r.hasLeft(m)
 	case !m.managed():
 		return true
 	case op.Removes():
@@ -160,7 +165,13 @@ func (r run) advance(ctx context.Context, m *member) error {
 // end releases the Node of a machine and removes its operation. A result, if any, is the text of an Event.
 func (r run) end(ctx context.Context, m *member, result string) error {
 	op := m.Status.Operation.DeepCopy()
-	if m.nodeProblem != "" && op.Step != v1alpha1.StepWaiting && (op.Consent == nil || !op.Consent.SkipDrain) {
+	mayStayCordoned := m.nodeProblem != "" && op.StepStartedAt != nil
+	switch {
+	case !mayStayCordoned || skipsDrain(op):
+	case op.Underway() && r.stepLasts(op, returnTime):
+		// A failed operation frees the turn, so that a user can repair the Kubernetes API with another configuration.
+		return r.fail(ctx, m, op, "the server cannot uncordon the Node: "+m.nodeProblem)
+	default:
 		return r.wait(ctx, m, op, obstacle{message: "waits to uncordon the Node: " + m.nodeProblem})
 	}
 	if err := r.release(ctx, m); err != nil {
@@ -168,6 +179,10 @@ func (r run) end(ctx context.Context, m *member, result string) error {
 	}
 	if err := r.store(ctx, m, nil); err != nil {
 		return err
+	}
+	if mayStayCordoned {
+		r.event(m, corev1.EventTypeWarning, v1alpha1.ReasonOperationStep,
+			"The Node may still be cordoned. If it has the label "+v1alpha1.MaintenanceLabel+", remove that and uncordon it")
 	}
 	switch {
 	case result != "":
@@ -178,6 +193,8 @@ func (r run) end(ctx context.Context, m *member, result string) error {
 	}
 	return nil
 }
+
+func skipsDrain(op *v1alpha1.MachineOperation) bool { return op.Consent != nil && op.Consent.SkipDrain }
 
 // step stores the next step of an operation.
 func (r run) step(ctx context.Context, m *member, op *v1alpha1.MachineOperation, step v1alpha1.OperationStep, message string) error {
@@ -236,8 +253,7 @@ func (r run) storeStatus(ctx context.Context, m *member, change func(*v1alpha1.T
 	conflict := apierrors.NewConflict(v1alpha1.Resource("talosmachines"), m.Name, errors.New("it changed since it was read"))
 	replaced, err := machines.UpdateStatus(ctx, r.Client.TalosV1alpha1().TalosMachines(m.Namespace), fieldManager, m.TalosMachine,
 		func(latest *v1alpha1.TalosMachine) (bool, error) {
-			if latest.UID != m.UID || latest.Generation != m.Generation ||
-				!equality.Semantic.DeepEqual(latest.Status.Operation, m.Status.Operation) {
+			if !m.matches(latest) {
 				return false, conflict
 			}
 			change(&latest.Status)
@@ -252,6 +268,22 @@ func (r run) storeStatus(ctx context.Context, m *member, change func(*v1alpha1.T
 	}
 	m.TalosMachine = stored
 	return nil
+}
+
+// matches reports whether another version of a machine has the same spec and operation.
+func (m *member) matches(other *v1alpha1.TalosMachine) bool {
+	return other.UID == m.UID && other.Generation == m.Generation &&
+		equality.Semantic.DeepEqual(other.Status.Operation, m.Status.Operation)
+}
+
+// isCurrent reports whether no user has changed the cluster, the machine or its consent since the survey, which can take minutes.
+func (r run) isCurrent(ctx context.Context, m *member) (bool, error) {
+	cluster, err := r.LiveCluster(ctx, r.cluster.Namespace, r.cluster.Name)
+	if cluster == nil || cluster.Generation != r.cluster.Generation {
+		return false, err
+	}
+	latest, err := r.LiveMachine(ctx, m.Namespace, m.Name)
+	return latest != nil && m.matches(latest), err
 }
 
 func (r run) event(m *member, eventType, reason, message string) {

@@ -13,12 +13,23 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
 
-const removing = "the machine leaves the cluster"
+const (
+	removing = "the machine leaves the cluster"
+	erasing  = "the machine erases its data and reboots into maintenance mode"
+)
 
 // remove takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
 func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
-	if op.Type == v1alpha1.OperationReplace && m.silence == "" {
-		return r.fail(ctx, m, op, "the machine answers again. Erase it: "+r.command("reset machine "+m.Name))
+	if current, err := r.isCurrent(ctx, m); !current {
+		return err
+	}
+	if op.Type == v1alpha1.OperationReplace && (m.silence == "" || m.nodeReady()) {
+		reset := r.command("reset machine " + m.Name)
+		return r.fail(ctx, m, op, "the machine runs again. Switch it off and replace it again, or erase it: "+reset)
+	}
+	// A Unit may have started since the drain.
+	if impact := r.impactOf(m, op.Type, r.usageOf(m)); m.observed.IsUp() && len(impact.Namespaces) > 0 {
+		return r.wait(ctx, m, op, obstacle{refusalForUnits(impact), true})
 	}
 	if m.controlPlane() && r.bootstrapped() {
 		peer := r.etcdPeer(m)
@@ -33,13 +44,23 @@ func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperatio
 	if op.Type == v1alpha1.OperationReset && !erased {
 		return r.erase(ctx, m, op)
 	}
-	if m.nodeProblem != "" && (op.Consent == nil || !op.Consent.SkipDrain) {
+	if m.nodeProblem != "" && !skipsDrain(op) {
 		return r.wait(ctx, m, op, obstacle{message: "waits to delete the Node: " + m.nodeProblem})
 	}
 	if err := r.deleteNode(ctx, m); err != nil {
 		return r.wait(ctx, m, op, obstacle{message: err.Error()})
 	}
 	return r.forget(ctx, m, op)
+}
+
+// hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
+func (s *survey) hasLeft(m *member) bool {
+	if peer := s.etcdPeer(m); peer != nil && m.controlPlane() {
+		if _, found := s.etcdMemberOf(m, peer.etcd.Members); found {
+			return false
+		}
+	}
+	return m.silence != "" && m.node == nil
 }
 
 // leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.
@@ -56,14 +77,14 @@ func (r run) leaveEtcd(ctx context.Context, m *member, op *v1alpha1.MachineOpera
 
 // erase requests the reset until the machine shows that it got the request.
 func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
-	if r.stepLasts(op, returnTime) && !m.observed.IsUp() {
-		return r.fail(
-			ctx,
-			m,
-			op,
-			fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
-				returnTime, r.command("replace machine "+m.Name)),
-		)
+	if op.Message != erasing && m.observed.IsUp() {
+		// The time limit does not include the wait for etcd and Units.
+		op.StepStartedAt = new(r.now())
+	}
+	if r.stepLasts(op, returnTime) {
+		return r.fail(ctx, m, op, fmt.Sprintf(
+			"the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
+			returnTime, r.command("replace machine "+m.Name)))
 	}
 	if !m.observed.IsUp() {
 		return nil
@@ -82,7 +103,7 @@ func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	case isRefusal(err):
 		return r.fail(ctx, m, op, "the machine refuses the reset: "+machines.Explain(err, r.bundle))
 	}
-	return r.show(ctx, m, op, "the machine erases its data and reboots into maintenance mode")
+	return r.show(ctx, m, op, erasing)
 }
 
 // forget makes a machine like one that was just discovered. The approval goes first: otherwise the server would install it again.

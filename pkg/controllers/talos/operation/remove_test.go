@@ -101,7 +101,9 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 			// The state may change after the check of the request.
 			s.request(1, c.kind)
 			s.pass(time.Minute)
-			assert.Contains(t, s.operation(1).Message, c.refusal)
+			if c.refusal != "still answers" { // See TestReplacementEndsWhenMachineReturns.
+				assert.Contains(t, s.operation(1).Message, c.refusal)
+			}
 			assert.Empty(t, s.reboots())
 			assert.Empty(t, s.removedMembers())
 			s.expectReleased(1)
@@ -187,5 +189,79 @@ func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
 		s.resume()
 		s.untilPhase(v1alpha1.UpgradeComplete)
 		assert.Equal(t, []int{1, 2, 3, 4, 5}, s.reboots())
+	})
+}
+
+// delayRemoval starts a removal of the first control plane, and keeps it in step Removing until the test calls resume.
+func (s *site) delayRemoval(kind v1alpha1.OperationType) (resume func()) {
+	s.node(2).Fail(machine.OpRemoveEtcdMember, nodeerror.NodeError)
+	s.start()
+	s.request(1, kind)
+	s.untilMessage(1, "etcd has not removed")
+	return func() { s.node(2).Before(machine.OpRemoveEtcdMember, nil) }
+}
+
+// Req: L-06, L-10
+func TestDelayedRemovalRepeatsItsChecks(t *testing.T) {
+	t.Parallel()
+	const reset, replace = v1alpha1.OperationReset, v1alpha1.OperationReplace
+	unapprove := func(s *site) { s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = new(false) }) }
+	for name, c := range map[string]struct {
+		kind   v1alpha1.OperationType
+		change func(*site)
+	}{
+		"a user stops the reset":       {reset, unapprove},
+		"a user stops the replacement": {replace, unapprove},
+		"a Unit starts":                {reset, func(s *site) { s.addUnit("mixer", 1, "no other node") }},
+		"the Node is ready again":      {replace, func(s *site) { s.setNodeReady(1, true) }},
+	} {
+		runCase(t, name, func(t *testing.T) {
+			s := newSite(t, 3, 0, newTalos)
+			if c.kind == replace {
+				s.switchOff(1)
+			}
+			resume := s.delayRemoval(c.kind)
+			c.change(s)
+			attempts := s.removedMembers()
+			resume()
+			s.pass(time.Minute)
+			assert.Equal(t, attempts, s.removedMembers())
+			assert.Empty(t, s.reboots())
+			assert.NotNil(t, s.kubeNode(nodeName(1)))
+			if !*s.machine(1).Spec.Approved {
+				s.expectInService(1)
+			}
+		})
+	}
+}
+
+// Req: L-06
+func TestTimeOfResetBeginsWithItsRequest(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		resume := s.delayRemoval(v1alpha1.OperationReset)
+		s.pass(returnTime)
+		resume()
+		s.pass(time.Minute)
+		require.Empty(t, s.events.WithReason(v1alpha1.ReasonOperationFailed))
+		s.untilRemoved(1)
+	})
+}
+
+// Otherwise the next power cut would remove the machine, maybe months later.
+//
+// Req: L-10
+func TestReplacementEndsWhenMachineReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		s.start()
+		s.request(1, v1alpha1.OperationReplace)
+		s.pass(time.Minute)
+		s.expectInService(1)
+		assert.Len(t, s.events.With("the machine answers again"), 1)
+		s.switchOff(1)
+		s.pass(time.Minute)
+		assert.Empty(t, s.removedMembers())
 	})
 }

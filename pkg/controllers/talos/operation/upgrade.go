@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -165,7 +166,8 @@ func (r run) verifyUpgrade(ctx context.Context, m *member, op *v1alpha1.MachineO
 	case running != upgrade.TalosVersion && running != "" && m.observed.IsUp():
 		return r.checkFormerVersion(ctx, m, op)
 	}
-	if pending != "" && r.stepLasts(op, returnTime) {
+	if r.stepLasts(op, returnTime) {
+		pending = cmp.Or(pending, "the machine reports no version")
 		return r.fail(ctx, m, op, fmt.Sprintf("%s, %s after its reboot. Read its console", pending, returnTime))
 	}
 	return nil

@@ -1,0 +1,301 @@
+package operation
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+// runCase runs a case of a table in virtual time.
+func runCase(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+func (s *site) setAPIDown(down bool) { s.locked(func() { s.apiDown = down }) }
+
+// upgradeOnly starts an upgrade that only one machine needs.
+func (s *site) upgradeOnly(n int) {
+	for other := 1; other <= s.machines; other++ {
+		if other != n {
+			s.setTalos(other, func(status *machine.Status) { status.TalosVersion = newTalos })
+			s.editStatus(other, func(status *v1alpha1.TalosMachineStatus) { status.TalosVersion = newTalos })
+		}
+	}
+	s.start()
+	s.upgrade()
+	s.pass(time.Second)
+}
+
+func (s *site) editNode(n int, change func(*corev1.Node)) {
+	node := s.kubeNode(nodeName(n))
+	change(node)
+	require.NoError(s.t, s.kube.Tracker().Update(corev1.SchemeGroupVersion.WithResource("nodes"), node, ""))
+}
+
+// cluster-api#6894
+func TestPodThatToleratesTheCordonIsEvictedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, midTalos)
+		created := 0
+		create := func() {
+			created++
+			s.addPod("default", fmt.Sprint("operator-", created), 2, func(pod *corev1.Pod) {
+				pod.CreationTimestamp = metav1.Now()
+				pod.Spec.Tolerations = []corev1.Toleration{{Operator: corev1.TolerationOpExists}}
+			})
+		}
+		create()
+		s.kube.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			if strings.HasPrefix(action.(clienttesting.CreateAction).GetObject().(metav1.Object).GetName(), "operator") {
+				create()
+			}
+			return false, nil, nil
+		})
+		s.pass(time.Minute)
+		s.upgradeOnly(2)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2}, s.reboots())
+		assert.Equal(t, 2, created)
+	})
+}
+
+// Req: L-03
+func TestLongDrainShowsWhatToDo(t *testing.T) {
+	t.Parallel()
+	for advice, prepare := range map[string]func(*site){
+		"Delete these pods": func(s *site) { s.addPod("default", "protected", 2, nil) },
+		"Check these Units": func(s *site) { s.units = []*unit{{name: "mixer", node: nodeName(2), waitsFor: &unit{}}} },
+		"Check their devices": func(s *site) {
+			s.units = []*unit{{name: "mixer", node: nodeName(2), obstacle: "pinned", holds: true, since: time.Now().Add(time.Hour)}}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			prepare(s)
+			s.upgradeOnly(2)
+			s.consent(2)
+			s.pass(drainTime + time.Minute)
+			assert.Contains(t, s.operation(2).Message, advice)
+			assert.Contains(t, s.operation(2).Message, "upgrade pause cluster c")
+			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
+// Req: L-02
+func TestPauseEndsDrainWithoutKubernetesAPI(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, midTalos)
+		s.addPod("default", "protected", 2, nil)
+		s.upgradeOnly(2)
+		s.untilMessage(2, "default/protected")
+		s.setAPIDown(true)
+		s.untilMessage(2, "cannot be drained")
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Paused = true })
+		s.consent(2)
+		s.pass(time.Minute)
+		assert.Empty(t, s.reboots())
+		s.setAPIDown(false)
+		s.pass(time.Minute)
+		s.expectReleased(2)
+	})
+}
+
+// The repair of the Kubernetes API may need the turn.
+func TestLostKubernetesAPIFreesTheTurn(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*site){
+		"in the drain": func(s *site) {
+			s.addPod("default", "protected", 2, nil)
+			s.upgradeOnly(2)
+			s.untilMessage(2, "default/protected")
+			s.setAPIDown(true)
+			s.setTalos(1, func(status *machine.Status) { status.Ready = false })
+		},
+		"in the reboot": func(s *site) {
+			s.afterBoot[2] = func() { s.setAPIDown(true) }
+			s.upgradeOnly(2)
+		},
+	} {
+		runCase(t, name, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			lose(s)
+			s.pass(returnTime + time.Minute)
+			assert.False(t, s.machine(2).Status.Operation.Underway())
+			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = "" })
+			s.pass(time.Minute)
+			assert.Contains(t, s.operation(2).Message, "waits to uncordon")
+			s.setAPIDown(false)
+			s.pass(time.Minute)
+			s.expectInService(2)
+		})
+	}
+}
+
+// kured#63
+func TestNodeIsUncordonedAfterItsOperationIsGone(t *testing.T) {
+	t.Parallel()
+	for name, forget := range map[string]func(*site){
+		"the drain is skipped": func(s *site) {
+			s.addPod("default", "protected", 2, nil)
+			s.upgradeOnly(2)
+			s.untilMessage(2, "default/protected")
+			s.setAPIDown(true)
+			s.untilMessage(2, "cannot be drained")
+			s.consent(2)
+			s.untilPhase(v1alpha1.UpgradeComplete)
+			s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.TalosVersion = newTalos })
+			s.pass(time.Minute)
+			assert.Len(s.t, s.events.With("may still be cordoned"), 1)
+			s.setAPIDown(false)
+		},
+		"an older store is restored": func(s *site) {
+			s.editNode(2, func(node *corev1.Node) {
+				node.Labels = map[string]string{v1alpha1.MaintenanceLabel: markCordoned}
+				node.Spec.Unschedulable = true
+			})
+			s.start()
+		},
+	} {
+		runCase(t, name, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			forget(s)
+			s.pass(time.Minute)
+			assert.False(t, s.kubeNode(nodeName(2)).Spec.Unschedulable)
+		})
+	}
+}
+
+// Req: L-03
+func TestServerDoesNotRebootOnCordonedNode(t *testing.T) {
+	t.Parallel()
+	for _, apiDown := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			s.addServer(2)
+			s.addUnit("mixer", 2, "no other node")
+			s.editNode(2, func(node *corev1.Node) { node.Spec.Unschedulable = true })
+			s.apiDown = apiDown
+			s.upgradeOnly(2)
+			s.consent(2)
+			s.pass(time.Minute)
+			assert.Contains(t, s.operation(2).Message, "kubectl uncordon node-2")
+			assert.Empty(t, s.held, "the process stops for a reboot that cannot happen")
+			assert.Empty(t, s.reboots())
+
+			s.editNode(2, func(node *corev1.Node) { node.Spec.Unschedulable = false })
+			s.untilPhase(v1alpha1.UpgradeComplete)
+		})
+	}
+}
+
+// Req: L-03
+func TestConsentWithdrawnDuringSurveyHoldsNoUnit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, midTalos)
+		s.addUnit("mixer", 2, "no other node")
+		s.kube.PrependReactor("list", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			if action.GetNamespace() == serverNamespace && strings.Contains(s.operation(2).Message, "app-2") {
+				s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Operation.Consent = nil })
+			}
+			return false, nil, nil
+		})
+		s.upgradeOnly(2)
+		s.consent(2)
+		s.pass(time.Minute)
+		assert.Nil(t, s.operation(2).Consent)
+		assert.Empty(t, s.held)
+	})
+}
+
+func TestMachineWithoutAVersionFailsTheUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, midTalos)
+		s.afterBoot[2] = func() { s.setTalos(2, func(status *machine.Status) { status.TalosVersion = "" }) }
+		s.upgradeOnly(2)
+		s.pass(returnTime + time.Minute)
+		assert.Contains(t, s.operation(2).Message, "reports no version")
+	})
+}
+
+func TestNamesOfNodesAreBounded(t *testing.T) {
+	for copies := 1; copies <= 2; copies++ {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, 1, 0, midTalos)
+			node := s.kubeNode(nodeName(1))
+			require.NoError(t, s.kube.CoreV1().Nodes().Delete(t.Context(), node.Name, metav1.DeleteOptions{}))
+			for i := range copies {
+				node.Name = fmt.Sprint(i, strings.Repeat("n", 10*notice.Max))
+				require.NoError(t, s.kube.Tracker().Add(node))
+			}
+			s.upgradeOnly(1)
+			impact := s.operation(1).Impact
+			assert.LessOrEqual(t, len(impact.NodeName+impact.DrainProblem), notice.Max)
+		})
+	}
+}
+
+// Req: L-03
+func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
+	t.Parallel()
+	for name, delay := range map[string]func(*site) (resume func()){
+		"the cluster is paused": func(s *site) func() {
+			s.node(2).Fail(machine.OpApply, nodeerror.Busy)
+			return func() {
+				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+				s.pass(time.Hour)
+				s.node(2).Recover(machine.OpApply)
+				// The survey is slower than the other controller.
+				s.locked(func() { s.connectTime = 2 * time.Minute })
+				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
+			}
+		},
+		"the first request is lost": func(s *site) func() {
+			s.node(2).Fail(machine.OpReboot, nodeerror.Busy)
+			return func() { s.node(2).Before(machine.OpReboot, nil) }
+		},
+	} {
+		runCase(t, name, func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.startWithUpdates()
+			s.changeNeedsReboot(2, "a")
+			resume := delay(s)
+			s.request(2, v1alpha1.OperationReboot)
+			s.pass(30 * time.Second)
+			require.Equal(t, v1alpha1.StepRebooting, s.operation(2).Step)
+			s.addUnit("mixer", 2, "no other node")
+			resume()
+			s.pass(5 * time.Minute)
+			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
+func TestRebootThatCannotBeginReleasesTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, newTalos)
+		s.startWithUpdates()
+		s.changeNeedsReboot(2, "a")
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
+		s.request(2, v1alpha1.OperationReboot)
+		s.pass(drainTime + time.Minute)
+		s.expectInService(2)
+		assert.False(t, s.machine(2).RebootRequested())
+		assert.Len(t, s.events.WithReason(v1alpha1.ReasonOperationStep), 2)
+		assert.Len(t, s.events.With("the reboot has not begun"), 1)
+	})
+}

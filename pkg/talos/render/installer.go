@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// plainInstaller has no extensions and no overlay.
-	plainInstaller = "ghcr.io/siderolabs/installer"
+	// plainInstaller ends the name of the installer without extensions and overlay, on ghcr.io and on its mirrors.
+	plainInstaller = "/siderolabs/installer"
 	// secureBootSuffix ends the name of an image factory's installers for Secure Boot.
 	secureBootSuffix = "-secureboot"
 )
@@ -52,7 +52,8 @@ func UpgradeImage(configured string, running Build, target string) (string, erro
 	repository := repositoryOf(configured)
 	named := ImageSchematic(configured + ":")
 	fromFactory := named != ""
-	generic := repository == plainInstaller || named == vanillaSchematic
+	plain := strings.HasSuffix(repository, plainInstaller)
+	generic := plain || named == vanillaSchematic
 	customized := running.Schematic != "" && running.Schematic != vanillaSchematic
 	const advice = "Set machine.install.image in a patch of this machine"
 	switch {
@@ -69,7 +70,7 @@ func UpgradeImage(configured string, running Build, target string) (string, erro
 		last := strings.LastIndex(repository, "/")
 		repository = repository[:last] + secureBootSuffix + repository[last:]
 	}
-	if running.SecureBoot && repository == plainInstaller {
+	if running.SecureBoot && plain {
 		return "", fmt.Errorf("installer %s is not signed for Secure Boot. %s", repository, advice)
 	}
 	// A digest stays if it belongs to the wanted image.

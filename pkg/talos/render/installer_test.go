@@ -15,6 +15,7 @@ import (
 func TestUpgradeImageKeepsTheBuild(t *testing.T) {
 	const (
 		factory = "factory.talos.dev/metal-installer"
+		plain   = "ghcr.io/siderolabs/installer"
 		target  = "v1.13.9"
 	)
 	own := strings.Repeat("a", 64)
@@ -38,9 +39,10 @@ func TestUpgradeImageKeepsTheBuild(t *testing.T) {
 			factory + "-secureboot/" + own + ":" + target,
 		},
 		{"registry.example/rk1:v1.12.3", Build{Extensions: []string{"iscsi"}}, "registry.example/rk1:" + target},
-		{plainInstaller + ":v1.12.3", Build{Schematic: vanillaSchematic}, plainInstaller + ":" + target},
-		{plainInstaller + ":v1.12.3", Build{Schematic: own}, "lacks the machine's schematic"},
-		{plainInstaller + ":v1.12.3", Build{SecureBoot: true}, "not signed for Secure Boot"},
+		{plain + ":v1.12.3", Build{Schematic: vanillaSchematic}, plain + ":" + target},
+		{plain + ":v1.12.3", Build{Schematic: own}, "lacks the machine's schematic"},
+		{"mirror:5000/siderolabs/installer:v1.12.3", Build{Schematic: own}, "lacks the machine's schematic"},
+		{plain + ":v1.12.3", Build{SecureBoot: true}, "not signed for Secure Boot"},
 		{DefaultInstaller("v1.12"), Build{Extensions: []string{"iscsi"}}, "lacks the extension iscsi"},
 		{DefaultInstaller("v1.12"), Build{Schematic: "evil/" + own}, "invalid schematic"},
 	} {

@@ -80,6 +80,13 @@ func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
 	if !slices.ContainsFunc(u.runtimes, elsewhere) && !hosted.HasDestination(p.Nodes, writer) {
 		return "its runtime " + noDestination(writer)
 	}
+	// Such a successor takes over through the probe. It finds out only afterwards whether its own node reaches the device.
+	for _, module := range u.modules {
+		unproven := u.lacksConnections(module.Name, true) && !u.lacksConnections(module.Name, false)
+		if unproven && len(u.Spec.NodeSelector) == 0 {
+			return fmt.Sprintf("%s has no free connection to test another node. Select nodes that reach it in spec.nodeSelector", module.Name)
+		}
+	}
 	return p.handoverObstacle(u)
 }
 

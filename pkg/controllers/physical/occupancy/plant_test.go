@@ -153,6 +153,8 @@ func slowChecks(s *site) {
 func refused(s *site)          { s.probe.Annotations[networkprobe.MoveProblemAnnotation] = "exceeded quota" }
 func runtimeElsewhere(s *site) { s.runtime.Spec.NodeName = "third" }
 
+func selectsNodes(s *site) { s.unit.Spec.NodeSelector = map[string]string{"zone": "a"} }
+
 func inSequence(s *site) {
 	s.unit.Status.State = v1alpha1.UnitStarting
 	s.unit.Status.Sequence = &v1alpha1.SequenceStatus{Phase: v1alpha1.SequenceRunning}
@@ -239,9 +241,12 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"one connection":              {changes{connections(1)}, "uses its connection to pump", false},
 		"two connections":             {changes{connections(2)}, moving, true},
 		"two connections, other node": {changes{connections(2), runtimeElsewhere}, "only node third is known", true},
-		"two connections, own node":   {changes{connections(2), runtimeOnOld}, moving, false},
+		"two connections, own node":   {changes{connections(2), runtimeOnOld, selectsNodes}, moving, false},
+		"two connections, any node":   {changes{connections(2), runtimeOnOld}, "no free connection to test", false},
 		"image pod is refused":        {changes{refused}, "cannot move: exceeded quota", true},
-		"two connections, handover":   {changes{connections(2), runtimeOnOld, otherRuntime("new", running, 0)}, moving, false},
+		"two connections, handover": {
+			changes{connections(2), runtimeOnOld, selectsNodes, otherRuntime("new", running, 0)}, moving, false,
+		},
 		"device lost just now":        {changes{blind(0)}, moving, false},
 		"device lost for long":        {changes{blind(time.Hour)}, "DevicesLost", false},
 		"no room just now":            {changes{runtimeOnOld, noRoom(0)}, moving, false},

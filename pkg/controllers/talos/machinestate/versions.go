@@ -15,6 +15,8 @@ func (d *decision) current(message string) {
 	switch difference := d.talosDifference(); {
 	case d.awaitedComponent() != "":
 		d.set(v1alpha1.ReasonUpdating, d.awaitedComponent())
+	case difference != "" && d.cluster.Spec.Upgrade.TalosVersion != "":
+		d.set(v1alpha1.ReasonWaitingForUpgrade, difference)
 	case difference != "":
 		d.set(v1alpha1.ReasonTalosDiffers, difference)
 	default:

@@ -137,9 +137,8 @@ func (s *survey) deleteNode(ctx context.Context, m *member) error {
 	if m.node == nil {
 		return nil
 	}
-	err := s.kubernetes.CoreV1().
-		Nodes().
-		Delete(ctx, m.node.Name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &m.node.UID}})
+	options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &m.node.UID}}
+	err := s.kubernetes.CoreV1().Nodes().Delete(ctx, m.node.Name, options)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("cannot delete Node %s: %s", m.node.Name, s.explain(err))
 	}

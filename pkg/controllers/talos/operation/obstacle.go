@@ -86,10 +86,7 @@ func (s *survey) refusals(m *member, kind v1alpha1.OperationType, impact v1alpha
 		out = append(out, "Node "+m.node.Name+" is still ready. Switch the machine off, and wait a minute")
 	}
 	if s.hasOnlyServer(m) {
-		out = append(
-			out,
-			"fieldplane's server and its store are on this machine. Back up the store, and restore it on another machine first",
-		)
+		out = append(out, "fieldplane's server and its store are on this machine. Restore a backup of the store on another one first")
 	}
 	if problem := s.etcdRefusal(m); problem != "" {
 		out = append(out, problem)

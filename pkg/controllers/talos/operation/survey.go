@@ -238,6 +238,9 @@ func (s *survey) findNodes(ctx context.Context) {
 		case len(found) > 1:
 			m.nodeProblem = machines.ExplainSeveralNodes(found)
 			m.hostNode = m.Status.NodeName
+		case len(found) == 0 && m.observed.Ready:
+			// Talos is ready only if its Node is. That Node has another UUID, and may run pods.
+			m.nodeProblem = "the machine is ready, but no Node has its UUID"
 		case len(found) == 1:
 			m.node = nodes[slices.IndexFunc(nodes, func(node *corev1.Node) bool { return node.Name == found[0] })]
 			// Any machine can claim the name and the UUID of a host's Node, but only the host cluster knows its UID.

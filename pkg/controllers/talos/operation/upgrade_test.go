@@ -516,3 +516,18 @@ func TestUnitMovesAfterAnotherOneIsHeld(t *testing.T) {
 		assert.Equal(t, []string{"mixer"}, s.held)
 	})
 }
+
+// Req: L-03
+func TestMachineWithUnknownNodeIsNotRebooted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, midTalos)
+		_, err := s.kube.CoreV1().Nodes().Patch(t.Context(), nodeName(2), types.MergePatchType,
+			[]byte(`{"status":{"nodeInfo":{"systemUUID":""}}}`), metav1.PatchOptions{})
+		require.NoError(t, err)
+		s.start()
+		s.upgrade()
+		s.pass(5 * time.Minute)
+		assert.Contains(t, s.progress().Message, "no Node has its UUID")
+		assert.Equal(t, []int{1, 3}, s.reboots())
+	})
+}

@@ -63,7 +63,7 @@ func timeOf(name string) (time.Time, bool) {
 	return at, err == nil && folderPattern.MatchString(folder) && name == nameOf(folder, at)
 }
 
-// Target is a place for backups. Names have the form FOLDER/FILE. Errors of the place have the type *TargetError.
+// Target is a place for backups. Names have the form FOLDER/FILE. Errors of the volume or the S3 server have the type *TargetError.
 type Target interface {
 	// put creates a file. It appears only if content ends without an error.
 	put(ctx context.Context, name string, content io.Reader) error
@@ -111,7 +111,8 @@ func backupsIn(files map[string]int64) []Backup {
 	return backups
 }
 
-// Prune deletes old backups in a folder. It keeps the newest keep backups up to now, all later ones, and all files with other names.
+// Prune deletes old backups in a folder. keep is the number of the newest backups that stay. Backups with a time after now and files with
+// other names also stay.
 func Prune(ctx context.Context, target Target, folder string, now time.Time, keep int) error {
 	files, err := target.list(ctx, folder)
 	if err != nil {

@@ -63,7 +63,7 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	hash := sha256.New()
 	var size counter
 	snapshotErr := func() error {
-		// The first of the two calls decides. This one also ends the upload after a panic.
+		// Only the first close of the writer has an effect. This one also ends the upload after a panic.
 		defer writer.CloseWithError(errSnapshotFailed)
 		if err := encrypt(snapshotCtx, io.MultiWriter(writer, hash, &size), settings.Recipients, snapshot); err != nil {
 			return err

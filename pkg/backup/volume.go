@@ -24,7 +24,7 @@ type Volume string
 
 func (v Volume) path(name string) string { return filepath.Join(string(v), filepath.FromSlash(name)) }
 
-// unlessHanging runs an operation, and returns without it when ctx ends. A lost network file system blocks system calls forever, and
+// unlessHanging runs an operation, and stops waiting for it when ctx ends. A lost network file system blocks system calls forever, and
 // the server waits for all controllers before it restarts those that supervise Units.
 func unlessHanging(ctx context.Context, operation func() error) error {
 	done := make(chan error, 1)

@@ -97,7 +97,7 @@ func (c *Controller) readSettings(ctx context.Context) (backup.Settings, error) 
 	return backup.ParseSettings(secret.Data, c.Volume)
 }
 
-// status returns the ConfigMap. It discards the content for another installation, and that from a wrong clock.
+// status returns the ConfigMap. It discards content that belongs to another installation or comes from a wrong clock.
 func (c *Controller) status(ctx context.Context, installation string, now time.Time) (*corev1.ConfigMap, error) {
 	fresh := map[string]string{keyInstallation: installation, keyEnabledAt: now.UTC().Format(time.RFC3339)}
 	status, err := c.ConfigMaps.Get(ctx, ConfigMapName, metav1.GetOptions{})

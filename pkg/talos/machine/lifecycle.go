@@ -42,7 +42,7 @@ type Lifecycle interface {
 	// If that work fails, the node reboots too: only its version shows the result. Upgrade returns nodeerror.Rejected if the image does
 	// not exist or is no installer. Unless force is true, it returns nodeerror.NodeError if etcd has two members or an unhealthy one.
 	Upgrade(ctx context.Context, image string, force bool) error
-	// PowerCycle requests a reboot through the firmware. Reboot may skip the firmware and the boot loader.
+	// PowerCycle requests a reboot through the firmware. In contrast, Reboot may skip the firmware and the boot loader.
 	PowerCycle(ctx context.Context) error
 	// Reset requests that the node erases its configuration and data, and reboots into maintenance mode. User volumes and the boot
 	// partitions stay. The node neither drains itself nor leaves etcd. It returns before the work begins.

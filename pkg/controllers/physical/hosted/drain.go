@@ -73,8 +73,8 @@ func takes(node *corev1.Node, pod *corev1.Pod) bool {
 	return selected && !health.Lost && health.Drain == "" && !slices.ContainsFunc(node.Spec.Taints, repels)
 }
 
-// AvoidMaintenance keeps a new pod away from the nodes in maintenance. If no other node would take it, it may use them, unless it only
-// exists to leave one: a program on such a node is better than none.
+// AvoidMaintenance keeps a new pod away from the nodes in maintenance. If no other node would take the pod, it may use them: a
+// program on such a node is better than none. This exception does not apply to a pod that only exists for a move away from such a node.
 //
 // The affinity names the nodes, and not the label. A kubelet checks the affinities of its pods again when it starts, and would end
 // those that had to stay.

@@ -32,7 +32,7 @@ const (
 type Move struct {
 	// Devices are the sorted host:port addresses to which the image pod must connect.
 	Devices []string
-	// Node is the only node that is known to reach the devices without a free connection, or "" if there are no such devices.
+	// Node is the only node that is known to reach the devices that have no free connection. It is "" if there are no such devices.
 	Node string
 }
 

@@ -30,7 +30,7 @@ const (
 // dependence is what one Unit needs of one node.
 type dependence struct {
 	exists bool
-	// obstacle is the first reason why only a hold ends the dependence.
+	// obstacle is the first reason why the Unit cannot leave the node without a hold.
 	obstacle string
 	pods     []*corev1.Pod
 }

@@ -45,7 +45,7 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 	return move, true
 }
 
-// mayAnswer reports whether the device of a module is not known to be away. No node could reach such a device.
+// mayAnswer reports whether a module is neither Fault nor Offline. Otherwise no node could reach its device.
 func mayAnswer(module *v1alpha1.IOModule) bool {
 	return module.Status.State != v1alpha1.ModuleFault && module.Status.State != v1alpha1.ModuleOffline
 }

@@ -57,7 +57,7 @@ func failed(reason, message string) result {
 	return result{status: metav1.ConditionFalse, reason: reason, message: message}
 }
 
-// begin stores the time of an attempt. The first attempt also sets the condition, whose time shows since when a backup is missing.
+// begin stores the time of an attempt. The first attempt also sets the condition. Its time shows when the first backup was due.
 func (c *Controller) begin(ctx context.Context, cluster *v1alpha1.TalosCluster, now time.Time) error {
 	_, err := c.update(ctx, cluster, func(latest *v1alpha1.TalosCluster) {
 		latest.Status.Backup = cmp.Or(latest.Status.Backup, &v1alpha1.BackupStatus{})

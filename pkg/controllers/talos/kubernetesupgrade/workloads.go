@@ -17,8 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// settleTime is the time after the manifests in which their pods show nothing yet. A former pod may still crash. And a new kube-proxy has
-// no readiness probe, so it is ready until it crashes.
+// settleTime is the time after the manifests in which the state of their pods proves nothing. A former pod may still crash. And a new
+// kube-proxy has no readiness probe, so it is ready until it crashes.
 const settleTime = 20 * time.Second
 
 // workloadState has the first workload whose pods crash, and the first one that is not rolled out. Each is a message, or "".

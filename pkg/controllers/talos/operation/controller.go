@@ -2,7 +2,7 @@
 // replaces machines (L-02, L-03, L-06, L-10). It writes status.operation of TalosMachines and status.upgrade.talos of TalosClusters.
 //
 // A reconcile surveys one cluster, and moves its operations by at most one step. Each step is stored before it begins, and ends when the
-// survey shows its result. So a new leader continues without any memory.
+// survey shows its result. So a new leader needs only the stored status to continue.
 package operation
 
 import (

@@ -82,7 +82,7 @@ func (s *survey) etcdRefusal(m *member) string {
 
 func quorumOf(voters int) int { return voters/2 + 1 }
 
-// handOverLeadership spares etcd an election when a control plane leaves. If that fails, etcd elects a leader within seconds.
+// handOverLeadership avoids an election in etcd when a control plane leaves. If that fails, etcd elects a leader within seconds.
 func (s *survey) handOverLeadership(ctx context.Context, m *member) {
 	if len(m.etcd.Members) > 1 {
 		_ = s.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error { return session.ForfeitLeadership(ctx) })

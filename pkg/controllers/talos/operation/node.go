@@ -99,7 +99,7 @@ func staysInDrain(pod *corev1.Pod) bool {
 	return static || hasEnded(pod) || owner != nil && owner.Kind == "DaemonSet"
 }
 
-// hasReturned reports whether a pod has come to the Node in spite of the cordon. Its eviction would only bring the next one.
+// hasReturned reports whether a pod has come to the Node in spite of the cordon. If it were evicted, its successor would come too.
 func hasReturned(pod *corev1.Pod, began *metav1.Time) bool {
 	toleratesCordon := func(t corev1.Toleration) bool {
 		return (t.Key == "" || t.Key == corev1.TaintNodeUnschedulable) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)

@@ -49,7 +49,7 @@ func (s *survey) strandsServer(m *member) bool {
 	return node != nil && node.Spec.Unschedulable
 }
 
-// unhealthy returns why the cluster cannot spare a machine for a reboot, or "".
+// unhealthy returns why the cluster is not healthy enough for the reboot of a machine, or "".
 func (s *survey) unhealthy(m *member, kind v1alpha1.OperationType) string {
 	// A new configuration may repair a machine. If it is a control plane, the other machines may depend on that.
 	repair := kind != v1alpha1.OperationUpgrade && s.unready(m) != ""

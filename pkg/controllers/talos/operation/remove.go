@@ -106,7 +106,7 @@ func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	return r.show(ctx, m, op, erasing)
 }
 
-// forget makes a machine like one that was just discovered. The approval goes first: otherwise the server would install it again.
+// forget makes a machine like one that was just discovered. It withdraws the approval first, or the server would install it again.
 func (r run) forget(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	if machines.Approved(m.TalosMachine) {
 		client := r.Client.TalosV1alpha1().TalosMachines(m.Namespace)

@@ -77,7 +77,7 @@ type member struct {
 	nodeProblem string
 	// hostNode is the name of its Node if that is in the host cluster.
 	hostNode string
-	// blocked is true if this reconcile found that its operation has begun, but waits for a user or another machine.
+	// blocked is true if this reconcile found that its operation must wait, for example for a user or another machine.
 	blocked bool
 }
 

@@ -68,7 +68,7 @@ func (r run) beginUpgrade(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	return r.takeTurn(ctx, m, op, v1alpha1.StepInstalling, "the machine downloads and prepares Talos "+op.Upgrade.TalosVersion)
 }
 
-// install does all that a machine can do while its pods run. Afterwards op.BootID is the boot in which that succeeded.
+// install does the part of an upgrade that needs no drain. Afterwards op.BootID is the boot in which that succeeded.
 func (r run) install(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	if m.observed.TalosVersion == op.Upgrade.TalosVersion {
 		return r.step(ctx, m, op, v1alpha1.StepRebooting, "the machine has rebooted without the server")
@@ -129,7 +129,7 @@ func (r run) rebootForUpgrade(ctx context.Context, m *member, op *v1alpha1.Machi
 	if err := r.step(ctx, m, op, v1alpha1.StepRebooting, "the machine reboots into Talos "+op.Upgrade.TalosVersion); err != nil {
 		return err
 	}
-	// This may be the last chance: the server may run on this machine.
+	// Report before the reboot, because the server may run on this machine.
 	_ = r.report(ctx)
 	err := r.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error {
 		if installsAtReboot(op.Upgrade.FormerVersion) {

@@ -117,7 +117,8 @@ func reason(c *talos.TalosCluster) string {
 	return ""
 }
 
-// upgrade returns a text such as Talos:3/8:Waiting. If both upgrades are unfinished, it shows Talos, unless only that one waits.
+// upgrade returns a text such as Talos:3/8:Waiting. If both upgrades are unfinished, it shows Talos, unless Talos waits and Kubernetes does
+// not.
 func upgrade(status *talos.ClusterUpgradeStatus) string {
 	if status == nil {
 		return ""

@@ -17,7 +17,7 @@ type EtcdView struct {
 	NeverRan bool
 	// Problem is set if the control plane did not answer.
 	Problem string
-	// Exempt is true if this is the machine to repair, and it and its etcd have failed. Its reboot cannot cost a vote then.
+	// Exempt is true for the machine to repair if both the machine and its etcd have failed. Then its reboot removes no vote.
 	Exempt bool
 }
 

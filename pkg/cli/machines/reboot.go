@@ -71,21 +71,8 @@ func rebootRequired(machine *v1alpha1.TalosMachine) bool {
 // rebootPending reports whether a requested reboot is in progress or waits for its turn. A failed request, or one from before
 // the approval or the change, does not count.
 func rebootPending(machine *v1alpha1.TalosMachine) bool {
-	update := machine.Status.Update
-	rebootRequest := machine.Status.Reboot
-	approval := machine.Status.Approval
-	switch {
-	case !approved(machine) || update == nil || rebootRequest == nil || rebootRequest.Hash != update.Hash ||
-		rebootRequest.RequestedAt == nil || rebootRequest.CompletedAt != nil:
-		return false
-	case rebootOperation(machine) != nil && OperationOf(machine).Failed():
-		return false
-	case update.IntendedAt != nil:
-		return true
-	case rebootRequest.IntendedAt != nil:
-		return false
-	}
-	return !rebootRequest.RequestedAt.Before(update.Since) && (approval == nil || !rebootRequest.RequestedAt.Before(&approval.Time))
+	failed := rebootOperation(machine) != nil && OperationOf(machine).Failed()
+	return approved(machine) && !failed && machine.RebootRequested()
 }
 
 func (r rebootCommand) run(ctx context.Context) error {

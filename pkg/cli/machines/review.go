@@ -167,7 +167,7 @@ func (r review) printCluster(out io.Writer) {
 	line("Talos", terminal.Clean(cmp.Or(spec.Upgrade.TalosVersion, spec.TalosVersion)))
 	image := "default of the Talos version"
 	if spec.InstallImage != "" {
-		image = terminal.Clean(spec.InstallImage)
+		image = terminal.Clean(render.InstallerOf(spec))
 	}
 	line("Install image", image)
 	if at := changedAt(r.cluster); at != nil {

@@ -58,7 +58,7 @@ func (c *Controller) readNode(ctx context.Context, in input, bundle *secrets.Bun
 	}
 	names := machines.NodeNames(members, nodes)[work.Key(in.machine)]
 	for _, node := range nodes {
-		if slices.Contains(names, node.Name) && slices.ContainsFunc(node.Status.Conditions, isReady) {
+		if slices.Contains(names, node.Name) && machines.NodeReady(node) {
 			return nodeState{kubeletVersion: node.Status.NodeInfo.KubeletVersion}
 		}
 	}
@@ -66,10 +66,6 @@ func (c *Controller) readNode(ctx context.Context, in input, bundle *secrets.Bun
 }
 
 func notManaged(m *v1alpha1.TalosMachine) bool { return !isManaged(m) }
-
-func isReady(condition corev1.NodeCondition) bool {
-	return condition.Type == corev1.NodeReady && condition.Status == corev1.ConditionTrue
-}
 
 // runningVersion returns the version of a component that the machine is seen to run now, or "".
 func (in input) runningVersion(component render.Component) string {

@@ -3,7 +3,6 @@ package machinestate
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
@@ -11,9 +10,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
-
-// clearanceTime is the time for which a check of the plant is valid. Package operation repeats it afterwards.
-const clearanceTime = time.Minute
 
 // peer is another machine of the cluster.
 type peer struct {
@@ -103,7 +99,7 @@ func (d *decision) clearedFor(kind v1alpha1.OperationType) bool {
 // clearanceExpired reports whether the check of the plant is too old to begin an update, for example after a pause. It needs an operation.
 func (d *decision) clearanceExpired() bool {
 	checked := d.status.Operation.StepStartedAt
-	return !underway(d.status.Update) && checked != nil && d.now.Sub(checked.Time) >= clearanceTime
+	return !underway(d.status.Update) && checked != nil && d.now.Sub(checked.Time) >= machines.ClearanceTime
 }
 
 // stopsHostAPI reports whether the update restarts the only Kubernetes API server of the host cluster. No user can send HOLD meanwhile.

@@ -89,7 +89,7 @@ func (r run) takeTurn(ctx context.Context, m *member, op *v1alpha1.MachineOperat
 // competesWith reports whether another operation or a change of a configuration has claimed the turn.
 func (m *member) competesWith(other *v1alpha1.TalosMachine) bool {
 	if other.Name == m.Name {
-		return sendsUpdate(other)
+		return machines.SendsUpdate(other)
 	}
 	return machines.HoldsTurn(other) && !(other.Status.Operation.Underway() && other.Status.Operation.Type == v1alpha1.OperationReplace)
 }

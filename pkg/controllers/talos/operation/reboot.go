@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
 // verifyReboot follows a requested reboot. In this step, package machinestate sends the configuration and reboots the machine.
@@ -15,9 +16,9 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	request := m.Status.Reboot
 	completed := request != nil && request.CompletedAt != nil
 	switch {
-	case m.RebootRequested() && !r.stepLasts(op, reactionTime):
+	case m.RebootRequested() && !r.stepLasts(op, machines.ClearanceTime):
 		return nil
-	case m.RebootRequested() && !sendsUpdate(m.TalosMachine):
+	case m.RebootRequested() && !machines.SendsUpdate(m.TalosMachine):
 		return r.postponeReboot(ctx, m, op)
 	case m.RebootRequested() && m.Status.Update.RebootRequired && m.observed.IsUp() && !r.consentCovers(m, op):
 		// Package machinestate must not repeat a lost request under a Unit that has started since.
@@ -30,7 +31,7 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 		return r.end(ctx, m, "The machine has rebooted into its new configuration")
 	case r.unready(m) == "":
 		return r.end(ctx, m, "")
-	case !r.stepLasts(op, returnTime) && (sendsUpdate(m.TalosMachine) || m.Status.Update == nil):
+	case !r.stepLasts(op, returnTime) && (machines.SendsUpdate(m.TalosMachine) || m.Status.Update == nil):
 		return nil
 	}
 	// A failed operation frees the turn, so that a user can repair the machine with another configuration.
@@ -63,11 +64,6 @@ func upToDate(m *v1alpha1.TalosMachine) metav1.Condition {
 	return ptr.Deref(meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionUpToDate), metav1.Condition{})
 }
 
-// sendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
-func sendsUpdate(m *v1alpha1.TalosMachine) bool {
-	return m.Status.Update != nil && m.Status.Update.IntendedAt != nil
-}
-
 // awaitsRestart reports whether package machinestate waits for an operation Restart.
 func awaitsRestart(m *v1alpha1.TalosMachine) bool {
 	return upToDate(m).Reason == v1alpha1.ReasonWaitingForUnits
@@ -76,9 +72,9 @@ func awaitsRestart(m *v1alpha1.TalosMachine) bool {
 // verifyRestart waits until package machinestate has taken over the turn, and sends the new API server.
 func (r run) verifyRestart(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	switch {
-	case sendsUpdate(m.TalosMachine):
+	case machines.SendsUpdate(m.TalosMachine):
 		return r.store(ctx, m, nil)
-	case r.stepLasts(op, reactionTime):
+	case r.stepLasts(op, machines.ClearanceTime):
 		// Units may have started since the check.
 		return r.step(ctx, m, op, v1alpha1.StepWaiting, "the restart has not begun. See the condition UpToDate")
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -113,7 +114,7 @@ func TestUpgradeAndUpdatesTakeTurns(t *testing.T) {
 				m := s.machine(n)
 				upToDate = upToDate && meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate)
 				for other := 1; other <= s.machines; other++ {
-					assert.False(t, sendsUpdate(m) && s.machine(other).Status.Operation.Underway())
+					assert.False(t, machines.SendsUpdate(m) && s.machine(other).Status.Operation.Underway())
 				}
 			}
 			return upToDate && s.progress().Phase == v1alpha1.UpgradeComplete

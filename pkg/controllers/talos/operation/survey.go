@@ -90,11 +90,7 @@ func (m *member) controlPlane() bool { return m.Spec.Role == v1alpha1.RoleContro
 // version returns the Talos version that the machine reports, or else the one that it reported last.
 func (m *member) version() string { return cmp.Or(m.observed.TalosVersion, m.Status.TalosVersion) }
 
-func (m *member) nodeReady() bool {
-	return m.node != nil && slices.ContainsFunc(m.node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
-	})
-}
+func (m *member) nodeReady() bool { return m.node != nil && machines.NodeReady(m.node) }
 
 // unready returns why a machine is not ready, or "". Without etcd no machine becomes ready, so it only has to run.
 func (s *survey) unready(m *member) string {

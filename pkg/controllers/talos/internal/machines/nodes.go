@@ -56,6 +56,13 @@ func uuidOf(machine *v1alpha1.TalosMachine) string {
 	return strings.ToLower(strings.TrimSpace(machine.Spec.Identity.UUID))
 }
 
+// NodeReady reports whether a Node is ready.
+func NodeReady(node *corev1.Node) bool {
+	return slices.ContainsFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
+}
+
 // ExplainSeveralNodes returns the message for a machine whose UUID several Nodes have.
 func ExplainSeveralNodes(names []string) string {
 	return "the Nodes " + shortlist.Join(names, maxNamedNodes) + " have this machine's UUID. Delete the Nodes that do not belong to it"

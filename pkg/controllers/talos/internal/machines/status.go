@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -16,6 +17,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
+
+// ClearanceTime is the time for which package machinestate may act on a check of the plant. Package operation then repeats the check.
+const ClearanceTime = time.Minute
 
 // Approved reports whether the controllers may act on a machine.
 func Approved(machine *v1alpha1.TalosMachine) bool {
@@ -30,8 +34,12 @@ func Configured(machine *v1alpha1.TalosMachine) bool {
 // HoldsTurn reports whether a machine has the turn of its cluster: it has an operation underway, or it may have got a configuration and is
 // not healthy with it yet. The record survives a crash and a new leader.
 func HoldsTurn(machine *v1alpha1.TalosMachine) bool {
-	update := machine.Status.Update
-	return Approved(machine) && Configured(machine) && (update != nil && update.IntendedAt != nil || machine.Status.Operation.Underway())
+	return Approved(machine) && Configured(machine) && (SendsUpdate(machine) || machine.Status.Operation.Underway())
+}
+
+// SendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
+func SendsUpdate(machine *v1alpha1.TalosMachine) bool {
+	return machine.Status.Update != nil && machine.Status.Update.IntendedAt != nil
 }
 
 // Of returns the machines of a cluster from the cache.

@@ -4,15 +4,26 @@ package npm
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 )
 
 // Install installs the packages of the directory's package-lock.json, unless they are already installed. It does not
 // run install scripts.
 func Install(directory string) error {
-	want, err := os.ReadFile(filepath.Join(directory, "package-lock.json"))
+	lock, err := os.Open(filepath.Join(directory, "package-lock.json"))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	// Tests of several packages call this at the same time, and npm ci first deletes what another test already uses.
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
+	want, err := io.ReadAll(lock)
 	if err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
 	for _, module := range u.modules {
 		unproven := u.lacksConnections(module.Name, true) && !u.lacksConnections(module.Name, false)
 		if unproven && len(u.Spec.NodeSelector) == 0 {
-			return fmt.Sprintf("%s has no free connection to test another node. Select nodes that reach it in spec.nodeSelector", module.Name)
+			return module.Name + " has no free connection to test another node. Select nodes that reach it in spec.nodeSelector"
 		}
 	}
 	return p.handoverObstacle(u)

@@ -511,7 +511,8 @@ func TestUnseenChangeOfMindReleasesAPIServerAgain(t *testing.T) {
 // runTarget gives all machines the target version without the server, like talosctl or the upgrade that a restored store has forgotten.
 func (f *fixture) runTarget() {
 	for i := range f.roles {
-		config, err := rendered(render.Input{Cluster: render.AfterUpgrade(f.cluster(), target), Machine: f.machine(i + 1), Bundle: f.bundle})
+		upgraded := render.AfterUpgrade(f.cluster(), target)
+		config, err := rendered(render.Input{Cluster: upgraded, Machine: f.machine(i + 1), Bundle: f.bundle})
 		require.NoError(f.t, err)
 		f.node(i + 1).SetConfiguration(config)
 	}

@@ -40,7 +40,7 @@ func (r run) begin(ctx context.Context, m *member) error {
 
 func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obstacle {
 	if op.Type == v1alpha1.OperationUpgrade {
-		if failed := r.firstUpgrade(func(other *v1alpha1.MachineOperation) bool { return other.Step == v1alpha1.StepFailed }); failed != nil {
+		if failed := r.firstUpgrade(hasFailed); failed != nil {
 			return stoppedBy(failed.Name)
 		}
 		if failure := unresumedFailure(r.cluster); failure != nil {
@@ -61,6 +61,8 @@ func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obsta
 func stoppedBy(machine string) obstacle {
 	return obstacle{message: "the upgrade has stopped, because TalosMachine " + machine + " has failed"}
 }
+
+func hasFailed(op *v1alpha1.MachineOperation) bool { return op.Step == v1alpha1.StepFailed }
 
 // firstUpgrade returns the first machine with an upgrade that matches, or nil.
 func (r run) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {

@@ -54,7 +54,7 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 		progress.StepStartedAt = op.StepStartedAt
 		progress.Message = op.Message
 	}
-	failed := r.firstUpgrade(func(op *v1alpha1.MachineOperation) bool { return op.Step == v1alpha1.StepFailed })
+	failed := r.firstUpgrade(hasFailed)
 	active := r.firstUpgrade((*v1alpha1.MachineOperation).Underway)
 	waiting := r.firstUpgrade(func(*v1alpha1.MachineOperation) bool { return true })
 	former := unresumedFailure(r.cluster)

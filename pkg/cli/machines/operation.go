@@ -126,7 +126,7 @@ func effectsOf(impact *v1alpha1.RebootImpact) []string {
 		add(true, "This Unit needs the machine: "+unit)
 	}
 	add(len(impact.Namespaces) > 0 && len(impact.BlockingUnits) == 0 && impact.Outage == "", "Active Units need the machine")
-	add(impact.Outage != "", "No HOLD can be sent while the machine is down: "+impact.Outage)
+	add(impact.Outage != "", "No HOLD can be sent meanwhile: "+impact.Outage)
 	add(impact.QuorumLoss, "etcd loses its quorum. The Kubernetes API is down until the machine is back")
 	add(impact.DrainProblem != "", "The Node cannot be drained: "+impact.DrainProblem)
 	return effects
@@ -161,23 +161,5 @@ func printOperation(out io.Writer, machine *v1alpha1.TalosMachine) {
 	printItems(out, operation.Effects...)
 	if given := consentOf(machine.Status.Operation); given.User != "" {
 		printItems(out, joinParts(given.User+" has given consent", given.Reason))
-	}
-}
-
-// printList prints a heading and its items, or nothing if there are no items.
-func printList(out io.Writer, heading string, items ...string) {
-	if len(items) > 0 {
-		printParagraph(out, heading)
-		printItems(out, items...)
-	}
-}
-
-func printParagraph(out io.Writer, text string) {
-	fmt.Fprintf(out, "\n%s\n", terminal.Wrap(terminal.Clean(text)))
-}
-
-func printItems(out io.Writer, items ...string) {
-	for _, item := range items {
-		fmt.Fprintln(out, terminal.Wrap("* "+terminal.Clean(item)))
 	}
 }

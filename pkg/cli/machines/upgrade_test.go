@@ -76,7 +76,7 @@ These machines get Talos v1.13.9, one at a time. Each one is drained and reboote
 
 2. 5d5d5544-004d-4b10-8056-b4c04f4a3134, controlplane, runs v1.12.4
 * Image: example.com/installer:v1.13.9
-* No HOLD can be sent while the machine is down: it runs the fieldplane server.
+* No HOLD can be sent meanwhile: it runs the fieldplane server.
 * etcd loses its quorum. The Kubernetes API is down until the machine is back.
 * It will wait for consent.
 

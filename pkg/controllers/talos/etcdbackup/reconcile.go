@@ -18,7 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -129,14 +128,7 @@ func takeFrom(
 	ctx context.Context, dial machine.Factory, controlPlane *v1alpha1.TalosMachine, loaded *secrets.Bundle,
 	take func(backup.Snapshot) (*backup.Backup, error),
 ) (*backup.Backup, error) {
-	var session machine.Client
-	err := errors.New("the machine has no address")
-	access := machine.Access{Bundle: loaded, Role: machine.RoleAdmin}
-	for _, address := range addresses.Of(controlPlane) {
-		if session, err = machine.Connect(ctx, dial, machines.Target(address), controlPlane.Spec.Identity.UUID, access); err == nil {
-			break
-		}
-	}
+	session, err := machines.Connect(ctx, dial, controlPlane, machine.Access{Bundle: loaded, Role: machine.RoleAdmin})
 	if err != nil {
 		return nil, err
 	}

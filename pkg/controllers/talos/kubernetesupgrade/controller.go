@@ -37,9 +37,8 @@ const (
 	waitingInterval = 30 * time.Second
 	// firstRetry is the first delay after an error. The delay grows to waitingInterval.
 	firstRetry = time.Second
-	// reconcileTimeout bounds one reconcile, the others its parts.
+	// reconcileTimeout bounds one reconcile, and pullTimeout the pulls on one machine.
 	reconcileTimeout = pullTimeout + time.Minute
-	connectTimeout   = 10 * time.Second
 	pullTimeout      = 10 * time.Minute
 
 	fieldManager = "fieldplane-kubernetesupgrade"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -21,7 +22,7 @@ func Plan(ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, 
 	switch {
 	case version == cluster.Spec.KubernetesVersion && !render.Upgrading(cluster):
 		return plan, nil
-	case cluster.Status.Bootstrap == nil || cluster.Status.Bootstrap.CompletedAt == nil:
+	case !machines.Bootstrapped(cluster):
 		plan.Steps = []string{"Change all components to " + version + " at once, because the cluster is not bootstrapped."}
 		return plan, nil
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
-	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -127,16 +126,11 @@ func (s *subject) complete() outcome {
 
 // connect opens a session with a machine. The error has no secrets.
 func (s *subject) connect(ctx context.Context, m member, role machine.Role) (machine.Client, error) {
-	for _, address := range addresses.Of(m.TalosMachine) {
-		dialCtx, cancel := context.WithTimeout(ctx, connectTimeout)
-		session, err := machine.Connect(dialCtx, s.Dial, machines.Target(address), m.Spec.Identity.UUID,
-			machine.Access{Bundle: s.bundle, Role: role})
-		cancel()
-		if err == nil {
-			return session, nil
-		}
+	session, err := machines.Connect(ctx, s.Dial, m.TalosMachine, machine.Access{Bundle: s.bundle, Role: role})
+	if err != nil {
+		return nil, errors.New("TalosMachine " + m.Name + " does not answer. Repair it, or replace it")
 	}
-	return nil, errors.New("TalosMachine " + m.Name + " does not answer. Repair it, or replace it")
+	return session, nil
 }
 
 // machineError returns the error of a session without secrets.

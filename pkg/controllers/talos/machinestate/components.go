@@ -31,7 +31,7 @@ type nodeState struct {
 func (in input) needsNode() bool {
 	configured := in.observed.summary.Version(render.Kubelet)
 	seen := ptr.Deref(in.machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet
-	return bootstrapped(in.cluster) && configured != "" && seen != configured && (seen != "" || render.Upgrading(in.cluster))
+	return machines.Bootstrapped(in.cluster) && configured != "" && seen != configured && (seen != "" || render.Upgrading(in.cluster))
 }
 
 // readNode reads the machine's Node from the Kubernetes API of its cluster.
@@ -136,7 +136,7 @@ func (d *decision) upgradeObstacle() string {
 		to := d.desired.summary.Version(component)
 		return from != "" && to != "" && from != to
 	}
-	if !bootstrapped(d.cluster) || !slices.ContainsFunc(render.Components(), changes) {
+	if !machines.Bootstrapped(d.cluster) || !slices.ContainsFunc(render.Components(), changes) {
 		return ""
 	}
 	// After talosctl upgrade-k8s or a restore of the store, the machine is newer than the spec that admission has checked.

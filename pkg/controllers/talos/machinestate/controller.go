@@ -149,7 +149,8 @@ func stepOf(m *v1alpha1.TalosMachine) v1alpha1.OperationStep {
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil || before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
-		before.Status.BundleHash == after.Status.BundleHash && bootstrapped(before) == bootstrapped(after) && sameUpgrade(before, after) {
+		before.Status.BundleHash == after.Status.BundleHash && machines.Bootstrapped(before) == machines.Bootstrapped(after) &&
+		sameUpgrade(before, after) {
 		return
 	}
 	c.enqueue(machines.Of(work.Key(after), c.Machines)...)

@@ -211,7 +211,3 @@ func isManaged(m *v1alpha1.TalosMachine) bool {
 func hasRun(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Phase == v1alpha1.MachineRunning || m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != ""
 }
-
-func bootstrapped(cluster *v1alpha1.TalosCluster) bool {
-	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
-}

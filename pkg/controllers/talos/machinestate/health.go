@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
 
@@ -69,7 +70,7 @@ func (d *decision) identified() {
 		d.status.TalosVersion = status.TalosVersion
 	}
 	// A control plane stays in stage booting until etcd runs.
-	waits := status.Stage == machine.StageBooting && d.machine.Spec.Role == v1alpha1.RoleControlPlane && !bootstrapped(d.cluster)
+	waits := status.Stage == machine.StageBooting && d.machine.Spec.Role == v1alpha1.RoleControlPlane && !machines.Bootstrapped(d.cluster)
 	switch {
 	case status.Stage == machine.StageRunning && status.Ready:
 		d.set(v1alpha1.ReasonReady, "the machine is ready")

@@ -211,7 +211,7 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 	out := &peerHealth{}
 	if in.machine.Spec.Role == v1alpha1.RoleControlPlane && hasRun(in.machine) {
 		_, view := c.askPeer(ctx, in.machine, bundle)
-		view.Exempt = view.Problem != "" && !in.observed.healthy() && bootstrapped(in.cluster)
+		view.Exempt = view.Problem != "" && !in.observed.healthy() && machines.Bootstrapped(in.cluster)
 		out.etcd = append(out.etcd, *view)
 	}
 	for _, controlPlanes := range []bool{true, false} {

@@ -51,14 +51,14 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	repair := !d.observed.healthy() && (controlPlane || !askedFor)
 	needed := func(p peer) bool { return !repair || !controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane }
 	// Without etcd no machine is ready, and there is no service to protect.
-	if bootstrapped(d.cluster) {
+	if machines.Bootstrapped(d.cluster) {
 		if first := unreadyPeer(d.peers, needed); first != "" {
 			d.set(v1alpha1.ReasonWaitingForHealth,
 				"the update waits until all machines of the cluster are ready: TalosMachine "+first+" is not")
 			return false
 		}
 	}
-	if controlPlane && !askedFor && !(repair && bootstrapped(d.cluster)) {
+	if controlPlane && !askedFor && !(repair && machines.Bootstrapped(d.cluster)) {
 		if first := waitingWorker(d.peers); first != "" {
 			d.set(v1alpha1.ReasonWaitingForTurn, "control planes are updated last: TalosMachine "+first+" comes first")
 			return false
@@ -69,7 +69,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.step = stepAskPeers
 		return false
 	}
-	running, problem := machines.CheckEtcd(d.peerHealth.etcd, bootstrapped(d.cluster))
+	running, problem := machines.CheckEtcd(d.peerHealth.etcd, machines.Bootstrapped(d.cluster))
 	if problem == "" && running && !repair && d.peerHealth.unready != "" {
 		problem = d.peerHealth.unready
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -71,7 +72,7 @@ func (d *decision) updateApplied(u *v1alpha1.MachineUpdate) {
 	if d.now.Sub(u.AppliedAt.Time) < minHealthyTime {
 		return
 	}
-	healthy := d.observed.healthy() && d.awaitedComponent() == "" || d.observed.steady() && !bootstrapped(d.cluster)
+	healthy := d.observed.healthy() && d.awaitedComponent() == "" || d.observed.steady() && !machines.Bootstrapped(d.cluster)
 	// The next update may repair an unhealthy machine. The other machines wait for it.
 	if healthy || d.desired.hash != "" && d.desired.hash != u.Hash {
 		d.status.Update = nil
@@ -138,7 +139,7 @@ func (d *decision) update() {
 
 // advance starts the dry run, the pull of new images, and then the update.
 func (d *decision) advance() {
-	if err := render.CheckNetwork(d.observed.summary.Network, d.desired.summary.Network); err != nil && bootstrapped(d.cluster) {
+	if err := render.CheckNetwork(d.observed.summary.Network, d.desired.summary.Network); err != nil && machines.Bootstrapped(d.cluster) {
 		d.status.Update = nil
 		d.set(v1alpha1.ReasonNetworkChanged, "the configuration is not sent: "+err.Error()+". Set it in a patch")
 		return

@@ -18,7 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -55,9 +54,8 @@ type survey struct {
 	bundle  *secrets.Bundle
 	// members are the machines that are managed or have an operation, in the order of an upgrade.
 	members []*member
-	// kubernetes is the client of the cluster. It is nil if kubernetesProblem is set.
-	kubernetes        kubernetes.Interface
-	kubernetesProblem string
+	// kubernetes is the client of the cluster. It is nil if the Kubernetes API does not answer.
+	kubernetes kubernetes.Interface
 	// servers are the pods of fieldplane's server.
 	servers []corev1.Pod
 }
@@ -107,9 +105,7 @@ func (s *survey) unready(m *member) string {
 	return ""
 }
 
-func (s *survey) bootstrapped() bool {
-	return s.cluster.Status.Bootstrap != nil && s.cluster.Status.Bootstrap.CompletedAt != nil
-}
+func (s *survey) bootstrapped() bool { return machines.Bootstrapped(s.cluster) }
 
 // controlPlanes returns the managed control planes.
 func (s *survey) controlPlanes() []*member {
@@ -200,17 +196,12 @@ func (s *survey) observe(ctx context.Context, m *member) {
 
 // call runs do in a session with a machine that has proven its identity.
 func (s *survey) call(ctx context.Context, m *member, role machine.Role, do func(machine.Client) error) error {
-	var first error
-	for _, address := range addresses.Of(m.TalosMachine) {
-		access := machine.Access{Bundle: s.bundle, Role: role}
-		session, err := machine.Connect(ctx, s.Dial, machines.Target(address), m.Spec.Identity.UUID, access)
-		if err == nil {
-			defer session.Close()
-			return do(session)
-		}
-		first = cmp.Or(first, err)
+	session, err := machines.Connect(ctx, s.Dial, m.TalosMachine, machine.Access{Bundle: s.bundle, Role: role})
+	if err != nil {
+		return err
 	}
-	return cmp.Or(first, errors.New("the machine has no address"))
+	defer session.Close()
+	return do(session)
 }
 
 // findNodes finds the Node of each machine.
@@ -220,16 +211,13 @@ func (s *survey) findNodes(ctx context.Context) {
 		stored = append(stored, m.TalosMachine)
 	}
 	nodes, err := s.listNodes(ctx, stored)
-	if err != nil {
-		s.kubernetesProblem = s.explain(err)
-	}
 	names := machines.NodeNames(stored, nodes)
 	for _, m := range s.members {
 		switch found := names[work.Key(m)]; {
 		case err != nil && !s.bootstrapped() && m.Status.NodeName == "":
 			// The cluster has no Kubernetes yet.
 		case err != nil:
-			m.nodeProblem = s.kubernetesProblem
+			m.nodeProblem = s.explain(err)
 			m.hostNode = m.Status.NodeName
 		case len(found) > 1:
 			m.nodeProblem = machines.ExplainSeveralNodes(found)

@@ -31,6 +31,11 @@ func Configured(machine *v1alpha1.TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
 
+// Bootstrapped reports whether a cluster has an etcd.
+func Bootstrapped(cluster *v1alpha1.TalosCluster) bool {
+	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
+}
+
 // HoldsTurn reports whether a machine has the turn of its cluster: it has an operation underway, or it may have got a configuration and is
 // not healthy with it yet. The record survives a crash and a new leader.
 func HoldsTurn(machine *v1alpha1.TalosMachine) bool {

@@ -31,7 +31,7 @@ func (s *survey) obstacleOf(m *member, op *v1alpha1.MachineOperation) obstacle {
 		return obstacle{}
 	}
 	advice := "To accept that: "
-	if len(op.Impact.Namespaces) > 0 {
+	if !op.Impact.QuorumLoss && op.Impact.DrainProblem == "" {
 		advice = "Bring the Units to rest, or accept that: "
 	}
 	return obstacle{"waits for consent: " + effects + ". " + advice + s.command("consent machine "+m.Name), true}

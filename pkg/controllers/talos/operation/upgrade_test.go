@@ -105,6 +105,7 @@ func TestSmallClusterNamesTheOutageAndWaits(t *testing.T) {
 					s.untilMessage(n, "etcd would lose its quorum")
 					s.pass(10 * time.Minute)
 					assert.Contains(t, s.operation(n).Message, "could get no HOLD")
+					assert.NotContains(t, s.operation(n).Message, "to rest", "Units at rest do not keep the quorum")
 					assert.NotContains(t, s.reboots(), n)
 					assert.Empty(t, s.held)
 					s.consent(n)

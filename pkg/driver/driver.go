@@ -47,7 +47,33 @@ type Answer struct {
 	Message string
 	// Health is the device's own NE 107 status; empty means Normal.
 	Health Health
+	// Readiness and Mode are what the device reports about itself. They are empty if this check has not found that out.
+	Readiness Readiness
+	Mode      Mode
 }
+
+// Halted reports whether the device reports a failure or a stopped program. Message then has the cause.
+func (a Answer) Halted() bool { return a.Readiness == NotReady || a.Mode == ModeStop }
+
+// Readiness is whether a device reports that it can do its work.
+type Readiness string
+
+// Values of Readiness.
+const (
+	Ready    Readiness = "Ready"
+	NotReady Readiness = "NotReady"
+)
+
+// Mode is whether a PLC reports that it executes its program.
+type Mode string
+
+// Values of Mode.
+const (
+	ModeRun  Mode = "Run"
+	ModeStop Mode = "Stop"
+	// ModeOther means that the device has no mode, or reports an unknown one.
+	ModeOther Mode = "Other"
+)
 
 // Health is a NAMUR NE 107 status signal, or Normal.
 type Health string

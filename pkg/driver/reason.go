@@ -57,6 +57,8 @@ const (
 	ReasonSecurityModeRejected Reason = "SecurityModeRejected"
 	// ReasonServerNotRunning: the server on the device reports that it is not running.
 	ReasonServerNotRunning Reason = "ServerNotRunning"
+	// ReasonProgramStopped: the PLC responds, but reports that it does not execute its program.
+	ReasonProgramStopped Reason = "ProgramStopped"
 	// ReasonAccessDenied: the user may not do this on the device.
 	ReasonAccessDenied Reason = "AccessDenied"
 	// ReasonLineOverloaded: the device responds, but its line has no time to check all its devices at their period.

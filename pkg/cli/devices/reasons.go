@@ -127,6 +127,8 @@ var explanations = map[string]Explanation{
 		Todo:   "Choose a security policy that the device offers.",
 		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers."},
 	string(driver.ReasonDeviceFailure): {check: checkValue, What: "reports a failure", Todo: "Check the device."},
+	string(driver.ReasonProgramStopped): {check: checkValue, What: "reports that its program is stopped",
+		Todo: "Find out why the PLC was stopped, then switch it to RUN."},
 	string(driver.ReasonDeviceBusy): {check: checkValue, What: "is busy",
 		Todo:   "Find the other clients of HOST.",
 		advice: "Use fewer clients, or a longer spec.probe.period."},

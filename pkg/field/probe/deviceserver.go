@@ -51,7 +51,8 @@ func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.C
 	defer cancel()
 	result, err := callInTurn(ctx, p, to, driver.Device.Check)
 	return probeapi.CheckResponse{
-		Reason: result.Reason, Message: result.Message, Health: result.Health, Error: probeapi.DeviceErrorOf(err),
+		Reason: result.Reason, Message: result.Message, Health: result.Health, Readiness: result.Readiness, Mode: result.Mode,
+		Error: probeapi.DeviceErrorOf(err),
 	}, err
 }
 

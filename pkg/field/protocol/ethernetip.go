@@ -33,6 +33,7 @@ var ethernetipRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   true,
 	ReportsProperties: false,
+	ReportsState:      true,
 	ValueTime:         8 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {

@@ -35,6 +35,7 @@ var modbusRow = Protocol{
 	Registers:         newModbusRegisters,
 	ReportsChannels:   false,
 	ReportsProperties: false,
+	ReportsState:      false,
 	ValueTime:         2 * time.Microsecond,
 	Network: &Network{
 		Settings:      modbusSettings,

@@ -35,6 +35,7 @@ var opcuaRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   true,
 	ReportsProperties: true,
+	ReportsState:      true,
 	ValueTime:         6 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {

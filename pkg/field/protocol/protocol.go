@@ -42,6 +42,8 @@ type Protocol struct {
 	ReportsChannels bool
 	// ReportsProperties is true if devices report the ranges and units of their channels.
 	ReportsProperties bool
+	// ReportsState is true if a check can show that a device has failed or that its program is stopped.
+	ReportsState bool
 	// ValueTime is the measured CPU time in which a runtime reads one of many values. It decides the requests of its pod.
 	ValueTime time.Duration
 }

@@ -23,6 +23,7 @@ var simulationRow = Protocol{
 	Registers:         nil,
 	ReportsChannels:   false,
 	ReportsProperties: false,
+	ReportsState:      false,
 	ValueTime:         2 * time.Microsecond,
 	Network:           nil,
 }

@@ -68,7 +68,9 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	if response.Error != nil {
 		return driver.Answer{}, response.Error.Driver()
 	}
-	return driver.Answer{Reason: response.Reason, Message: response.Message, Health: response.Health}, nil
+	return driver.Answer{
+		Reason: response.Reason, Message: response.Message, Health: response.Health, Readiness: response.Readiness, Mode: response.Mode,
+	}, nil
 }
 
 // Identify implements driver.Device. The probe asks the device now.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
@@ -45,6 +46,7 @@ type Device struct {
 	mu       sync.Mutex
 	health   health
 	identity identity
+	halt     halt
 	// ranges are the ranges that the device reports for the writable tags, or nil before they were read.
 	ranges ranges
 }
@@ -80,6 +82,7 @@ func (d *Device) inherit(former *Device) {
 	defer former.mu.Unlock()
 	d.health = former.health
 	d.identity = former.identity
+	d.halt = former.halt
 }
 
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
@@ -152,12 +155,9 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 	}
 }
 
-// CheckNow returns an error if the device does not answer on a path.
+// CheckNow returns an error if the device does not answer on a path. It also updates Halted.
 func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
-	return d.Try(ctx, 0, func(ctx context.Context) error {
-		_, err := path.Check(ctx)
-		return err
-	})
+	return d.Try(ctx, 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
 }
 
 // ReadNow reads tags on a path, and stores their values.
@@ -217,7 +217,7 @@ func (d *Device) report() runtimeapi.ModuleConnection {
 	s := d.State()
 	m := runtimeapi.ModuleConnection{
 		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
-		Reason: s.Reason, Message: s.Message,
+		Reason: s.Reason, Message: s.Message, ReportsMode: d.currentHalt().reportsMode || module.Spec.Protocol == v1alpha1.ProtocolSimulation,
 	}
 	if !s.Known && !s.Failing {
 		m.Reason = probeapi.ReasonMeasuring

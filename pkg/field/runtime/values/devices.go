@@ -174,7 +174,7 @@ func (all *Devices) Report() []runtimeapi.ModuleConnection {
 	return modules
 }
 
-// Failed returns the required devices that are lost, unreadable or exchanged, sorted.
+// Failed returns the required devices that are lost, unreadable, halted or exchanged, sorted.
 // A device is required if it has a tag and is in service.
 func (all *Devices) Failed() []string {
 	var failed []string

@@ -79,6 +79,9 @@ func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
 	if err := d.Exchanged(); err != nil {
 		return runtimeapi.DeviceExchanged, driver.CauseOf(err)
 	}
+	if cause := d.currentHalt().cause; cause != "" {
+		return runtimeapi.DeviceHalted, cause
+	}
 	h := d.currentHealth()
 	if h.failure == nil {
 		return "", ""

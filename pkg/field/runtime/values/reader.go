@@ -91,10 +91,7 @@ func (r *reader) round(ctx context.Context) {
 // check reports whether the device answers.
 func (r *reader) check(ctx context.Context) bool {
 	started := r.now()
-	err := r.call(ctx, 0, func(ctx context.Context) error {
-		_, err := r.Driver.Check(ctx)
-		return err
-	})
+	err := r.call(ctx, 0, func(ctx context.Context) error { return r.checkState(ctx, r.Driver) })
 	if ctx.Err() != nil {
 		return false
 	}

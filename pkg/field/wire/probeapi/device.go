@@ -77,10 +77,12 @@ type CheckRequest struct {
 
 // CheckResponse is a driver.Answer or an error of the link.
 type CheckResponse struct {
-	Reason  driver.Reason `json:"reason,omitempty"`
-	Message string        `json:"message,omitempty"`
-	Health  driver.Health `json:"health,omitempty"`
-	Error   *DeviceError  `json:"error,omitempty"`
+	Reason    driver.Reason    `json:"reason,omitempty"`
+	Message   string           `json:"message,omitempty"`
+	Health    driver.Health    `json:"health,omitempty"`
+	Readiness driver.Readiness `json:"readiness,omitempty"`
+	Mode      driver.Mode      `json:"mode,omitempty"`
+	Error     *DeviceError     `json:"error,omitempty"`
 }
 
 // IdentifyResponse has an identity or an error.

@@ -324,6 +324,10 @@ type ModuleConnection struct {
 	ProblemMessage string        `json:"problemMessage,omitempty"`
 	// UnreadableTags names the tags whose reads keep failing, such as "tank/level and 2 more".
 	UnreadableTags string `json:"unreadableTags,omitempty"`
+	// OldTags names the tags whose values are too old to be Good, because the line is too slow for their period.
+	OldTags string `json:"oldTags,omitempty"`
+	// ReportsMode is true if the runtime would notice a stopped program: the device has shown its mode, or is a simulation.
+	ReportsMode bool `json:"reportsMode,omitempty"`
 }
 
 // DeviceProblem is why a Unit must not start with a device.
@@ -336,6 +340,8 @@ const (
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceExchanged means that the device reports an identity that its module does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"
+	// DeviceHalted means that the device reports a failure or a stopped program, or has done so in the last 5 s.
+	DeviceHalted DeviceProblem = "Halted"
 )
 
 // Holds reports whether the problem holds a running Unit. An unknown problem does.

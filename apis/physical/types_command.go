@@ -24,11 +24,12 @@ type UnitCommandSpec struct {
 	// Id that the sender chooses, at most 128 characters. The Unit executes a command with a repeated id only once.
 	// If absent, the server creates one.
 	ID string
-	// START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT or RESET. AUTOMATIC and MANUAL change the mode.
+	// START, HOLD, RESTART, STOP, ABORT or RESET.
 	Command UnitCommandName
 	// Why you send the command, at most 1024 characters. Required with override.
 	Reason string
-	// START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// RESET even if the equipment does not show its safe state.
 	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	Override bool
 }

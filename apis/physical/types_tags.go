@@ -48,6 +48,9 @@ type UnitTags struct {
 	// Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again,
 	// so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.
 	ObservedAt *metav1.MicroTime
+	// Write also commands and switches that belong to the Unit's sequences. Only in requests.
+	// Requires a reason and the verb override on units/command.
+	Override bool
 }
 
 // TagQuality shows whether a value can be trusted. It is the severity of the OPC UA status.

@@ -42,7 +42,7 @@ type UnitSpec struct {
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *metav1.Duration
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
-	// The waits of the state's sequence are added.
+	// The waits of the state's sequence, and safeWithin, are added.
 	HoldTimeout *metav1.Duration
 	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
 	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
@@ -54,12 +54,17 @@ type UnitSpec struct {
 	KeyValues []string
 	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
 	Interlocks []Interlock
-	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
 	CompleteWhen *TagCondition
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *Sequences
 	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
 	Publish *UnitPublish
+	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
+	// the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.
+	SafeWhen []TagCondition
+	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
+	SafeWithin *metav1.Duration
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -86,8 +91,6 @@ const (
 	UnitIdle       UnitState = "Idle"
 	UnitStarting   UnitState = "Starting"
 	UnitRunning    UnitState = "Running"
-	UnitPausing    UnitState = "Pausing"
-	UnitPaused     UnitState = "Paused"
 	UnitHolding    UnitState = "Holding"
 	UnitHeld       UnitState = "Held"
 	UnitRestarting UnitState = "Restarting"
@@ -100,32 +103,20 @@ const (
 	UnitResetting  UnitState = "Resetting"
 )
 
-// UnitMode is an ISA-88 mode of equipment.
-type UnitMode string
-
-const (
-	// UnitModeAutomatic: the control logic operates the Unit.
-	UnitModeAutomatic UnitMode = "Automatic"
-	// UnitModeManual: the operator operates the Unit.
-	UnitModeManual UnitMode = "Manual"
-)
-
 // UnitStatus is the observed state of the Unit.
 type UnitStatus struct {
 	// Generation of the spec that this status describes.
 	ObservedGeneration int64
 	// ISA-88 state.
 	State UnitState
-	// ISA-88 mode: Automatic or Manual.
-	Mode UnitMode
 	// Why the Unit is held.
 	Hold *UnitHold
 	// The last command and its outcome.
 	LastCommand *UnitCommandRecord
 	// Pod that runs the Unit. Only this runtime may write values for users.
 	RuntimePodName string
-	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
+	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
+	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
 	Conditions []metav1.Condition
 	// When the state last changed.
 	LastTransitionTime *metav1.Time
@@ -133,7 +124,7 @@ type UnitStatus struct {
 	RecentCommands []UnitCommandRecord
 	// Values that users wrote to the Unit's tags, newest first, at most 32.
 	Writes []TagWriteRecord
-	// Modules that the last START, RESTART or RESUME ignored by override. Such a module does not hold the Unit until
+	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
 	// its state changes. The list is cleared when the Unit is held or Idle.
 	Overridden []OverriddenModule
 	// UID of the pod that runtimePodName names.
@@ -180,36 +171,16 @@ type OverriddenModule struct {
 type HoldCause string
 
 const (
-	// HoldCauseIOModuleFault: a required module is in one of the states in spec.holdOn.
-	HoldCauseIOModuleFault HoldCause = "IOModuleFault"
-	// HoldCauseIOModuleMissing: a tag names a module that does not exist.
-	HoldCauseIOModuleMissing HoldCause = "IOModuleMissing"
-	// HoldCauseIOModuleUnknown: a required module was Unknown for longer than spec.unknownHoldAfter.
-	HoldCauseIOModuleUnknown HoldCause = "IOModuleUnknown"
-	// HoldCauseOperator: a user sent HOLD.
+	// HoldCauseOperator: a user sent HOLD, or STOP or ABORT in Idle. The object is the user.
 	HoldCauseOperator HoldCause = "Operator"
-	// HoldCauseRuntime: the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a
-	// successor.
-	HoldCauseRuntime HoldCause = "Runtime"
-	// HoldCauseDeviceLost: the runtime cannot reach a required device, even if the device's probe can.
-	HoldCauseDeviceLost HoldCause = "DeviceLost"
-	// HoldCauseRestored: the store was restored from a snapshot.
-	HoldCauseRestored HoldCause = "Restored"
-	// HoldCauseRuntimeLost: no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also:
-	// the old runtime may still run.
-	HoldCauseRuntimeLost HoldCause = "RuntimeLost"
-	// HoldCauseOutputOverwritten: a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.
-	HoldCauseOutputOverwritten HoldCause = "OutputOverwritten"
-	// HoldCauseDeviceUnreadable: all reads of a required device fail.
-	HoldCauseDeviceUnreadable HoldCause = "DeviceUnreadable"
-	// HoldCauseDeviceExchanged: another device answers at the endpoint of a required module.
-	HoldCauseDeviceExchanged HoldCause = "DeviceExchanged"
-	// HoldCauseOutputRemoved: an edit takes an output with a hold value away from the Unit.
-	HoldCauseOutputRemoved HoldCause = "OutputRemoved"
-	// HoldCauseInterlock: an interlock tripped.
+	// HoldCauseInterlock: an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.
 	HoldCauseInterlock HoldCause = "Interlock"
-	// HoldCauseSequenceFailed: the start, restart or reset sequence failed.
-	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
+	// HoldCauseDevice: a required device has failed, is missing, or is not measured. The object is its IOModule.
+	HoldCauseDevice HoldCause = "Device"
+	// HoldCauseSequence: the start, restart or reset sequence failed. The object is the sequence.
+	HoldCauseSequence HoldCause = "Sequence"
+	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.
+	HoldCauseSystem HoldCause = "System"
 )
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
@@ -232,33 +203,25 @@ type UnitHold struct {
 type UnitHoldCause struct {
 	// Kind of cause.
 	Cause HoldCause
-	// IOModule that caused the hold, if one did.
-	Module string
+	// User, interlock, IOModule, sequence or part of the system that caused the hold.
+	Object string
 	// When the server detected it.
 	At *metav1.Time
-	// User who sent HOLD, if one did.
-	Actor string
 	// Cause in a sentence.
 	Message string
-	// Interlock that caused the hold, if one did.
-	Interlock string
 }
 
-// UnitCommandName is an ISA-88 command or a change of mode.
+// UnitCommandName is an ISA-88 command.
 type UnitCommandName string
 
 // The commands. The state table defines the states in which each is allowed.
 const (
-	CommandStart     UnitCommandName = "START"
-	CommandPause     UnitCommandName = "PAUSE"
-	CommandResume    UnitCommandName = "RESUME"
-	CommandHold      UnitCommandName = "HOLD"
-	CommandRestart   UnitCommandName = "RESTART"
-	CommandStop      UnitCommandName = "STOP"
-	CommandAbort     UnitCommandName = "ABORT"
-	CommandReset     UnitCommandName = "RESET"
-	CommandAutomatic UnitCommandName = "AUTOMATIC"
-	CommandManual    UnitCommandName = "MANUAL"
+	CommandStart   UnitCommandName = "START"
+	CommandHold    UnitCommandName = "HOLD"
+	CommandRestart UnitCommandName = "RESTART"
+	CommandStop    UnitCommandName = "STOP"
+	CommandAbort   UnitCommandName = "ABORT"
+	CommandReset   UnitCommandName = "RESET"
 )
 
 // CommandOutcome is the outcome of a command.
@@ -281,7 +244,7 @@ const (
 type UnitCommandRecord struct {
 	// Id that the sender chose. A repeated id is the same command.
 	ID string
-	// Command: START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT, RESET, AUTOMATIC or MANUAL.
+	// Command: START, HOLD, RESTART, STOP, ABORT or RESET.
 	Command UnitCommandName
 	// Authenticated user who sent the command.
 	Actor string

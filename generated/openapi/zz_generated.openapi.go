@@ -4208,10 +4208,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Command: START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT, RESET, AUTOMATIC or MANUAL.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"AUTOMATIC\"`\n - `\"HOLD\"`\n - `\"MANUAL\"`\n - `\"PAUSE\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"RESUME\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "Command: START, HOLD, RESTART, STOP, ABORT or RESET.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"ABORT", "AUTOMATIC", "HOLD", "MANUAL", "PAUSE", "RESET", "RESTART", "RESUME", "START", "STOP"},
+							Enum:        []interface{}{"ABORT", "HOLD", "RESET", "RESTART", "START", "STOP"},
 						},
 					},
 					"actor": {
@@ -4280,11 +4280,11 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT or RESET. AUTOMATIC and MANUAL change the mode.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"AUTOMATIC\"`\n - `\"HOLD\"`\n - `\"MANUAL\"`\n - `\"PAUSE\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"RESUME\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "START, HOLD, RESTART, STOP, ABORT or RESET.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"ABORT", "AUTOMATIC", "HOLD", "MANUAL", "PAUSE", "RESET", "RESTART", "RESUME", "START", "STOP"},
+							Enum:        []interface{}{"ABORT", "HOLD", "RESET", "RESTART", "START", "STOP"},
 						},
 					},
 					"reason": {
@@ -4296,7 +4296,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond. Requires a reason and the verb override on units/command. It never ignores an interlock.",
+							Description: "START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond. RESET even if the equipment does not show its safe state. Requires a reason and the verb override on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4323,10 +4323,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the Unit after the command.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "State of the Unit after the command.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"atHoldValues": {
@@ -4364,10 +4364,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Interlock\"` : an interlock tripped.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.\n - `\"SequenceFailed\"` : the start, restart or reset sequence failed.",
+							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Interlock", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost", "SequenceFailed"},
+							Enum:        []interface{}{"Device", "Interlock", "Operator", "Sequence", "System"},
 						},
 					},
 					"modules": {
@@ -4397,10 +4397,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 					},
 					"previousState": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the Unit before the hold.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "State of the Unit before the hold.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"episode": {
@@ -4445,16 +4445,16 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"DeviceExchanged\"` : another device answers at the endpoint of a required module.\n - `\"DeviceLost\"` : the runtime cannot reach a required device, even if the device's probe can.\n - `\"DeviceUnreadable\"` : all reads of a required device fail.\n - `\"IOModuleFault\"` : a required module is in one of the states in spec.holdOn.\n - `\"IOModuleMissing\"` : a tag names a module that does not exist.\n - `\"IOModuleUnknown\"` : a required module was Unknown for longer than spec.unknownHoldAfter.\n - `\"Interlock\"` : an interlock tripped.\n - `\"Operator\"` : a user sent HOLD.\n - `\"OutputOverwritten\"` : a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.\n - `\"OutputRemoved\"` : an edit takes an output with a hold value away from the Unit.\n - `\"Restored\"` : the store was restored from a snapshot.\n - `\"Runtime\"` : the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a successor.\n - `\"RuntimeLost\"` : no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also: the old runtime may still run.\n - `\"SequenceFailed\"` : the start, restart or reset sequence failed.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"DeviceExchanged", "DeviceLost", "DeviceUnreadable", "IOModuleFault", "IOModuleMissing", "IOModuleUnknown", "Interlock", "Operator", "OutputOverwritten", "OutputRemoved", "Restored", "Runtime", "RuntimeLost", "SequenceFailed"},
+							Enum:        []interface{}{"Device", "Interlock", "Operator", "Sequence", "System"},
 						},
 					},
-					"module": {
+					"object": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule that caused the hold, if one did.",
+							Description: "User, interlock, IOModule, sequence or part of the system that caused the hold.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4465,23 +4465,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
-					"actor": {
-						SchemaProps: spec.SchemaProps{
-							Description: "User who sent HOLD, if one did.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
 					"message": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Cause in a sentence.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"interlock": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Interlock that caused the hold, if one did.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4739,7 +4725,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"holdTimeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s. The waits of the state's sequence are added.",
+							Description: "How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s. The waits of the state's sequence, and safeWithin, are added.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4801,7 +4787,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"completeWhen": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.",
+							Description: "Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.",
 							Ref:         ref(v1alpha1.TagCondition{}.OpenAPIModelName()),
 						},
 					},
@@ -4815,6 +4801,30 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 						SchemaProps: spec.SchemaProps{
 							Description: "Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.",
 							Ref:         ref(v1alpha1.UnitPublish{}.OpenAPIModelName()),
+						},
+					},
+					"safeWhen": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TagCondition{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"safeWithin": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -4841,18 +4851,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ISA-88 state.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Paused\"`\n - `\"Pausing\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
+							Description: "ISA-88 state.\n\nPossible enum values:\n - `\"Aborted\"`\n - `\"Aborting\"`\n - `\"Complete\"`\n - `\"Completing\"`\n - `\"Held\"`\n - `\"Holding\"`\n - `\"Idle\"`\n - `\"Resetting\"`\n - `\"Restarting\"`\n - `\"Running\"`\n - `\"Starting\"`\n - `\"Stopped\"`\n - `\"Stopping\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Paused", "Pausing", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
-						},
-					},
-					"mode": {
-						SchemaProps: spec.SchemaProps{
-							Description: "ISA-88 mode: Automatic or Manual.\n\nPossible enum values:\n - `\"Automatic\"` : the control logic operates the Unit.\n - `\"Manual\"` : the operator operates the Unit.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Automatic", "Manual"},
+							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
 					"hold": {
@@ -4886,7 +4888,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten, TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.",
+							Description: "Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed, WatchdogFailed, Publishing, TransientStateTimeout, Restored.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4951,7 +4953,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Modules that the last START, RESTART or RESUME ignored by override. Such a module does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
+							Description: "Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5133,6 +5135,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 						SchemaProps: spec.SchemaProps{
 							Description: "Time, by the runtime's clock, at which all values that the watch has sent were current. A steady value is not sent again, so this is its time while its quality is Good. Only on a watch, and absent while more changes wait for the client.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Write also commands and switches that belong to the Unit's sequences. Only in requests. Requires a reason and the verb override on units/command.",
+							Type:        []string{"boolean"},
+							Format:      "",
 						},
 					},
 				},

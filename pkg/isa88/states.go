@@ -2,8 +2,8 @@
 // of devices, time, permissions or Kubernetes.
 //
 // PackML calls the state Restarting Unholding, and the state Starting is from PackML. These rules are not in the public standard: HOLD,
-// STOP and ABORT work in Completing and Resetting, STOP and ABORT work in Idle, users can repeat HOLD, STOP and ABORT, and Pausing ends in
-// Paused.
+// STOP and ABORT work in Completing and Resetting, STOP and ABORT work in Idle and Complete, users can repeat HOLD, STOP and ABORT,
+// and there is no pause.
 package isa88
 
 import "slices"
@@ -16,8 +16,6 @@ const (
 	Idle       State = "Idle"
 	Starting   State = "Starting"
 	Running    State = "Running"
-	Pausing    State = "Pausing"
-	Paused     State = "Paused"
 	Holding    State = "Holding"
 	Held       State = "Held"
 	Restarting State = "Restarting"
@@ -36,22 +34,11 @@ type Command string
 // The commands.
 const (
 	Start   Command = "START"
-	Pause   Command = "PAUSE"
-	Resume  Command = "RESUME"
 	Hold    Command = "HOLD"
 	Restart Command = "RESTART"
 	Stop    Command = "STOP"
 	Abort   Command = "ABORT"
 	Reset   Command = "RESET"
-)
-
-// Mode says who operates the equipment: the control logic or an operator. It does not change the allowed commands, nor what holds a unit.
-type Mode string
-
-// The modes.
-const (
-	Automatic Mode = "Automatic"
-	Manual    Mode = "Manual"
 )
 
 // row has the next state for each allowed command. A command that leads to the same state is a repetition.
@@ -66,14 +53,12 @@ type row struct {
 var table = []row{
 	{Idle, map[Command]State{Start: Starting, Stop: Stopping, Abort: Aborting}, ""},
 	{Starting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Running},
-	{Running, map[Command]State{Pause: Pausing, Hold: Holding, Stop: Stopping, Abort: Aborting}, Completing},
-	{Pausing, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Paused},
-	{Paused, map[Command]State{Resume: Running, Hold: Holding, Stop: Stopping, Abort: Aborting}, ""},
+	{Running, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Completing},
 	{Holding, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Held},
 	{Held, map[Command]State{Hold: Held, Restart: Restarting, Stop: Stopping, Abort: Aborting}, ""},
 	{Restarting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Running},
 	{Completing, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Complete},
-	{Complete, map[Command]State{Reset: Resetting}, ""},
+	{Complete, map[Command]State{Stop: Stopping, Abort: Aborting, Reset: Resetting}, ""},
 	{Stopping, map[Command]State{Stop: Stopping, Abort: Aborting}, Stopped},
 	{Stopped, map[Command]State{Stop: Stopped, Abort: Aborting, Reset: Resetting}, ""},
 	{Aborting, map[Command]State{Abort: Aborting}, Aborted},
@@ -92,7 +77,7 @@ func States() []State {
 
 // Commands returns all commands.
 func Commands() []Command {
-	return []Command{Start, Pause, Resume, Hold, Restart, Stop, Abort, Reset}
+	return []Command{Start, Hold, Restart, Stop, Abort, Reset}
 }
 
 func find(s State) row {
@@ -141,10 +126,7 @@ func Active(s State) bool {
 
 // Holdable reports whether a fault always holds a unit in this state: it runs, or is about to. Completing and Resetting are not holdable,
 // because a unit with a failed device must be able to come to rest.
-func Holdable(s State) bool { return s == Starting || s == Restarting || Started(s) }
-
-// Started reports whether the start or restart sequence has ended, and the unit has not been held or ended since.
-func Started(s State) bool { return s == Running || s == Pausing || s == Paused }
+func Holdable(s State) bool { return s == Starting || s == Restarting || s == Running }
 
 // InRun reports whether a run has begun and can still go on.
 func InRun(s State) bool { return Holdable(s) || HoldOf(s) == Held }

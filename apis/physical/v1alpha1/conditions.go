@@ -31,17 +31,16 @@ const (
 
 // Condition types of a Unit.
 const (
-	// ConditionEquipmentHealthy is True when every required IOModule is Online. The message names overridden IOModules too.
+	// ConditionEquipmentHealthy is True when every required IOModule is Online, and the runtime gets current values from its device.
+	// The message names overridden IOModules too.
 	ConditionEquipmentHealthy = "EquipmentHealthy"
 	// ConditionRuntimeDeployed is False while the server cannot deploy the pod or the configuration of the runtime.
 	// It is set after the first such problem.
 	ConditionRuntimeDeployed = "RuntimeDeployed"
 	// ConditionRuntimeReady is True when the runtime is in contact and has loaded its configuration.
 	ConditionRuntimeReady = "RuntimeReady"
-	// ConditionRuntimeDevicesConnected is True when the runtime reaches all devices that are Online for their probes.
-	ConditionRuntimeDevicesConnected = "RuntimeDevicesConnected"
-	// ConditionHoldValuesWritten is True when the devices have taken the hold values. It is set while the Unit writes them.
-	ConditionHoldValuesWritten = "HoldValuesWritten"
+	// ConditionSafeState is True while each output has its hold value and spec.safeWhen is true. It is set while the Unit holds.
+	ConditionSafeState = "SafeState"
 	// ConditionWatchdogFailed is True while a device does not take the values of a watchdog tag. Otherwise it is absent.
 	ConditionWatchdogFailed = "WatchdogFailed"
 	// ConditionPublishing is True while an MQTT broker takes the values of the Unit. It is set if the Unit has spec.publish.
@@ -52,6 +51,4 @@ const (
 	ConditionRestored = "Restored"
 	// ConditionInterlockBypassed is True while an interlock is bypassed. Otherwise it is absent.
 	ConditionInterlockBypassed = "InterlockBypassed"
-	// ConditionCompletionArmed is True when spec.completeWhen has been false in this run. It is set during a run.
-	ConditionCompletionArmed = "CompletionArmed"
 )

@@ -4466,21 +4466,11 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i -= len(m.Interlock)
-	copy(dAtA[i:], m.Interlock)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Interlock)))
-	i--
-	dAtA[i] = 0x32
 	i -= len(m.Message)
 	copy(dAtA[i:], m.Message)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Message)))
 	i--
 	dAtA[i] = 0x2a
-	i -= len(m.Actor)
-	copy(dAtA[i:], m.Actor)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Actor)))
-	i--
-	dAtA[i] = 0x22
 	if m.At != nil {
 		{
 			size, err := m.At.MarshalToSizedBuffer(dAtA[:i])
@@ -4493,9 +4483,9 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x1a
 	}
-	i -= len(m.Module)
-	copy(dAtA[i:], m.Module)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Module)))
+	i -= len(m.Object)
+	copy(dAtA[i:], m.Object)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Object)))
 	i--
 	dAtA[i] = 0x12
 	i -= len(m.Cause)
@@ -4711,6 +4701,32 @@ func (m *UnitSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.SafeWithin != nil {
+		{
+			size, err := m.SafeWithin.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x6a
+	}
+	if len(m.SafeWhen) > 0 {
+		for iNdEx := len(m.SafeWhen) - 1; iNdEx >= 0; iNdEx-- {
+			{
+				size, err := m.SafeWhen[iNdEx].MarshalToSizedBuffer(dAtA[:i])
+				if err != nil {
+					return 0, err
+				}
+				i -= size
+				i = encodeVarintGenerated(dAtA, i, uint64(size))
+			}
+			i--
+			dAtA[i] = 0x62
+		}
+	}
 	if m.Publish != nil {
 		{
 			size, err := m.Publish.MarshalToSizedBuffer(dAtA[:i])
@@ -5014,11 +5030,6 @@ func (m *UnitStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x22
 	}
-	i -= len(m.Mode)
-	copy(dAtA[i:], m.Mode)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Mode)))
-	i--
-	dAtA[i] = 0x1a
 	i -= len(m.State)
 	copy(dAtA[i:], m.State)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.State)))
@@ -5050,6 +5061,14 @@ func (m *UnitTags) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.Override {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x48
 	if m.ObservedAt != nil {
 		{
 			size, err := m.ObservedAt.MarshalToSizedBuffer(dAtA[:i])
@@ -6870,17 +6889,13 @@ func (m *UnitHoldCause) Size() (n int) {
 	_ = l
 	l = len(m.Cause)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Module)
+	l = len(m.Object)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.At != nil {
 		l = m.At.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.Actor)
-	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Message)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Interlock)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -7019,6 +7034,16 @@ func (m *UnitSpec) Size() (n int) {
 		l = m.Publish.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	if len(m.SafeWhen) > 0 {
+		for _, e := range m.SafeWhen {
+			l = e.Size()
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
+	if m.SafeWithin != nil {
+		l = m.SafeWithin.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
 	return n
 }
 
@@ -7030,8 +7055,6 @@ func (m *UnitStatus) Size() (n int) {
 	_ = l
 	n += 1 + sovGenerated(uint64(m.ObservedGeneration))
 	l = len(m.State)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Mode)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.Hold != nil {
 		l = m.Hold.Size()
@@ -7128,6 +7151,7 @@ func (m *UnitTags) Size() (n int) {
 		l = m.ObservedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	n += 2
 	return n
 }
 
@@ -8341,11 +8365,9 @@ func (this *UnitHoldCause) String() string {
 	}
 	s := strings.Join([]string{`&UnitHoldCause{`,
 		`Cause:` + fmt.Sprintf("%v", this.Cause) + `,`,
-		`Module:` + fmt.Sprintf("%v", this.Module) + `,`,
+		`Object:` + fmt.Sprintf("%v", this.Object) + `,`,
 		`At:` + strings.Replace(fmt.Sprintf("%v", this.At), "Time", "v1.Time", 1) + `,`,
-		`Actor:` + fmt.Sprintf("%v", this.Actor) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
-		`Interlock:` + fmt.Sprintf("%v", this.Interlock) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8416,6 +8438,11 @@ func (this *UnitSpec) String() string {
 		repeatedStringForInterlocks += strings.Replace(strings.Replace(f.String(), "Interlock", "Interlock", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForInterlocks += "}"
+	repeatedStringForSafeWhen := "[]TagCondition{"
+	for _, f := range this.SafeWhen {
+		repeatedStringForSafeWhen += strings.Replace(strings.Replace(f.String(), "TagCondition", "TagCondition", 1), `&`, ``, 1) + ","
+	}
+	repeatedStringForSafeWhen += "}"
 	keysForNodeSelector := make([]string, 0, len(this.NodeSelector))
 	for k := range this.NodeSelector {
 		keysForNodeSelector = append(keysForNodeSelector, k)
@@ -8438,6 +8465,8 @@ func (this *UnitSpec) String() string {
 		`CompleteWhen:` + strings.Replace(this.CompleteWhen.String(), "TagCondition", "TagCondition", 1) + `,`,
 		`Sequences:` + strings.Replace(this.Sequences.String(), "Sequences", "Sequences", 1) + `,`,
 		`Publish:` + strings.Replace(this.Publish.String(), "UnitPublish", "UnitPublish", 1) + `,`,
+		`SafeWhen:` + repeatedStringForSafeWhen + `,`,
+		`SafeWithin:` + strings.Replace(fmt.Sprintf("%v", this.SafeWithin), "Duration", "v1.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8479,7 +8508,6 @@ func (this *UnitStatus) String() string {
 	s := strings.Join([]string{`&UnitStatus{`,
 		`ObservedGeneration:` + fmt.Sprintf("%v", this.ObservedGeneration) + `,`,
 		`State:` + fmt.Sprintf("%v", this.State) + `,`,
-		`Mode:` + fmt.Sprintf("%v", this.Mode) + `,`,
 		`Hold:` + strings.Replace(this.Hold.String(), "UnitHold", "UnitHold", 1) + `,`,
 		`LastCommand:` + strings.Replace(this.LastCommand.String(), "UnitCommandRecord", "UnitCommandRecord", 1) + `,`,
 		`RuntimePodName:` + fmt.Sprintf("%v", this.RuntimePodName) + `,`,
@@ -8525,6 +8553,7 @@ func (this *UnitTags) String() string {
 		`Continue:` + fmt.Sprintf("%v", this.Continue) + `,`,
 		`RemainingItemCount:` + fmt.Sprintf("%v", this.RemainingItemCount) + `,`,
 		`ObservedAt:` + strings.Replace(fmt.Sprintf("%v", this.ObservedAt), "MicroTime", "v1.MicroTime", 1) + `,`,
+		`Override:` + fmt.Sprintf("%v", this.Override) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -22795,7 +22824,7 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Module", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Object", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -22823,7 +22852,7 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Module = string(dAtA[iNdEx:postIndex])
+			m.Object = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
@@ -22861,38 +22890,6 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 4:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Actor", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Actor = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Message", wireType)
@@ -22924,38 +22921,6 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Message = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 6:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Interlock", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Interlock = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -24041,6 +24006,76 @@ func (m *UnitSpec) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SafeWhen", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.SafeWhen = append(m.SafeWhen, TagCondition{})
+			if err := m.SafeWhen[len(m.SafeWhen)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SafeWithin", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.SafeWithin == nil {
+				m.SafeWithin = &v1.Duration{}
+			}
+			if err := m.SafeWithin.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -24141,38 +24176,6 @@ func (m *UnitStatus) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.State = UnitState(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 3:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Mode", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Mode = UnitMode(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 4:
 			if wireType != 2 {
@@ -24909,6 +24912,26 @@ func (m *UnitTags) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Override", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Override = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

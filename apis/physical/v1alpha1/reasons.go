@@ -93,6 +93,9 @@ const (
 	ReasonModuleOutOfService = "ModuleOutOfService"
 	ReasonDeviceUnreadable   = "DeviceUnreadable"
 	ReasonDeviceExchanged    = "DeviceExchanged"
+	ReasonDeviceLost         = "DeviceLost"
+	ReasonDeviceHalted       = "DeviceHalted"
+	ReasonValuesTooOld       = "ValuesTooOld"
 )
 
 // Reasons of RuntimeDeployed of a Unit.
@@ -111,26 +114,26 @@ const (
 // ReasonRuntimeTooSmall is for Events of a Unit: the pod of its runtime requests less than it needs.
 const ReasonRuntimeTooSmall = "RuntimeTooSmall"
 
-// Reasons of RuntimeReady and RuntimeDevicesConnected of a Unit.
+// Reasons of RuntimeReady of a Unit.
 const (
 	ReasonRuntimeInContact     = "RuntimeInContact"
 	ReasonRuntimeUnreachable   = "RuntimeUnreachable"
 	ReasonRuntimeConfigPending = "RuntimeConfigPending"
 	ReasonRuntimeConfigRefused = "RuntimeConfigRefused"
-	ReasonDevicesConnected     = "DevicesConnected"
-	ReasonDevicesLost          = "DevicesLost"
 )
 
-// Reasons of HoldValuesWritten of a Unit.
+// Reasons of SafeState of a Unit.
 const (
-	ReasonHoldValuesTaken       = "HoldValuesTaken"
-	ReasonHoldValuesPending     = "HoldValuesPending"
+	ReasonConfirmed             = "Confirmed"
+	ReasonNothingToStop         = "NothingToStop"
+	ReasonPending               = "Pending"
+	ReasonNotSupervised         = "NotSupervised"
+	ReasonNotReached            = "NotReached"
 	ReasonHoldValuesUnreachable = "HoldValuesUnreachable"
 	ReasonHoldValuesRefused     = "HoldValuesRefused"
 	ReasonHoldValuesNotKept     = "HoldValuesNotKept"
 	ReasonHoldValuesSent        = "HoldValuesSent"
 	ReasonHoldValuesSkipped     = "HoldValuesSkipped"
-	ReasonNoHoldValues          = "NoHoldValues"
 	ReasonHoldPlanOutdated      = "HoldPlanOutdated"
 )
 
@@ -161,30 +164,23 @@ const (
 
 // Reasons of Events of a Unit.
 const (
-	ReasonHeldByFault         = "HeldByFault"
-	ReasonHeldByMissingModule = "HeldByMissingModule"
-	ReasonHeldByUnknown       = "HeldByUnknown"
-	ReasonHeldByOperator      = "HeldByOperator"
-	ReasonHeldByRuntime       = "HeldByRuntime"
-	ReasonHeldByLostDevice    = "HeldByLostDevice"
-	ReasonRuntimeLost         = "RuntimeLost"
-	ReasonOutputOverwritten   = "OutputOverwritten"
-	ReasonOutputRemoved       = "OutputRemoved"
-	ReasonHeldByInterlock     = "HeldByInterlock"
-	ReasonSequenceFailed      = "SequenceFailed"
-	ReasonHoldCauseAdded      = "HoldCauseAdded"
-	ReasonEquipmentRecovered  = "EquipmentRecovered"
-	ReasonStateChanged        = "StateChanged"
-	ReasonCommandRefused      = "CommandRefused"
-	ReasonCommandExpired      = "CommandExpired"
-	ReasonAlarmBegan          = "AlarmBegan"
-	ReasonRestored            = "Restored"
+	ReasonHeldByOperator     = "HeldByOperator"
+	ReasonHeldByInterlock    = "HeldByInterlock"
+	ReasonHeldByDevice       = "HeldByDevice"
+	ReasonHeldBySequence     = "HeldBySequence"
+	ReasonHeldBySystem       = "HeldBySystem"
+	ReasonSequenceFailed     = "SequenceFailed"
+	ReasonHoldCauseAdded     = "HoldCauseAdded"
+	ReasonEquipmentRecovered = "EquipmentRecovered"
+	ReasonStateChanged       = "StateChanged"
+	ReasonCommandRefused     = "CommandRefused"
+	ReasonCommandExpired     = "CommandExpired"
+	ReasonAlarmBegan         = "AlarmBegan"
+	ReasonRestored           = "Restored"
 )
 
-// Reasons of the conditions ReferencesResolved, InterlockBypassed and CompletionArmed of a Unit.
+// Reasons of the conditions ReferencesResolved and InterlockBypassed of a Unit.
 const (
 	ReasonTagNotFound = "TagNotFound"
 	ReasonBypassed    = "Bypassed"
-	ReasonWasFalse    = "WasFalse"
-	ReasonNotFalseYet = "NotFalseYet"
 )

@@ -7,6 +7,23 @@ import (
 	"time"
 )
 
+// DefaultSafeWithin is the time for spec.safeWithin of a Unit that sets none.
+const DefaultSafeWithin = 10 * time.Second
+
+// Objects of a hold's cause that have no name of their own.
+const (
+	// ObjectCompleteWhen: the tag of completeWhen has no good value. No interlock can have this name.
+	ObjectCompleteWhen = "completeWhen"
+	// ObjectRuntime: the runtime is lost, or had to end without a successor.
+	ObjectRuntime = "runtime"
+	// ObjectOutputs: a former runtime seems to have stopped the equipment.
+	ObjectOutputs = "outputs"
+	// ObjectHoldPlan: an edit takes an output away from the Unit.
+	ObjectHoldPlan = "holdPlan"
+	// ObjectStore: the store was restored from a snapshot.
+	ObjectStore = "store"
+)
+
 // SequenceNames returns the names of all sequences.
 func SequenceNames() []SequenceName {
 	return []SequenceName{SequenceStart, SequenceHold, SequenceRestart, SequenceStop, SequenceAbort, SequenceComplete, SequenceReset}

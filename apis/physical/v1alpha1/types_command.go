@@ -27,7 +27,7 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=128
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT or RESET. AUTOMATIC and MANUAL change the mode.
+	// START, HOLD, RESTART, STOP, ABORT or RESET.
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
 	// Why you send the command, at most 1024 characters. Required with override.
@@ -35,7 +35,8 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
-	// START, RESTART or RESUME even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond.
+	// RESET even if the equipment does not show its safe state.
 	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	// +optional
 	// +k8s:optional

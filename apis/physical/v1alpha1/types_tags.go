@@ -79,6 +79,11 @@ type UnitTags struct {
 	// +optional
 	// +k8s:optional
 	ObservedAt *metav1.MicroTime `json:"observedAt,omitempty" protobuf:"bytes,8,opt,name=observedAt"`
+	// Write also commands and switches that belong to the Unit's sequences. Only in requests.
+	// Requires a reason and the verb override on units/command.
+	// +optional
+	// +k8s:optional
+	Override bool `json:"override,omitempty" protobuf:"varint,9,opt,name=override"`
 }
 
 // TagQuality shows whether a value can be trusted. It is the severity of the OPC UA status.

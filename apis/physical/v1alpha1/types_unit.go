@@ -56,7 +56,7 @@ type UnitSpec struct {
 	// +k8s:optional
 	UnknownHoldAfter *metav1.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
-	// The waits of the state's sequence are added.
+	// The waits of the state's sequence, and safeWithin, are added.
 	// +optional
 	// +k8s:optional
 	HoldTimeout *metav1.Duration `json:"holdTimeout,omitempty" protobuf:"bytes,4,opt,name=holdTimeout"`
@@ -88,7 +88,7 @@ type UnitSpec struct {
 	// +k8s:listMapKey=name
 	// +k8s:maxItems=64
 	Interlocks []Interlock `json:"interlocks,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,8,rep,name=interlocks"`
-	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
 	// +optional
 	// +k8s:optional
 	CompleteWhen *TagCondition `json:"completeWhen,omitempty" protobuf:"bytes,9,opt,name=completeWhen"`
@@ -100,6 +100,17 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	Publish *UnitPublish `json:"publish,omitempty" protobuf:"bytes,11,opt,name=publish"`
+	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
+	// the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	SafeWhen []TagCondition `json:"safeWhen,omitempty" protobuf:"bytes,12,rep,name=safeWhen"`
+	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
+	// +optional
+	// +k8s:optional
+	SafeWithin *metav1.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -134,8 +145,6 @@ const (
 	UnitIdle       UnitState = "Idle"
 	UnitStarting   UnitState = "Starting"
 	UnitRunning    UnitState = "Running"
-	UnitPausing    UnitState = "Pausing"
-	UnitPaused     UnitState = "Paused"
 	UnitHolding    UnitState = "Holding"
 	UnitHeld       UnitState = "Held"
 	UnitRestarting UnitState = "Restarting"
@@ -148,18 +157,6 @@ const (
 	UnitResetting  UnitState = "Resetting"
 )
 
-// UnitMode is an ISA-88 mode of equipment.
-// +enum
-// +k8s:enum
-type UnitMode string
-
-const (
-	// UnitModeAutomatic: the control logic operates the Unit.
-	UnitModeAutomatic UnitMode = "Automatic"
-	// UnitModeManual: the operator operates the Unit.
-	UnitModeManual UnitMode = "Manual"
-)
-
 // UnitStatus is the observed state of the Unit.
 type UnitStatus struct {
 	// Generation of the spec that this status describes.
@@ -170,10 +167,6 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	State UnitState `json:"state,omitempty" protobuf:"bytes,2,opt,name=state,casttype=UnitState"`
-	// ISA-88 mode: Automatic or Manual.
-	// +optional
-	// +k8s:optional
-	Mode UnitMode `json:"mode,omitempty" protobuf:"bytes,3,opt,name=mode,casttype=UnitMode"`
 	// Why the Unit is held.
 	// +optional
 	// +k8s:optional
@@ -186,8 +179,8 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RuntimePodName string `json:"runtimePodName,omitempty" protobuf:"bytes,6,opt,name=runtimePodName"`
-	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
+	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
+	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -213,7 +206,7 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Writes []TagWriteRecord `json:"writes,omitempty" protobuf:"bytes,10,rep,name=writes"`
-	// Modules that the last START, RESTART or RESUME ignored by override. Such a module does not hold the Unit until
+	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
 	// its state changes. The list is cleared when the Unit is held or Idle.
 	// +optional
 	// +listType=map
@@ -301,36 +294,16 @@ type OverriddenModule struct {
 type HoldCause string
 
 const (
-	// HoldCauseIOModuleFault: a required module is in one of the states in spec.holdOn.
-	HoldCauseIOModuleFault HoldCause = "IOModuleFault"
-	// HoldCauseIOModuleMissing: a tag names a module that does not exist.
-	HoldCauseIOModuleMissing HoldCause = "IOModuleMissing"
-	// HoldCauseIOModuleUnknown: a required module was Unknown for longer than spec.unknownHoldAfter.
-	HoldCauseIOModuleUnknown HoldCause = "IOModuleUnknown"
-	// HoldCauseOperator: a user sent HOLD.
+	// HoldCauseOperator: a user sent HOLD, or STOP or ABORT in Idle. The object is the user.
 	HoldCauseOperator HoldCause = "Operator"
-	// HoldCauseRuntime: the runtime held the Unit. It lost a device while it had no contact with the server, or it had to end without a
-	// successor.
-	HoldCauseRuntime HoldCause = "Runtime"
-	// HoldCauseDeviceLost: the runtime cannot reach a required device, even if the device's probe can.
-	HoldCauseDeviceLost HoldCause = "DeviceLost"
-	// HoldCauseRestored: the store was restored from a snapshot.
-	HoldCauseRestored HoldCause = "Restored"
-	// HoldCauseRuntimeLost: no runtime of the Unit responded for longer than spec.unknownHoldAfter. With spec.onRuntimeLost Hold, also:
-	// the old runtime may still run.
-	HoldCauseRuntimeLost HoldCause = "RuntimeLost"
-	// HoldCauseOutputOverwritten: a tag has its hold value, but the Unit's runtime did not write it. A replaced runtime may still run.
-	HoldCauseOutputOverwritten HoldCause = "OutputOverwritten"
-	// HoldCauseDeviceUnreadable: all reads of a required device fail.
-	HoldCauseDeviceUnreadable HoldCause = "DeviceUnreadable"
-	// HoldCauseDeviceExchanged: another device answers at the endpoint of a required module.
-	HoldCauseDeviceExchanged HoldCause = "DeviceExchanged"
-	// HoldCauseOutputRemoved: an edit takes an output with a hold value away from the Unit.
-	HoldCauseOutputRemoved HoldCause = "OutputRemoved"
-	// HoldCauseInterlock: an interlock tripped.
+	// HoldCauseInterlock: an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.
 	HoldCauseInterlock HoldCause = "Interlock"
-	// HoldCauseSequenceFailed: the start, restart or reset sequence failed.
-	HoldCauseSequenceFailed HoldCause = "SequenceFailed"
+	// HoldCauseDevice: a required device has failed, is missing, or is not measured. The object is its IOModule.
+	HoldCauseDevice HoldCause = "Device"
+	// HoldCauseSequence: the start, restart or reset sequence failed. The object is the sequence.
+	HoldCauseSequence HoldCause = "Sequence"
+	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.
+	HoldCauseSystem HoldCause = "System"
 )
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
@@ -369,40 +342,30 @@ type UnitHoldCause struct {
 	// Kind of cause.
 	// +k8s:required
 	Cause HoldCause `json:"cause" protobuf:"bytes,1,opt,name=cause,casttype=HoldCause"`
-	// IOModule that caused the hold, if one did.
+	// User, interlock, IOModule, sequence or part of the system that caused the hold.
 	// +k8s:optional
-	Module string `json:"module,omitempty" protobuf:"bytes,2,opt,name=module"`
+	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
 	// When the server detected it.
 	// +k8s:optional
 	At *metav1.Time `json:"at,omitempty" protobuf:"bytes,3,opt,name=at"`
-	// User who sent HOLD, if one did.
-	// +k8s:optional
-	Actor string `json:"actor,omitempty" protobuf:"bytes,4,opt,name=actor"`
 	// Cause in a sentence.
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
-	// Interlock that caused the hold, if one did.
-	// +k8s:optional
-	Interlock string `json:"interlock,omitempty" protobuf:"bytes,6,opt,name=interlock"`
 }
 
-// UnitCommandName is an ISA-88 command or a change of mode.
+// UnitCommandName is an ISA-88 command.
 // +enum
 // +k8s:enum
 type UnitCommandName string
 
 // The commands. The state table defines the states in which each is allowed.
 const (
-	CommandStart     UnitCommandName = "START"
-	CommandPause     UnitCommandName = "PAUSE"
-	CommandResume    UnitCommandName = "RESUME"
-	CommandHold      UnitCommandName = "HOLD"
-	CommandRestart   UnitCommandName = "RESTART"
-	CommandStop      UnitCommandName = "STOP"
-	CommandAbort     UnitCommandName = "ABORT"
-	CommandReset     UnitCommandName = "RESET"
-	CommandAutomatic UnitCommandName = "AUTOMATIC"
-	CommandManual    UnitCommandName = "MANUAL"
+	CommandStart   UnitCommandName = "START"
+	CommandHold    UnitCommandName = "HOLD"
+	CommandRestart UnitCommandName = "RESTART"
+	CommandStop    UnitCommandName = "STOP"
+	CommandAbort   UnitCommandName = "ABORT"
+	CommandReset   UnitCommandName = "RESET"
 )
 
 // CommandOutcome is the outcome of a command.
@@ -429,7 +392,7 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// Command: START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT, RESET, AUTOMATIC or MANUAL.
+	// Command: START, HOLD, RESTART, STOP, ABORT or RESET.
 	// +optional
 	// +k8s:optional
 	Command UnitCommandName `json:"command,omitempty" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`

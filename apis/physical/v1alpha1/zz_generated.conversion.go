@@ -2557,6 +2557,7 @@ func autoConvert_v1alpha1_UnitTags_To_physical_UnitTags(in *UnitTags, out *physi
 	out.Continue = in.Continue
 	out.RemainingItemCount = in.RemainingItemCount
 	out.ObservedAt = (*v1.MicroTime)(unsafe.Pointer(in.ObservedAt))
+	out.Override = in.Override
 	return nil
 }
 
@@ -2574,6 +2575,7 @@ func autoConvert_physical_UnitTags_To_v1alpha1_UnitTags(in *physical.UnitTags, o
 	out.Continue = in.Continue
 	out.RemainingItemCount = in.RemainingItemCount
 	out.ObservedAt = (*v1.MicroTime)(unsafe.Pointer(in.ObservedAt))
+	out.Override = in.Override
 	return nil
 }
 

@@ -2197,6 +2197,18 @@ func (in *UnitSpec) DeepCopyInto(out *UnitSpec) {
 		*out = new(UnitPublish)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.SafeWhen != nil {
+		in, out := &in.SafeWhen, &out.SafeWhen
+		*out = make([]TagCondition, len(*in))
+		for i := range *in {
+			(*in)[i].DeepCopyInto(&(*out)[i])
+		}
+	}
+	if in.SafeWithin != nil {
+		in, out := &in.SafeWithin, &out.SafeWithin
+		*out = new(v1.Duration)
+		**out = **in
+	}
 	return
 }
 

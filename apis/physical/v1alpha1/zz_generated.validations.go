@@ -2926,7 +2926,7 @@ func Validate_HeartbeatMode(
 	return errs
 }
 
-var symbolsForHoldCause = sets.New(HoldCauseDeviceExchanged, HoldCauseDeviceLost, HoldCauseDeviceUnreadable, HoldCauseIOModuleFault, HoldCauseIOModuleMissing, HoldCauseIOModuleUnknown, HoldCauseInterlock, HoldCauseOperator, HoldCauseOutputOverwritten, HoldCauseOutputRemoved, HoldCauseRestored, HoldCauseRuntime, HoldCauseRuntimeLost, HoldCauseSequenceFailed)
+var symbolsForHoldCause = sets.New(HoldCauseDevice, HoldCauseInterlock, HoldCauseOperator, HoldCauseSequence, HoldCauseSystem)
 
 // Validate_HoldCause validates an instance of HoldCause according
 // to declarative validation rules in the API schema.
@@ -9155,7 +9155,7 @@ func Validate_UnitCommand(
 	return errs
 }
 
-var symbolsForUnitCommandName = sets.New(CommandAbort, CommandAutomatic, CommandHold, CommandManual, CommandPause, CommandReset, CommandRestart, CommandResume, CommandStart, CommandStop)
+var symbolsForUnitCommandName = sets.New(CommandAbort, CommandHold, CommandReset, CommandRestart, CommandStart, CommandStop)
 
 // Validate_UnitCommandName validates an instance of UnitCommandName according
 // to declarative validation rules in the API schema.
@@ -9864,7 +9864,7 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("cause"), &obj.Cause, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitHoldCause.Module
+	{ // field UnitHoldCause.Object
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -9887,9 +9887,9 @@ func Validate_UnitHoldCause(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitHoldCause) *string {
-				return &oldObj.Module
+				return &oldObj.Object
 			})
-		errs = append(errs, fn(fldPath.Child("module"), &obj.Module, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("object"), &obj.Object, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitHoldCause.At
@@ -9920,34 +9920,6 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("at"), obj.At, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitHoldCause.Actor
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitHoldCause) *string {
-				return &oldObj.Actor
-			})
-		errs = append(errs, fn(fldPath.Child("actor"), &obj.Actor, oldVal, oldObj != nil)...)
-	}
-
 	{ // field UnitHoldCause.Message
 		fn := func(
 			fldPath *field.Path,
@@ -9974,34 +9946,6 @@ func Validate_UnitHoldCause(
 				return &oldObj.Message
 			})
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitHoldCause.Interlock
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitHoldCause) *string {
-				return &oldObj.Interlock
-			})
-		errs = append(errs, fn(fldPath.Child("interlock"), &obj.Interlock, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -10048,21 +9992,6 @@ func Validate_UnitMetrics(
 				return oldObj.Tags
 			})
 		errs = append(errs, fn(fldPath.Child("tags"), obj.Tags, oldVal, oldObj != nil)...)
-	}
-
-	return errs
-}
-
-var symbolsForUnitMode = sets.New(UnitModeAutomatic, UnitModeManual)
-
-// Validate_UnitMode validates an instance of UnitMode according
-// to declarative validation rules in the API schema.
-func Validate_UnitMode(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *UnitMode) (errs field.ErrorList) {
-
-	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForUnitMode, nil); len(e) != 0 {
-		errs = append(errs, e...)
 	}
 
 	return errs
@@ -10700,10 +10629,74 @@ func Validate_UnitSpec(
 		errs = append(errs, fn(fldPath.Child("publish"), obj.Publish, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitSpec.SafeWhen
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []TagCondition,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_TagCondition); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) []TagCondition {
+				return oldObj.SafeWhen
+			})
+		errs = append(errs, fn(fldPath.Child("safeWhen"), obj.SafeWhen, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitSpec.SafeWithin
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) *v1.Duration {
+				return oldObj.SafeWithin
+			})
+		errs = append(errs, fn(fldPath.Child("safeWithin"), obj.SafeWithin, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
-var symbolsForUnitState = sets.New(UnitAborted, UnitAborting, UnitComplete, UnitCompleting, UnitHeld, UnitHolding, UnitIdle, UnitPaused, UnitPausing, UnitResetting, UnitRestarting, UnitRunning, UnitStarting, UnitStopped, UnitStopping)
+var symbolsForUnitState = sets.New(UnitAborted, UnitAborting, UnitComplete, UnitCompleting, UnitHeld, UnitHolding, UnitIdle, UnitResetting, UnitRestarting, UnitRunning, UnitStarting, UnitStopped, UnitStopping)
 
 // Validate_UnitState validates an instance of UnitState according
 // to declarative validation rules in the API schema.
@@ -10780,36 +10773,6 @@ func Validate_UnitStatus(
 				return &oldObj.State
 			})
 		errs = append(errs, fn(fldPath.Child("state"), &obj.State, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitStatus.Mode
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *UnitMode,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_UnitMode(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitStatus) *UnitMode {
-				return &oldObj.Mode
-			})
-		errs = append(errs, fn(fldPath.Child("mode"), &obj.Mode, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitStatus.Hold
@@ -11476,6 +11439,34 @@ func Validate_UnitTags(
 				return oldObj.ObservedAt
 			})
 		errs = append(errs, fn(fldPath.Child("observedAt"), obj.ObservedAt, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitTags.Override
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitTags) *bool {
+				return &oldObj.Override
+			})
+		errs = append(errs, fn(fldPath.Child("override"), &obj.Override, oldVal, oldObj != nil)...)
 	}
 
 	return errs

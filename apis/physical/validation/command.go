@@ -18,19 +18,19 @@ const (
 	maxReason    = 1024
 )
 
-// UnitCommands returns all commands. Those that change the mode are last.
+// UnitCommands returns all commands.
 func UnitCommands() []physical.UnitCommandName {
 	var all []physical.UnitCommandName
 	for _, command := range isa88.Commands() {
 		all = append(all, physical.UnitCommandName(command))
 	}
-	return append(all, physical.CommandAutomatic, physical.CommandManual)
+	return all
 }
 
 // CanOverride reports whether a command can override modules that are not Online. These are the commands that lead to Running.
 func CanOverride(command physical.UnitCommandName) bool {
 	switch command {
-	case physical.CommandStart, physical.CommandResume, physical.CommandRestart:
+	case physical.CommandStart, physical.CommandRestart:
 		return true
 	default:
 		return false

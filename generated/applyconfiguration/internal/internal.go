@@ -1213,9 +1213,6 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHoldCause
   map:
     fields:
-    - name: actor
-      type:
-        scalar: string
     - name: at
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -1223,13 +1220,10 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: interlock
-      type:
-        scalar: string
     - name: message
       type:
         scalar: string
-    - name: module
+    - name: object
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitMetrics
@@ -1322,6 +1316,15 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: publish
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish
+    - name: safeWhen
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
+          elementRelationship: atomic
+    - name: safeWithin
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: sequences
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Sequences
@@ -1363,9 +1366,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: lastTransitionTime
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: mode
-      type:
-        scalar: string
     - name: observedGeneration
       type:
         scalar: numeric

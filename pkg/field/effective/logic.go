@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -21,14 +22,19 @@ const DefaultPeriod = time.Second
 
 // Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no bypasses, which are in orders.
 type Logic struct {
-	Interlocks   []v1alpha1.Interlock   `json:"interlocks,omitempty"`
-	CompleteWhen *v1alpha1.TagCondition `json:"completeWhen,omitempty"`
-	Sequences    *v1alpha1.Sequences    `json:"sequences,omitempty"`
+	Interlocks   []v1alpha1.Interlock    `json:"interlocks,omitempty"`
+	CompleteWhen *v1alpha1.TagCondition  `json:"completeWhen,omitempty"`
+	Sequences    *v1alpha1.Sequences     `json:"sequences,omitempty"`
+	SafeWhen     []v1alpha1.TagCondition `json:"safeWhen,omitempty"`
+	SafeWithin   *metav1.Duration        `json:"safeWithin,omitempty"`
 }
 
 // LogicOf returns the logic of a Unit.
 func LogicOf(spec *v1alpha1.UnitSpec) Logic {
-	logic := Logic{Interlocks: slices.Clone(spec.Interlocks), CompleteWhen: spec.CompleteWhen, Sequences: spec.Sequences}
+	logic := Logic{
+		Interlocks: slices.Clone(spec.Interlocks), CompleteWhen: spec.CompleteWhen, Sequences: spec.Sequences,
+		SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin,
+	}
 	for i := range logic.Interlocks {
 		logic.Interlocks[i].Bypass = nil
 	}
@@ -65,6 +71,9 @@ func (l Logic) References() []Reference {
 	if l.CompleteWhen != nil {
 		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: l.CompleteWhen})
 	}
+	for i := range l.SafeWhen {
+		add(spec.Child("safeWhen").Index(i), l.SafeWhen[i].Tag, Reference{Condition: &l.SafeWhen[i]})
+	}
 	for _, name := range v1alpha1.SequenceNames() {
 		for i, step := range l.Sequences.Steps(name) {
 			path := spec.Child("sequences", string(name)).Index(i)
@@ -79,10 +88,30 @@ func (l Logic) References() []Reference {
 	return all
 }
 
-// Empty reports whether the Unit has no interlock, no completeWhen and no step.
+// Empty reports whether the Unit has no condition and no step.
 func (l Logic) Empty() bool {
 	hasSteps := func(name v1alpha1.SequenceName) bool { return len(l.Sequences.Steps(name)) > 0 }
-	return len(l.Interlocks) == 0 && l.CompleteWhen == nil && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+	hasConditions := len(l.Interlocks) > 0 || l.CompleteWhen != nil || len(l.SafeWhen) > 0
+	return !hasConditions && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+}
+
+// TimeToStop returns safeWithin or its default, and 0 without safeWhen.
+func (l Logic) TimeToStop() time.Duration {
+	switch {
+	case len(l.SafeWhen) == 0:
+		return 0
+	case l.SafeWithin == nil:
+		return v1alpha1.DefaultSafeWithin
+	default:
+		return l.SafeWithin.Duration
+	}
+}
+
+// EndsPulse reports whether the value of a step sets a command back: it is 0 or false.
+func EndsPulse(value string) bool {
+	text := strings.TrimSpace(value)
+	number, err := strconv.ParseFloat(text, 64)
+	return strings.EqualFold(text, "false") || (err == nil && number == 0)
 }
 
 // HasSteps reports whether a Unit has a sequence for a state.

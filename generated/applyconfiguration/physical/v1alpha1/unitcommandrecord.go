@@ -14,7 +14,7 @@ import (
 type UnitCommandRecordApplyConfiguration struct {
 	// Id that the sender chose. A repeated id is the same command.
 	ID *string `json:"id,omitempty"`
-	// Command: START, PAUSE, RESUME, HOLD, RESTART, STOP, ABORT, RESET, AUTOMATIC or MANUAL.
+	// Command: START, HOLD, RESTART, STOP, ABORT or RESET.
 	Command *physicalv1alpha1.UnitCommandName `json:"command,omitempty"`
 	// Authenticated user who sent the command.
 	Actor *string `json:"actor,omitempty"`

@@ -14,16 +14,12 @@ import (
 type UnitHoldCauseApplyConfiguration struct {
 	// Kind of cause.
 	Cause *physicalv1alpha1.HoldCause `json:"cause,omitempty"`
-	// IOModule that caused the hold, if one did.
-	Module *string `json:"module,omitempty"`
+	// User, interlock, IOModule, sequence or part of the system that caused the hold.
+	Object *string `json:"object,omitempty"`
 	// When the server detected it.
 	At *v1.Time `json:"at,omitempty"`
-	// User who sent HOLD, if one did.
-	Actor *string `json:"actor,omitempty"`
 	// Cause in a sentence.
 	Message *string `json:"message,omitempty"`
-	// Interlock that caused the hold, if one did.
-	Interlock *string `json:"interlock,omitempty"`
 }
 
 // UnitHoldCauseApplyConfiguration constructs a declarative configuration of the UnitHoldCause type for use with
@@ -40,11 +36,11 @@ func (b *UnitHoldCauseApplyConfiguration) WithCause(value physicalv1alpha1.HoldC
 	return b
 }
 
-// WithModule sets the Module field in the declarative configuration to the given value
+// WithObject sets the Object field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Module field is set to the value of the last call.
-func (b *UnitHoldCauseApplyConfiguration) WithModule(value string) *UnitHoldCauseApplyConfiguration {
-	b.Module = &value
+// If called multiple times, the Object field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithObject(value string) *UnitHoldCauseApplyConfiguration {
+	b.Object = &value
 	return b
 }
 
@@ -56,26 +52,10 @@ func (b *UnitHoldCauseApplyConfiguration) WithAt(value v1.Time) *UnitHoldCauseAp
 	return b
 }
 
-// WithActor sets the Actor field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Actor field is set to the value of the last call.
-func (b *UnitHoldCauseApplyConfiguration) WithActor(value string) *UnitHoldCauseApplyConfiguration {
-	b.Actor = &value
-	return b
-}
-
 // WithMessage sets the Message field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Message field is set to the value of the last call.
 func (b *UnitHoldCauseApplyConfiguration) WithMessage(value string) *UnitHoldCauseApplyConfiguration {
 	b.Message = &value
-	return b
-}
-
-// WithInterlock sets the Interlock field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Interlock field is set to the value of the last call.
-func (b *UnitHoldCauseApplyConfiguration) WithInterlock(value string) *UnitHoldCauseApplyConfiguration {
-	b.Interlock = &value
 	return b
 }

@@ -20,7 +20,7 @@ type UnitSpecApplyConfiguration struct {
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
-	// The waits of the state's sequence are added.
+	// The waits of the state's sequence, and safeWithin, are added.
 	HoldTimeout *v1.Duration `json:"holdTimeout,omitempty"`
 	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
 	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
@@ -32,12 +32,17 @@ type UnitSpecApplyConfiguration struct {
 	KeyValues []string `json:"keyValues,omitempty"`
 	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
 	Interlocks []InterlockApplyConfiguration `json:"interlocks,omitempty"`
-	// Condition that ends a run: the Unit becomes Completing, then Complete. It must first have been false in this run.
+	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
 	CompleteWhen *TagConditionApplyConfiguration `json:"completeWhen,omitempty"`
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *SequencesApplyConfiguration `json:"sequences,omitempty"`
 	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
 	Publish *UnitPublishApplyConfiguration `json:"publish,omitempty"`
+	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
+	// the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.
+	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
+	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
+	SafeWithin *v1.Duration `json:"safeWithin,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -146,5 +151,26 @@ func (b *UnitSpecApplyConfiguration) WithSequences(value *SequencesApplyConfigur
 // If called multiple times, the Publish field is set to the value of the last call.
 func (b *UnitSpecApplyConfiguration) WithPublish(value *UnitPublishApplyConfiguration) *UnitSpecApplyConfiguration {
 	b.Publish = value
+	return b
+}
+
+// WithSafeWhen adds the given value to the SafeWhen field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the SafeWhen field.
+func (b *UnitSpecApplyConfiguration) WithSafeWhen(values ...*TagConditionApplyConfiguration) *UnitSpecApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithSafeWhen")
+		}
+		b.SafeWhen = append(b.SafeWhen, *values[i])
+	}
+	return b
+}
+
+// WithSafeWithin sets the SafeWithin field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the SafeWithin field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithSafeWithin(value v1.Duration) *UnitSpecApplyConfiguration {
+	b.SafeWithin = &value
 	return b
 }

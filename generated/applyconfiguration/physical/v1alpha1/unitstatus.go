@@ -18,16 +18,14 @@ type UnitStatusApplyConfiguration struct {
 	ObservedGeneration *int64 `json:"observedGeneration,omitempty"`
 	// ISA-88 state.
 	State *physicalv1alpha1.UnitState `json:"state,omitempty"`
-	// ISA-88 mode: Automatic or Manual.
-	Mode *physicalv1alpha1.UnitMode `json:"mode,omitempty"`
 	// Why the Unit is held.
 	Hold *UnitHoldApplyConfiguration `json:"hold,omitempty"`
 	// The last command and its outcome.
 	LastCommand *UnitCommandRecordApplyConfiguration `json:"lastCommand,omitempty"`
 	// Pod that runs the Unit. Only this runtime may write values for users.
 	RuntimePodName *string `json:"runtimePodName,omitempty"`
-	// Conditions: Ready, EquipmentHealthy, RuntimeReady, RuntimeDeployed, RuntimeDevicesConnected, HoldValuesWritten,
-	// TransientStateTimeout, Restored, ReferencesResolved, InterlockBypassed, CompletionArmed.
+	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
+	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// When the state last changed.
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
@@ -35,7 +33,7 @@ type UnitStatusApplyConfiguration struct {
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
 	// Values that users wrote to the Unit's tags, newest first, at most 32.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
-	// Modules that the last START, RESTART or RESUME ignored by override. Such a module does not hold the Unit until
+	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
 	// its state changes. The list is cleared when the Unit is held or Idle.
 	Overridden []OverriddenModuleApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.
@@ -69,14 +67,6 @@ func (b *UnitStatusApplyConfiguration) WithObservedGeneration(value int64) *Unit
 // If called multiple times, the State field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithState(value physicalv1alpha1.UnitState) *UnitStatusApplyConfiguration {
 	b.State = &value
-	return b
-}
-
-// WithMode sets the Mode field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Mode field is set to the value of the last call.
-func (b *UnitStatusApplyConfiguration) WithMode(value physicalv1alpha1.UnitMode) *UnitStatusApplyConfiguration {
-	b.Mode = &value
 	return b
 }
 

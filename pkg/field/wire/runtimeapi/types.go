@@ -53,23 +53,25 @@ type Order struct {
 	State isa88.State `json:"state"`
 	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`
-	// Command is the ID of the last HOLD, STOP or ABORT, or empty. A new one makes the runtime write all hold values again.
+	// Command is the ID of the last command if it is HOLD, STOP or ABORT. A new one repeats all hold values and stop commands.
 	Command string `json:"command,omitempty"`
+	// Check is the ID of a START or RESTART that waits for Report.Permissive, or empty.
+	Check string `json:"check,omitempty"`
 	// Steps limits the sequence of State.
 	Steps StepPolicy `json:"steps,omitempty"`
 	// Started is the sequence with which the Unit became Running, or empty. A new writer compares the outputs with its steps.
 	Started v1alpha1.SequenceName `json:"started,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock, as JSON of a map[string]time.Time.
 	Bypasses string `json:"bypasses,omitempty"`
-	// ArmedCompletion is the last Report.ArmedCompletion of this run, or empty.
-	ArmedCompletion string `json:"armedCompletion,omitempty"`
-	// Skipped has the tags that get no hold value, because their output belongs to another tag, as JSON of a []TagKey.
+	// Delays has the last Report.Delays of the former writer, as JSON of a FormerDelays. A new writer continues them.
+	Delays string `json:"delays,omitempty"`
+	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag, as JSON of a []TagKey.
 	Skipped string `json:"skipped,omitempty"`
 	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
-	// Writer is the UID of the pod whose runtime may write users' values. All other runtimes write only hold values, and a previous writer
-	// stands down.
+	// Writer is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
+	// All other runtimes write only hold values, and a previous writer stands down.
 	Writer string `json:"writer,omitempty"`
 	// Handover is true in the first order that reaches the writer after a planned move. The previous writer had no sequence to execute, and
 	// has not been the writer of a later state. So the new one may execute the sequence of this order.
@@ -100,10 +102,6 @@ type StepPolicy string
 const (
 	// StepsNone means that the state has no sequence this time, for example after STOP in Idle.
 	StepsNone StepPolicy = "None"
-	// StepsAfterFault means that no command began the hold. So a former runtime may have held the Unit for the same cause.
-	StepsAfterFault StepPolicy = "AfterFault"
-	// StepsBegun means that a runtime has begun the steps before the hold values. No other one may begin them again.
-	StepsBegun StepPolicy = "Begun"
 	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
 	StepsExpired StepPolicy = "Expired"
 )
@@ -133,7 +131,7 @@ func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
 	return o.State == isa88.Running && o.IsSoleWriter(pod, age)
 }
 
-// IsSoleWriter reports whether the runtime of a pod is certainly the only writer. Users' values and start, restart and reset steps need it.
+// IsSoleWriter reports whether the runtime of a pod is certainly the only writer. All writes need it, except those that stop.
 func (o *Order) IsSoleWriter(pod string, age time.Duration) bool {
 	return o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
 }
@@ -144,10 +142,7 @@ func (o *Order) SameTask(other *Order) bool {
 	order.Revision = other.Revision
 	order.Alarms = other.Alarms
 	order.Commanded = other.Commanded
-	if order.Steps == StepsBegun || other.Steps == StepsBegun {
-		// It only matters to a runtime that does not know the state yet.
-		order.Steps = other.Steps
-	}
+	order.Check = other.Check
 	return order == *other
 }
 
@@ -161,7 +156,8 @@ type Report struct {
 	Runtime RuntimeInfo `json:"runtime"`
 	// Order is the current order, or nil.
 	Order *Order `json:"order,omitempty"`
-	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs.
+	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs, and
+	// Equipment is not pending.
 	Applied bool `json:"applied"`
 	// IsWriter is true if an order since the start of the program names this pod as the writer. Only then can a later order begin steps.
 	IsWriter bool `json:"isWriter,omitempty"`
@@ -171,8 +167,12 @@ type Report struct {
 	// runtime has not observed for long enough.
 	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
-	// ArmedCompletion describes completeWhen if it has been false in this run. Otherwise it is empty.
-	ArmedCompletion string `json:"armedCompletion,omitempty"`
+	// Permissive is the result for Order.Check, or nil.
+	Permissive *Permissive `json:"permissive,omitempty"`
+	// Delays has the progress of the interlocks and completeWhen with for or unchangedFor. A change of it is no change of the report.
+	Delays []Delay `json:"delays,omitempty"`
+	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
+	Equipment *Equipment `json:"equipment,omitempty"`
 	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
 	// Confirmed is the number of outputs that show their hold value now.
@@ -191,8 +191,8 @@ type Report struct {
 	Modules []ModuleConnection `json:"modules,omitempty"`
 	// StoodDown is true if another runtime is the writer. This one has closed its devices and writes nothing until its program ends.
 	StoodDown bool `json:"stoodDown,omitempty"`
-	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it. There
-	// are at most MaxOverwritten.
+	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it,
+	// and the tags of a safeWhen that became true. There are at most MaxOverwritten.
 	Overwritten []TagKey `json:"overwritten,omitempty"`
 	// Alarms are the active alarms of tags, the most urgent first. There are at most MaxAlarms; AlarmCount counts all. They change at most
 	// once a second, and when the Unit leaves Running.
@@ -204,6 +204,52 @@ type Report struct {
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
 }
+
+// Permissive is the result of reading the tags of all conditions before a start.
+type Permissive struct {
+	// Check is the Order.Check that it answers.
+	Check string `json:"check"`
+	// Blockers are the reasons why the Unit must not start.
+	Blockers []string `json:"blockers,omitempty"`
+}
+
+// Delay is how long the comparison of a condition has been true.
+type Delay struct {
+	// Name is that of the interlock, or v1alpha1.ObjectCompleteWhen.
+	Name string `json:"name"`
+	// Condition is a digest of the condition. For unchangedFor it includes the value.
+	Condition string `json:"condition"`
+	// Elapsed is 0 while the comparison is false.
+	Elapsed time.Duration `json:"elapsed,omitempty"`
+}
+
+// FormerDelays are the delays of a former runtime. They need no common clock.
+type FormerDelays struct {
+	// Age is the time since that runtime reported them.
+	Age    time.Duration `json:"age"`
+	Delays []Delay       `json:"delays"`
+}
+
+// Equipment is what the runtime knows about safeWhen and the stop commands.
+type Equipment struct {
+	State EquipmentState `json:"state"`
+	// Message explains each state but EquipmentSafe. It does not follow the value of a tag, because the controllers store it.
+	Message string `json:"message,omitempty"`
+}
+
+// EquipmentState shows whether the equipment has stopped.
+type EquipmentState string
+
+const (
+	// EquipmentPending means that commands are on their way, or that the equipment still has time to stop.
+	EquipmentPending EquipmentState = "Pending"
+	// EquipmentSafe means that recent readings show safeWhen.
+	EquipmentSafe EquipmentState = "Safe"
+	// EquipmentNotSafe means that safeWhen is not true although it should be, or that a command cannot be delivered.
+	EquipmentNotSafe EquipmentState = "NotSafe"
+	// EquipmentUnsupervised means that safeWhen is not true, and that a device is out of service or belongs to another Unit.
+	EquipmentUnsupervised EquipmentState = "Unsupervised"
+)
 
 // Publishing has the reason and the message of the Unit's condition Publishing. It has no counts, because the controllers store it.
 type Publishing struct {
@@ -273,6 +319,9 @@ const ReasonStepOutOfRange = "StepOutOfRange"
 
 // ReasonSkipped means that the tag is in Order.Skipped.
 const ReasonSkipped = "Skipped"
+
+// ReasonOutOfService means that the output does not show its hold value, and that its device is out of service.
+const ReasonOutOfService = "OutOfService"
 
 // HoldWrite is a hold value or watchdog that its device has not confirmed, or that is out of range.
 type HoldWrite struct {

@@ -65,6 +65,8 @@ type alarms struct {
 	ofUnit map[string][]*Alarm
 	// ofModule has the alarm of each IOModule that has one.
 	ofModule map[string]*Alarm
+	// ofRuntime has the alarm of each Unit whose runtime reports a problem of a device that is Online.
+	ofRuntime map[string]*Alarm
 	// grouped has the alarms of each Unit that have no entry of their own.
 	grouped map[string][]*Alarm
 }
@@ -103,7 +105,9 @@ func (a *Alarm) since(at *metav1.Time) {
 
 // alarmsOf returns all alarms of a site, the most urgent first.
 func alarmsOf(s *snapshot, now time.Time) *alarms {
-	a := &alarms{ofUnit: map[string][]*Alarm{}, ofModule: map[string]*Alarm{}, grouped: map[string][]*Alarm{}}
+	a := &alarms{
+		ofUnit: map[string][]*Alarm{}, ofModule: map[string]*Alarm{}, ofRuntime: map[string]*Alarm{}, grouped: map[string][]*Alarm{},
+	}
 	a.addDevices(s, now)
 	a.addUnits(s, now)
 	a.addTags(s)
@@ -241,7 +245,6 @@ var unitConditions = []struct {
 	{physical.ConditionRestored, metav1.ConditionTrue, priorityMedium, true},
 	{physical.ConditionReferencesResolved, metav1.ConditionFalse, priorityMedium, false},
 	{physical.ConditionWatchdogFailed, metav1.ConditionTrue, priorityMedium, false},
-	{physical.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, priorityMedium, false},
 	{physical.ConditionRuntimeDeployed, metav1.ConditionFalse, priorityMedium, true},
 	{physical.ConditionRuntimeReady, metav1.ConditionFalse, priorityMedium, true},
 }
@@ -281,7 +284,11 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 				a.affects(alarm, name, priority)
 			}
 		}
-		for _, candidate := range a.holdAlarms(unit, held) {
+		if candidate := deviceProblemAlarm(unit, held); candidate != nil {
+			a.ofRuntime[name] = sharedAlarm(candidate.key, *candidate)
+			a.affects(a.ofRuntime[name], name, candidate.Priority)
+		}
+		for _, candidate := range a.holdAlarms(s, unit, held) {
 			a.affects(sharedAlarm(candidate.key, candidate), name, candidate.Priority)
 		}
 		if held {
@@ -309,7 +316,7 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 			a.affects(alarm, name, watched.priority)
 		}
 		if hold := unit.Status.Hold; held && hold != nil && hold.Cause != physical.HoldCauseOperator && len(a.ofUnit[name]) == 0 {
-			// The cause is gone, and the Unit waits for a user.
+			// No alarm names the cause, and the Unit waits for a user.
 			cause := string(hold.Cause)
 			candidate := Alarm{
 				Priority: priorityMedium,
@@ -318,7 +325,11 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 				Todo:     "Check the equipment, then send RESTART.",
 				Link:     "unit/" + name,
 			}
-			if units.HeldInReset(unit) {
+			if health := unhealthy(unit); health != nil {
+				cause = "unhealthy/" + name
+				candidate.What = "cannot restart yet: " + health.Message + "."
+				candidate.Todo = "Check the equipment."
+			} else if units.HeldInReset(unit) {
 				cause = "reset/" + name
 				candidate.What = "was held while Resetting. Its equipment works again."
 				candidate.Todo = "Check the equipment, then " + restartAdvice(unit)
@@ -335,52 +346,75 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 	}
 }
 
-// holdAlarms returns the alarms for missing hold values, and for causes of a hold that the state of a device does not show.
-func (a *alarms) holdAlarms(unit *physical.Unit, held bool) []Alarm {
+// unhealthy returns the condition EquipmentHealthy unless it is True, or only names devices that are out of service.
+func unhealthy(unit *physical.Unit) *metav1.Condition {
+	health := meta.FindStatusCondition(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
+	if health == nil || health.Status == metav1.ConditionTrue || health.Reason == physical.ReasonModuleOutOfService {
+		return nil
+	}
+	return health
+}
+
+// deviceProblemAlarm returns the alarm for a problem of a device that only the runtime sees, or nil. Units with the same problem share it.
+func deviceProblemAlarm(unit *physical.Unit, held bool) *Alarm {
+	problem := units.DeviceProblem(unit)
+	if problem == nil {
+		return nil
+	}
+	priority := priorityLow
+	switch {
+	case held && problem.Reason != physical.ReasonValuesTooOld:
+		priority = priorityHigh
+	case isa88.Active(isa88.State(unit.Status.State)):
+		priority = priorityMedium
+	}
+	return &Alarm{
+		key: "equipment/" + problem.Reason + "/" + problem.Message, Priority: priority, Subject: unit.Name,
+		What: sentence(problem.Message), Todo: explainUnit(problem.Reason),
+		Since: milliseconds(&problem.LastTransitionTime), Link: "unit/" + unit.Name,
+	}
+}
+
+// ofDevice returns the alarm that explains why a tag of a Unit has no value, or nil.
+func (a *alarms) ofDevice(s *snapshot, unit *physical.Unit, tag string) *Alarm {
+	module := s.declarations(unit.Name)[tagReference(tag)].IOModule
+	if a.ofModule[module] == nil && holds(unit, module) {
+		return a.ofRuntime[unit.Name]
+	}
+	return a.ofModule[module]
+}
+
+// holdAlarms returns the alarms for equipment that is not safe, and for an edit that has held the Unit.
+func (a *alarms) holdAlarms(s *snapshot, unit *physical.Unit, held bool) []Alarm {
 	var all []Alarm
-	add := func(key, message, todo string, since *metav1.Time) {
+	add := func(key, what, todo string, since *metav1.Time) {
 		all = append(all, Alarm{
-			key: key, Priority: priorityHigh, Subject: unit.Name, What: sentence(message), Todo: todo,
+			key: key, Priority: priorityHigh, Subject: unit.Name, What: what, Todo: todo,
 			Since: milliseconds(since), Link: "unit/" + unit.Name,
 		})
 	}
-	if missing := units.MissingHoldValues(unit); missing != nil {
-		key := "unit/" + unit.Name + "/" + missing.Type
-		if missing.Status == metav1.ConditionUnknown {
+	if unsafe := units.Unsafe(unit); unsafe != nil {
+		key := "unit/" + unit.Name + "/" + unsafe.Type
+		if unsafe.Status == metav1.ConditionUnknown {
 			// One lost node often affects many Units.
-			key = "unconfirmed/" + missing.Reason
+			key = "unconfirmed/" + unsafe.Reason
 		}
-		explained := held && missing.Reason == physical.ReasonHoldValuesUnreachable && a.warnWithoutHoldValues(unit)
-		if !explained {
-			add(key, missing.Message, strings.TrimSpace("Stop the equipment locally. "+explainUnit(missing.Reason)),
-				&missing.LastTransitionTime)
+		if causes := a.causesOfUnsafe(s, unit, unsafe); held && len(causes) > 0 {
+			warnOfUnsafe(causes)
+		} else {
+			todo := strings.TrimSpace(units.MakeSafeLocally + " " + explainUnit(unsafe.Reason))
+			add(key, describeSafeState(unsafe), todo, &unsafe.LastTransitionTime)
 		}
 	}
 	if !held || unit.Status.Hold == nil {
 		return all
 	}
 	for _, cause := range unit.Status.Hold.Causes {
-		if todo := explainCause(cause.Cause); todo != "" && a.ofModule[cause.Module] == nil {
-			add("cause/"+string(cause.Cause)+"/"+cause.Message, cause.Message, todo, cause.At)
+		if cause.Cause == physical.HoldCauseSystem && cause.Object == physical.ObjectHoldPlan {
+			add("edit/"+cause.Message, sentence(cause.Message), "Check the edit and the equipment, then "+restartAdvice(unit), cause.At)
 		}
 	}
 	return all
-}
-
-// warnWithoutHoldValues adds a warning to the alarms of lost devices that hold the Unit: their hold values are not confirmed.
-// It reports whether there are such devices.
-func (a *alarms) warnWithoutHoldValues(unit *physical.Unit) bool {
-	const todo = "The equipment may not have its hold values: make it safe yourself. "
-	lost := false
-	for module, alarm := range a.ofModule {
-		if holds(unit, module) {
-			lost = true
-			if !strings.HasPrefix(alarm.Todo, todo) {
-				alarm.Todo = todo + alarm.Todo
-			}
-		}
-	}
-	return lost
 }
 
 // holds reports whether a module is a cause of a Unit's hold.

@@ -24,11 +24,11 @@ type Interlock struct {
 	BypassReason  string `json:"bypassReason,omitempty"`
 }
 
-// Completion is the condition that ends a run.
-type Completion struct {
+// Condition is completeWhen, or a part of safeWhen.
+type Condition struct {
+	// Tag is MODULE/TAG.
 	Tag       string `json:"tag"`
 	Condition string `json:"condition"`
-	State     string `json:"state"`
 }
 
 func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
@@ -47,22 +47,22 @@ func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
 	return all
 }
 
-func completionOf(unit *physical.Unit) *Completion {
+func completionOf(unit *physical.Unit) *Condition {
 	when := unit.Spec.CompleteWhen
 	if when == nil {
 		return nil
 	}
-	return &Completion{Tag: when.Tag, Condition: when.Describe(), State: sentence(units.CompletionState(unit))}
+	return &Condition{Tag: when.Tag, Condition: when.Describe()}
 }
 
-// addInterlocks adds an alarm for each interlock that holds a held Unit, or has held it.
+// addInterlocks adds an alarm for each interlock that holds a held Unit, or has held it. completeWhen counts as one.
 func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) {
 	for _, interlock := range units.Interlocks(unit, now) {
 		cause := causeOfInterlock(unit, interlock.Name)
 		if cause == nil && !interlock.Blocks() {
 			continue
 		}
-		if a.ofModule[s.declarations(unit.Name)[tagReference(interlock.Tag)].IOModule] != nil {
+		if a.ofDevice(s, unit, interlock.Tag) != nil {
 			continue // The tag has no value, and the alarm of its device names the cause.
 		}
 		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + restartAdvice(unit)}
@@ -80,12 +80,19 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 		}
 		a.addOfUnit(unit, "interlock/"+interlock.Name, alarm)
 	}
+	cause := causeOfInterlock(unit, physical.ObjectCompleteWhen)
+	if when := unit.Spec.CompleteWhen; cause != nil && when != nil && a.ofDevice(s, unit, when.Tag) == nil {
+		a.addOfUnit(unit, "interlock/"+cause.Object, Alarm{
+			Priority: priorityHigh, What: "Held by " + cause.Message + ".", Since: milliseconds(cause.At),
+			Todo: "Check the measurement of " + when.Tag + ", then " + restartAdvice(unit),
+		})
+	}
 }
 
 func causeOfInterlock(unit *physical.Unit, name string) *physical.UnitHoldCause {
 	if hold := unit.Status.Hold; hold != nil {
 		for i := range hold.Causes {
-			if hold.Causes[i].Interlock == name {
+			if hold.Causes[i].Cause == physical.HoldCauseInterlock && hold.Causes[i].Object == name {
 				return &hold.Causes[i]
 			}
 		}

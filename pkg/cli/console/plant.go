@@ -85,10 +85,9 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		return row
 	}
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
-	// The state suggests that all outputs are confirmed. Show if they are pending, only sent, or have no hold values.
-	written := meta.FindStatusCondition(status.Conditions, physical.ConditionHoldValuesWritten)
-	if written != nil && written.Reason != physical.ReasonHoldValuesTaken && row.Step == "" {
-		row.What = strings.TrimSpace(row.What + " Hold values: " + sentence(written.Message))
+	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
+	if safe := units.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
+		row.What = strings.TrimSpace(row.What + " " + describeSafeState(safe))
 	}
 	return row
 }
@@ -98,8 +97,8 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 	status := &unit.Status
 	if hold := status.Hold; hold != nil && hold.Cause == physical.HoldCauseOperator && hold.PreviousState != physical.UnitIdle {
 		for _, cause := range hold.Causes {
-			if cause.Cause == physical.HoldCauseOperator && cause.Actor != "" {
-				return cause.Actor, "held it" + reasonOf(unit, physical.CommandHold), ""
+			if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
+				return cause.Object, "held it" + reasonOf(unit, physical.CommandHold), ""
 			}
 		}
 	}

@@ -21,6 +21,8 @@ const (
 // explainUnit returns what to do for the reason of a Unit's condition, or "". The condition's own message describes the problem.
 func explainUnit(reason string) string {
 	switch reason {
+	case physical.ReasonNotReached:
+		return "Find out why it does not stop, then repeat the command."
 	case physical.ReasonHoldValuesRefused:
 		return "Correct the tag or the device."
 	case physical.ReasonHoldValuesNotKept:
@@ -45,24 +47,18 @@ func explainUnit(reason string) string {
 		return "Spread the tags over several Units."
 	case physical.ReasonRuntimeNameTaken:
 		return "Rename or remove the other object."
-	case physical.ReasonDevicesLost:
+	case physical.ReasonDeviceLost:
 		return "Check the network between the runtime's node and the device."
+	case physical.ReasonDeviceHalted:
+		return "Clear the fault of the device, or start its program."
+	case physical.ReasonDeviceUnreadable:
+		return "Check the device and the addresses of its tags."
+	case physical.ReasonDeviceExchanged:
+		return "Connect the right device, or accept the new one in its IOModule."
+	case physical.ReasonValuesTooOld:
+		return "Read fewer tags from the device, or give them a longer period."
 	case physical.ReasonFromSnapshot:
 		return "Check the equipment before you start the Unit."
-	default:
-		return ""
-	}
-}
-
-// explainCause returns what to do for a cause of a hold that can last while all devices are Online, or "".
-func explainCause(cause physical.HoldCause) string {
-	switch cause {
-	case physical.HoldCauseDeviceUnreadable:
-		return "Check the device and the addresses of its tags, then send RESTART."
-	case physical.HoldCauseDeviceExchanged:
-		return "Connect the right device, or accept the new one in its IOModule. Then send RESTART."
-	case physical.HoldCauseOutputRemoved:
-		return "Check the edit and the equipment, then send RESTART."
 	default:
 		return ""
 	}

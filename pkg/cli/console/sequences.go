@@ -3,6 +3,8 @@ package console
 import (
 	"fmt"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
@@ -82,9 +84,14 @@ func awaitedTag(unit *physical.Unit) string {
 
 // addFailedSequences adds the alarms for sequences that have held a Unit, or have not brought it to rest.
 func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
-	if failed := units.FailedSequence(unit); failed != nil {
+	// While the equipment is not safe, that alarm says what to do.
+	if failed := units.FailedSequence(unit); failed != nil && units.Unsafe(unit) == nil {
+		priority := priorityHigh
+		if meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionSafeState) {
+			priority = priorityMedium
+		}
 		a.addOfUnit(unit, "sequence", Alarm{
-			Priority: priorityHigh, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.Since),
+			Priority: priority, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.Since),
 			Todo: units.CheckAfterSequence,
 		})
 	}
@@ -92,8 +99,8 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 		return
 	}
 	for _, cause := range unit.Status.Hold.Causes {
-		if cause.Cause == physical.HoldCauseSequenceFailed {
-			a.addOfUnit(unit, string(cause.Cause), Alarm{
+		if cause.Cause == physical.HoldCauseSequence {
+			a.addOfUnit(unit, "sequence/"+cause.Object, Alarm{
 				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.At),
 				Todo: "Check the equipment, then " + restartAdvice(unit),
 			})

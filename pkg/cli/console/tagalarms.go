@@ -27,6 +27,9 @@ func (a *alarms) addTags(s *snapshot) {
 			active := &unit.Status.Alarms[i]
 			alarm := tagAlarm(name, active)
 			tag := s.declarations(name)[physical.TagReference{ControlModule: active.ControlModule, Name: active.Name}]
+			if repeatsSafeState(unit, active, tag) {
+				continue
+			}
 			lost := a.ofModule[tag.IOModule] != nil
 			canWait := alarm.Priority > priorityHigh && (held || lost || entries >= entriesOfUnit)
 			if cause := a.mostUrgent(name); canWait && cause != nil && alarm.Priority >= cause.Priority {

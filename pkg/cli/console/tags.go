@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
 const (
@@ -50,14 +49,12 @@ type TagValue struct {
 
 func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
 	v := TagValue{
-		Name: tag.ControlModule + "/" + tag.Name,
-		Text: tag.Text,
-		Unit: tag.Unit,
-		Low:  declared.Low,
-		High: declared.High,
-	}
-	if !units.SetByStart(unit, v.Name) {
-		v.Before = tag.BeforeHold
+		Name:   tag.ControlModule + "/" + tag.Name,
+		Text:   tag.Text,
+		Unit:   tag.Unit,
+		Low:    declared.Low,
+		High:   declared.High,
+		Before: tag.BeforeHold,
 	}
 	if tag.Value != nil {
 		v.Value = *tag.Value

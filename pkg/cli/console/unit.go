@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
@@ -16,7 +18,6 @@ import (
 type UnitHead struct {
 	UnitRow `tstype:",extends"`
 	Missing bool   `json:"missing,omitempty"`
-	Mode    string `json:"mode,omitempty"`
 	Runtime string `json:"runtime,omitempty"`
 	// Commands are those that the state allows, if the user may send them.
 	Commands []AllowedCommand `json:"commands,omitempty"`
@@ -27,7 +28,8 @@ type UnitHead struct {
 	OnlyParameters bool        `json:"onlyParameters,omitempty"`
 	Sequence       *Sequence   `json:"sequence,omitempty"`
 	Interlocks     []Interlock `json:"interlocks,omitempty"`
-	Completion     *Completion `json:"completion,omitempty"`
+	Completion     *Condition  `json:"completion,omitempty"`
+	SafeState      *SafeState  `json:"safeState,omitempty"`
 	// Obstacles refuse the commands that start the Unit.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	Alarms    []*Alarm   `json:"alarms,omitempty" tstype:"Alarm[]"`
@@ -88,7 +90,6 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	status := &unit.Status
 	head := UnitHead{
 		UnitRow:  rowOf(s, a, unit, now),
-		Mode:     string(status.Mode),
 		Runtime:  status.RuntimePodName,
 		Alarms:   a.ofUnit[name],
 		Grouped:  a.grouped[name],
@@ -100,6 +101,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Sequence:       sequenceOf(labeled),
 		Interlocks:     interlocksOf(labeled, now),
 		Completion:     completionOf(labeled),
+		SafeState:      safeStateOf(labeled),
 	}
 	if s.permissions.allow(rightCommand, name) {
 		head.Commands = commandsOf(labeled)
@@ -115,10 +117,11 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	return head
 }
 
-// commandsOf returns the commands that a Unit allows, the safest first. A command that keeps the state needs missing hold values.
+// commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
 	state := unit.Status.State
-	repeat := units.MissingHoldValues(unit) != nil
+	safe := units.SafeState(unit)
+	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
 	for _, name := range units.Allowed(state, unit) {
 		next, _ := isa88.Next(isa88.State(state), name)
@@ -126,7 +129,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 			continue
 		}
 		var steps []Step
-		// A repeated command runs no step. Nor do STOP and ABORT from Idle.
+		// A repeated command sends only the stop commands of the sequence. So do STOP and ABORT from Idle.
 		if string(next) != string(state) && (state != physical.UnitIdle || name == isa88.Start) {
 			steps = stepsOf(unit.Spec.Sequences.Steps(physical.UnitState(next).Sequence()))
 		}
@@ -137,8 +140,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: starts, Steps: steps})
 	}
 	order := []string{
-		string(isa88.Hold), string(isa88.Restart), string(isa88.Start), string(isa88.Resume), string(isa88.Reset), string(isa88.Pause),
-		string(isa88.Stop), string(isa88.Abort),
+		string(isa88.Hold), string(isa88.Restart), string(isa88.Start), string(isa88.Reset), string(isa88.Stop), string(isa88.Abort),
 	}
 	slices.SortFunc(out, func(x, y AllowedCommand) int {
 		return cmp.Compare(slices.Index(order, x.Name), slices.Index(order, y.Name))
@@ -202,7 +204,7 @@ func historyOf(unit *physical.Unit) []HistoryEntry {
 		for _, cause := range hold.Causes {
 			if cause.Cause != physical.HoldCauseOperator {
 				add(milliseconds(cmp.Or(cause.At, hold.Since)), true,
-					cmp.Or(cause.Message, strings.TrimSpace(string(cause.Cause)+" "+cause.Module)))
+					cmp.Or(cause.Message, strings.TrimSpace(string(cause.Cause)+" "+cause.Object)))
 			}
 		}
 	}

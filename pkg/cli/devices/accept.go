@@ -93,7 +93,7 @@ func (c *acceptCommand) unitReportsExchange(ctx context.Context) bool {
 	units, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).List(ctx, metav1.ListOptions{})
 	return err == nil && slices.ContainsFunc(units.Items, func(unit v1alpha1.Unit) bool {
 		health := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-		return health != nil && health.Reason == string(v1alpha1.HoldCauseDeviceExchanged)
+		return health != nil && health.Reason == v1alpha1.ReasonDeviceExchanged
 	})
 }
 

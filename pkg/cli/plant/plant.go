@@ -170,7 +170,7 @@ func (p *plant) sections() []section {
 		{
 			kind: physical.SchemeGroupVersion.WithKind("Unit"),
 			wide: terminal.Columns("RUNTIME POD", "LAST COMMAND"),
-			header: append(terminal.Columns("UNIT", "STATE", "SINCE", "MODE"),
+			header: append(terminal.Columns("UNIT", "STATE", "SINCE"),
 				terminal.Column{Name: "HELD BY", MinWidth: 24}, terminal.Column{Name: "RUNTIME"},
 				terminal.Column{Name: "ALARMS", MinWidth: 24}),
 		},

@@ -21,7 +21,7 @@ import (
 
 const statusLong = `Show the state of the plant, worst first: all Units, alarms of tags, IOModules that are not Online, Controllers that are
 not ready, and machines and TalosClusters that need a user. The first lines count everything. With the name
-of a Unit, show only this Unit, with its alarms, the first cause of its hold, its current step and its interlocks.
+of a Unit, show only this Unit, with its alarms, the first cause of its hold, its safe state, its current step and its conditions.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
 every state of the plant. -o wide shows complete texts instead of …`

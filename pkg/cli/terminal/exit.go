@@ -30,7 +30,7 @@ func exitCode(err error) int {
 
 // ExitCodesHelp explains the exit codes in a help text.
 const ExitCodesHelp = `Exit codes: 0 means done. 1 means refused or failed, and nothing changed. 2 means sent, but the result is unknown or
-incomplete, or a device does not have its hold values.`
+incomplete, or the equipment does not show its safe state.`
 
 // Report prints an error, if there is one, and returns the exit code.
 func Report(errOut io.Writer, err error) int {

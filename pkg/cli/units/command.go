@@ -49,7 +49,7 @@ func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold a Unit now",
 			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user
-restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.`,
+restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.` + safeLong,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
 
@@ -58,8 +58,8 @@ restarts it. The command is sent at once, without confirmation. It ends a start,
 		{command: v1alpha1.CommandRestart, shows: true, starts: true, short: "Restart a held Unit",
 			long: `Restart a held Unit.` + startLong + `
 
-Tags keep their hold values, unless the restart sequence writes them. The command lists them with their values before the hold.
-restore-setpoints writes these back.`,
+Setpoints keep their hold values. The command lists them with their values before the hold, and restore-setpoints writes these
+back. Tags that a sequence writes are never restored.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
 
@@ -69,45 +69,46 @@ restore-setpoints writes these back.`,
 			example: `  # Start a Unit
   kubectl fieldplane start mixing`},
 		{command: v1alpha1.CommandStop, short: "Stop a Unit",
-			long: `Stop a Unit, also an idle one. It executes its stop sequence, unless it is Idle. Then its tags get their hold values.
-The command is sent at once, without confirmation. Reset a stopped Unit before you start it again.`,
+			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values. An idle Unit
+sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit before you
+start it again.` + safeLong,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
 		{command: v1alpha1.CommandAbort, short: "Abort a Unit",
-			long: `Abort a Unit. This works like stop, but from every active state and before every other command. The command is sent at
-once, without confirmation. Reset an aborted Unit before you start it again.`,
+			long: `Abort a Unit. This works like stop, but from every state and before every other command. The command is sent at
+once, without confirmation. Reset an aborted Unit before you start it again.` + safeLong,
 			example: `  # Abort a Unit
   kubectl fieldplane abort mixing --reason 'overpressure'`},
 		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit, or a machine",
 			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first.
 
+The server refuses RESET until the equipment shows its safe state. --override resets the Unit anyway. It needs a reason and the verb
+override on units/command.
+
 A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.
 
 "reset machine NAME" is another command: it erases a machine. For a Unit with the name machine, write "reset unit/machine".`,
 			example: `  # Reset a Unit
-  kubectl fieldplane reset mixing`},
-		{command: v1alpha1.CommandPause, short: "Pause a running Unit",
-			long: `Pause a running Unit. A pause writes nothing to a device. Use hold to make the equipment safe.`,
-			example: `  # Pause a Unit
-  kubectl fieldplane pause mixing`},
-		{
-			command: v1alpha1.CommandResume,
-			shows:   true,
-			starts:  true,
-			short:   "Resume a paused Unit",
-			long:    `Resume a paused Unit.` + startLong,
-			example: `  # Resume a Unit
-  kubectl fieldplane resume mixing`,
-		},
+  kubectl fieldplane reset mixing
+
+  # Reset it although the equipment does not show its safe state
+  kubectl fieldplane reset mixing --override --reason 'the drive is switched off and locked'`},
 	}
 }
 
 // startLong is the common help of commands that lead to Running.
 const startLong = ` The command shows the Unit first and asks nothing. The server refuses it while an IOModule that the Unit needs
-is not Online, and names the module.
+is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends the run at once,
+the command waits for Complete and the safe state.
 
 --override ignores such modules. It needs a reason and the verb override on units/command. The Unit's status records the
 ignored modules. It never ignores an interlock: see bypass.`
+
+// safeLong is the common help of commands that lead to the safe state.
+const safeLong = `
+
+The exit code is 0 only if the equipment shows its safe state after this command: each output has its hold value, and safeWhen
+is true. If you repeat the command, the hold values and stop commands are sent again.`
 
 const unitCommandLong = `
 
@@ -130,14 +131,19 @@ type unitCommand struct {
 
 	// messages gets the messages. Out is only for objects if the user wants them.
 	messages io.Writer
-	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence are added.
+	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence and safeWithin are added.
 	timeoutGiven bool
 	// texts is nil until they are read.
 	texts Texts
 	// printed is the last step that was printed.
 	printed v1alpha1.SequenceStatus
-	// holdValuesWritten is true when the Unit has confirmed them for this command.
-	holdValuesWritten bool
+	// completes is true when completeWhen has ended the run that the command has started.
+	completes bool
+	// safeWhenPrinted and warnedOf remember what was printed while waiting. warnedOf is a reason of SafeState.
+	safeWhenPrinted bool
+	warnedOf        string
+	// safeStateReported is true when SafeState has a result for this command.
+	safeStateReported bool
 }
 
 func newUnitCommands(env connection.Environment) []*cobra.Command {
@@ -171,43 +177,6 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 	return commands
 }
 
-func newModeCommand(env connection.Environment) *cobra.Command {
-	const form = "mode UNIT automatic|manual"
-	command := &unitCommand{Environment: env}
-	cmd := &cobra.Command{
-		Use:   form,
-		Short: "Set the mode of a Unit: automatic or manual",
-		Long: "Set the mode of a Unit: in automatic the control logic decides, in manual the operator. The mode does not change which\n" +
-			"commands are allowed or what holds the Unit." + unitCommandLong + "\n\n" + terminal.ExitCodesHelp,
-		Example: "  # Let the operator decide\n  kubectl fieldplane mode mixing manual --reason 'cleaning'",
-		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			switch len(args) {
-			case 0:
-				return CompleteUnits(env, cmd, toComplete, func(*v1alpha1.Unit) bool { return true })
-			case 1:
-				return []cobra.Completion{"automatic", "manual"}, cobra.ShellCompDirectiveNoFileComp
-			}
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if command.unit, err = ParseUnit(form, args); err != nil {
-				return err
-			}
-			if len(args) != 2 {
-				return terminal.NewError("the mode is missing", "Write: kubectl fieldplane "+form)
-			}
-			switch command.command = v1alpha1.UnitCommandName(strings.ToUpper(args[1])); command.command {
-			case v1alpha1.CommandAutomatic, v1alpha1.CommandManual:
-				return command.start(cmd.Context())
-			}
-			return terminal.NewError(fmt.Sprintf("%q is not a mode", args[1]), "Use automatic or manual.")
-		},
-	}
-	command.addFlags(cmd)
-	return cmd
-}
-
 func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	cmd.DisableFlagsInUseLine = true
 	cmd.Flags().SortFlags = false
@@ -216,10 +185,13 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 		cmd.Flags().BoolVar(&c.override, "override", false,
 			"Ignore IOModules that are not Online and a runtime that does not answer. Needs --reason")
 	}
+	if c.command == v1alpha1.CommandReset {
+		cmd.Flags().BoolVar(&c.override, "override", false, "Reset although the equipment does not show its safe state. Needs --reason")
+	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
 	cmd.Flags().DurationVar(&c.timeout, "timeout", commandTimeout,
-		"Longest time to wait for an answer, and then for the new state. The default grows by the waits of the sequence")
+		"Longest time to wait for an answer, and then for the new state. The default grows by the sequence and safeWithin")
 	cmd.Flags().StringVarP(&c.output, "output", "o", "", "Output format: json, yaml or name")
 	connection.CompleteFlag(cmd, "reason")
 	connection.CompleteFlag(cmd, "id")
@@ -230,7 +202,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 func (c *unitCommand) start(ctx context.Context) error {
 	switch c.reason = strings.TrimSpace(c.reason); {
 	case c.override && c.reason == "":
-		return terminal.NewError("--override needs --reason", "Add --reason and say why it is safe.")
+		return overrideNeedsReason()
 	case len(c.reason) > maxCommandReason:
 		return reasonTooLong(c.reason)
 	case len(c.id) > maxCommandID:
@@ -275,10 +247,10 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if err := c.follow(ctx, response); err != nil {
 		return err
 	}
-	if c.noWait && WritesHoldValues(c.command) {
-		fmt.Fprintln(c.ErrOut, "The hold values are not checked with --no-wait.")
+	if c.noWait && MakesSafe(c.command) {
+		fmt.Fprintln(c.ErrOut, "The safe state is not checked with --no-wait.")
 	}
-	if (c.command == v1alpha1.CommandRestart || c.command == v1alpha1.CommandStart) && !runEnded(response.Status.State) {
+	if c.starts && !runEnded(response.Status.State) {
 		c.printAtHoldValues(ctx)
 	}
 	switch c.output {
@@ -336,7 +308,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 			shown.End()
 			fmt.Fprintf(c.ErrOut,
 				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(toldOf))
-			if WritesHoldValues(c.command) {
+			if MakesSafe(c.command) {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}
 		}
@@ -404,10 +376,9 @@ func findRecord(unit *v1alpha1.Unit, id string) *v1alpha1.UnitCommandRecord {
 	return nil
 }
 
-// Send sends a command to a Unit as the commands of the plugin do, and returns the server's answer. It does not wait for the new state.
-func Send(
-	ctx context.Context, env connection.Environment, t connection.Target, unit string, spec v1alpha1.UnitCommandSpec,
-) (*v1alpha1.UnitCommand, error) {
+// Send sends a command to a Unit as the commands of the plugin do. It returns an error unless the server has executed the command.
+// It does not wait for the new state.
+func Send(ctx context.Context, env connection.Environment, t connection.Target, unit string, spec v1alpha1.UnitCommandSpec) error {
 	env.Terminal = env.Silent()
 	c := &unitCommand{
 		Environment: env, Target: t, unitVerb: unitVerb{command: spec.Command},
@@ -420,10 +391,27 @@ func Send(
 	}
 	response, err := c.send(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if record := response.Status.Record; WritesHoldValues(c.command) && (record == nil || record.Outcome != v1alpha1.CommandDone) {
-		return nil, terminal.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.command), c.unitAdvice())
+	// A start waits for its permissive. A user whose HOLD is late must know that at once.
+	for started := c.Clock.Now(); isAccepted(response) && !MakesSafe(c.command) && c.Clock.Since(started) < c.timeout; {
+		if c.Pause(ctx, followEvery) != nil {
+			break
+		}
+		if stored, err := c.post(ctx, false); err == nil && stored != nil {
+			response = stored
+		}
 	}
-	return response, nil
+	switch record := response.Status.Record; {
+	case record == nil || isAccepted(response):
+		return terminal.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.command), c.unitAdvice())
+	case record.Outcome != v1alpha1.CommandDone:
+		return c.refusedLater(record, response.Status.State, nil)
+	default:
+		return nil
+	}
+}
+
+func isAccepted(response *v1alpha1.UnitCommand) bool {
+	return response.Status.Record != nil && response.Status.Record.Outcome == v1alpha1.CommandAccepted
 }

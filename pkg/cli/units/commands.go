@@ -10,5 +10,5 @@ import (
 // Commands returns the commands about Units and their tags.
 func Commands(env connection.Environment) []*cobra.Command {
 	return append(newUnitCommands(env),
-		newModeCommand(env), newTagsCommand(env), newWriteCommand(env), newRestoreSetpointsCommand(env), newBypassCommand(env))
+		newTagsCommand(env), newWriteCommand(env), newRestoreSetpointsCommand(env), newBypassCommand(env))
 }

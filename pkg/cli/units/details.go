@@ -3,9 +3,6 @@ package units
 import (
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
@@ -16,7 +13,7 @@ type Detail struct {
 	terminal.Span
 }
 
-// Details returns the first cause of a Unit's hold, and the state of its sequence, interlocks and completeWhen.
+// Details returns the first cause of a Unit's hold, its safe state, and the state of its sequence and conditions.
 func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	var all []Detail
 	add := func(name, text string, tone terminal.Tone) {
@@ -24,6 +21,13 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	}
 	if cause := firstCause(unit); cause != "" {
 		add("First cause", cause, terminal.Plain)
+	}
+	if safe := SafeState(unit); safe != nil {
+		tone := terminal.Plain
+		if Unsafe(unit) != nil {
+			tone = terminal.Alarm
+		}
+		add("Safe state", describeSafeState(safe), tone)
 	}
 	if running := RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)
@@ -45,21 +49,12 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 		}
 	}
 	if when := unit.Spec.CompleteWhen; when != nil {
-		add("Completes when", when.Describe()+"; "+CompletionState(unit), terminal.Plain)
+		add("Completes when", when.Describe(), terminal.Plain)
+	}
+	for _, when := range unit.Spec.SafeWhen {
+		add("Safe when", when.Describe(), terminal.Plain)
 	}
 	return all
-}
-
-// CompletionState describes whether completeWhen can end the run.
-func CompletionState(unit *v1alpha1.Unit) string {
-	switch armed := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionCompletionArmed); {
-	case armed == nil:
-		return "not armed: no run is in progress"
-	case armed.Status == metav1.ConditionTrue:
-		return "armed"
-	default:
-		return "not armed: it must first be false"
-	}
 }
 
 // firstCause returns the message of the first cause of a hold, or "".

@@ -24,7 +24,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 	defer shown.End()
 	started := c.Clock.Now()
 	done := false
-	var toward v1alpha1.UnitState
+	toward := destination(c.command)
 	var unit *v1alpha1.Unit
 	for {
 		record := response.Status.Record
@@ -41,11 +41,11 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				if c.override {
 					c.printOverridden(ctx)
 				}
-				if toward = destination(c.command); toward == "" || c.noWait {
+				if c.noWait {
 					return nil
 				}
 				if toward == state {
-					return c.awaitHoldValues(ctx, shown, started)
+					return c.awaitSafeState(ctx, shown, started)
 				}
 			case v1alpha1.CommandAccepted:
 				if c.noWait {
@@ -58,14 +58,21 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			}
 		}
 		if done {
+			if toward == v1alpha1.UnitRunning && runEnded(state) {
+				shown.End()
+				fmt.Fprintf(c.messages, "%s has reached the end of its run: completeWhen is true\n", unitResource(c.unit))
+				c.completes = true
+				toward = v1alpha1.UnitComplete
+			}
 			c.printSteps(ctx, shown, unit)
 			arrived, err := c.arrived(ctx, shown, state, toward, unit)
 			if err != nil {
 				return err
 			}
 			if arrived {
-				return c.awaitHoldValues(ctx, shown, started)
+				return c.awaitSafeState(ctx, shown, started)
 			}
+			c.printAwaited(ctx, shown, unit)
 			shown.Show(0, 0, c.waitingFor(unit, state, toward))
 		}
 
@@ -85,7 +92,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				response.Status.Record = record
 			}
 			response.Status.State = unit.Status.State
-		case WritesHoldValues(c.command) && !connection.Retriable(err):
+		case c.endsSafe() && !connection.Retriable(err):
 			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
 			fmt.Fprintf(c.ErrOut, "Not waiting for the new state: you may not read Units.\n")
@@ -100,7 +107,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 	}
 }
 
-// destination returns the final state of a command, or "" for a change of mode.
+// destination returns the final state of a command.
 func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 	for _, state := range isa88.States() {
 		next, allowed := isa88.Next(state, isa88.Command(command))
@@ -116,12 +123,7 @@ func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 }
 
 func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState) {
-	switch c.command {
-	case v1alpha1.CommandAutomatic, v1alpha1.CommandManual:
-		fmt.Fprintf(c.messages, "%s: mode %s", unitResource(c.unit), strings.ToLower(string(c.command)))
-	default:
-		fmt.Fprintf(c.messages, "%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
-	}
+	fmt.Fprintf(c.messages, "%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
 	result, warnings := SplitWarnings(terminal.Clean(record.Message))
 	if result != "" {
 		fmt.Fprintf(c.messages, " (%s)", result)
@@ -170,11 +172,6 @@ func allowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) string {
 func (c *unitCommand) arrived(
 	ctx context.Context, shown *terminal.Progress, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit,
 ) (bool, error) {
-	if toward == v1alpha1.UnitRunning && runEnded(state) {
-		shown.End()
-		fmt.Fprintf(c.messages, "%s is %s: its run has already ended\n", unitResource(c.unit), state)
-		return true, nil
-	}
 	if state == toward {
 		shown.End()
 		fmt.Fprintf(c.messages, "%s is %s\n", unitResource(c.unit), state)
@@ -193,8 +190,8 @@ func (c *unitCommand) arrived(
 		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, terminal.OrUnknown(string(state)), c.divertedBy(unit)),
 		Advice:  allowedCommands(state, unit) + " " + c.unitAdvice(),
 	}
-	if c.hasSteps(unit) {
-		// Steps may have moved equipment.
+	if c.hasSteps(unit) || c.completes {
+		// Steps or the run may have moved equipment.
 		missed.ExitCode = terminal.ExitUnfinished
 	}
 	return false, missed
@@ -214,7 +211,7 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	last := unit.Status.LastCommand
 	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
 	switch {
-	case held && hold.Cause == v1alpha1.HoldCauseSequenceFailed:
+	case held && hold.Cause == v1alpha1.HoldCauseSequence:
 		return ", because the " + terminal.Clean(cmp.Or(firstCause(unit), "sequence failed"))
 	case held && hold.Cause == v1alpha1.HoldCauseInterlock:
 		return ", held by " + terminal.Clean(cmp.Or(firstCause(unit), "an interlock"))
@@ -243,13 +240,17 @@ func explainTransient(unit *v1alpha1.Unit) string {
 		status metav1.ConditionStatus
 	}{
 		{v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue},
-		{v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse},
+		{v1alpha1.ConditionSafeState, metav1.ConditionFalse},
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse},
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionUnknown},
 	} {
 		if found := findCondition(unit, check.kind, check.status); found != nil {
 			return terminal.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
 		}
+	}
+	pending := findCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)
+	if pending != nil && RunningSequence(unit) == nil {
+		return terminal.Clean(pending.Message)
 	}
 	return ""
 }
@@ -308,19 +309,10 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 	hold := unit.Status.Hold
 	line := string(hold.Cause)
 	joined := ": "
-	for _, cause := range hold.Causes {
-		if hold.Cause == v1alpha1.HoldCauseOperator && cause.Cause == hold.Cause && cause.Actor != "" {
-			line += " " + cause.Actor
-			break
+	if hold.Cause != v1alpha1.HoldCauseDevice {
+		if len(hold.Causes) > 0 {
+			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
 		}
-		if hold.Cause == v1alpha1.HoldCauseInterlock && cause.Interlock != "" {
-			line += " " + cause.Interlock
-			break
-		}
-	}
-	switch hold.Cause {
-	case v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseRestored, v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten,
-		v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequenceFailed:
 		// The modules belong to later causes.
 		joined = "; then "
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // States of an interlock. A bypass does not change them.
@@ -36,7 +35,7 @@ func (i Interlock) Blocks() bool { return i.Trip != nil && i.Bypass == nil }
 func Interlocks(unit *v1alpha1.Unit, now time.Time) []Interlock {
 	status := &unit.Status
 	observed := meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
-	running := isa88.Started(isa88.State(status.State))
+	running := status.State == v1alpha1.UnitRunning
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
 		interlock := Interlock{Interlock: declared, State: InterlockClear}

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// Obstacle is a problem for which the server refuses START, RESTART, RESUME, and RESET with a sequence.
+// Obstacle is a problem for which the server refuses START, RESTART, and RESET with a sequence.
 type Obstacle struct {
 	// Kind and Name are the object that has the problem. Kind is empty for the Unit itself.
 	Kind, Name string
@@ -73,6 +73,9 @@ func Obstacles(
 	if unit == nil {
 		return out
 	}
+	if problem := DeviceProblem(unit); problem != nil && problem.Reason != v1alpha1.ReasonValuesTooOld {
+		out = append(out, Obstacle{Problem: problem.Message, Final: problem.Reason == v1alpha1.ReasonDeviceExchanged})
+	}
 	for _, interlock := range Interlocks(unit, now) {
 		if interlock.Blocks() {
 			out = append(out, Obstacle{Kind: KindInterlock, Name: interlock.Name, Problem: interlock.Trip.Message, Final: true})
@@ -89,4 +92,18 @@ func Obstacles(
 		})
 	}
 	return out
+}
+
+// DeviceProblem returns the condition EquipmentHealthy if the runtime reports a problem that the state of the IOModule does not show.
+func DeviceProblem(unit *v1alpha1.Unit) *metav1.Condition {
+	health := findCondition(unit, v1alpha1.ConditionEquipmentHealthy, metav1.ConditionFalse)
+	if health == nil {
+		return nil
+	}
+	switch health.Reason {
+	case v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault, v1alpha1.ReasonModuleOffline, v1alpha1.ReasonModuleOutOfService:
+		return nil
+	default:
+		return health
+	}
 }

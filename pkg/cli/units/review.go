@@ -43,7 +43,6 @@ func (c *unitCommand) show(ctx context.Context) error {
 		state += ", for " + terminal.Age(now, *status.LastTransitionTime)
 	}
 	line("State", state)
-	line("Mode", terminal.OrUnknown(string(status.Mode)))
 	if status.Hold != nil {
 		line("Held by", heldBy(unit, len(status.Hold.Modules)))
 		if status.Hold.PreviousState != "" {
@@ -99,6 +98,10 @@ func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 
 // warn lists the problems that --override ignores. The server records them.
 func (c *unitCommand) warn(ctx context.Context) {
+	if c.command == v1alpha1.CommandReset {
+		fmt.Fprintf(c.ErrOut, "WARNING: --override resets %s although its equipment may not be safe. Nothing stops it in Idle.\n\n", c.unit)
+		return
+	}
 	fmt.Fprintf(c.ErrOut, "WARNING: --override starts %s although required equipment may have a problem.\n", c.unit)
 	obstacles, err := c.currentObstacles(ctx)
 	switch {

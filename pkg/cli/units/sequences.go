@@ -41,42 +41,38 @@ func HeldInReset(unit *v1alpha1.Unit) bool {
 	return unit != nil && unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitResetting
 }
 
-// SetByStart reports whether the start or restart sequence that runs, or has led to Running, writes a tag.
-// The value of such a tag is intended, even if it equals the hold value.
-func SetByStart(unit *v1alpha1.Unit, tag string) bool {
-	name := unit.Status.State.Sequence()
-	if name == "" && unit.Status.Sequence != nil {
-		name = unit.Status.Sequence.Name
-	}
-	starts := name == v1alpha1.SequenceStart || name == v1alpha1.SequenceRestart
-	return starts && effective.WritesTag(unit.Spec.Sequences.Steps(name), tag)
-}
-
-// sequencesOf returns the sequences that can run until a command has reached its state.
-func sequencesOf(command v1alpha1.UnitCommandName) []v1alpha1.SequenceName {
-	return map[v1alpha1.UnitCommandName][]v1alpha1.SequenceName{
+// sequences returns the sequences that can run until the command has reached its state.
+func (c *unitCommand) sequences() []v1alpha1.SequenceName {
+	names := map[v1alpha1.UnitCommandName][]v1alpha1.SequenceName{
 		v1alpha1.CommandStart:   {v1alpha1.SequenceStart},
 		v1alpha1.CommandRestart: {v1alpha1.SequenceRestart},
 		v1alpha1.CommandReset:   {v1alpha1.SequenceReset},
 		v1alpha1.CommandHold:    {v1alpha1.SequenceHold},
 		v1alpha1.CommandStop:    {v1alpha1.SequenceHold, v1alpha1.SequenceStop}, // STOP waits for a hold that has begun.
 		v1alpha1.CommandAbort:   {v1alpha1.SequenceAbort},
-	}[command]
+	}[c.command]
+	if c.completes {
+		names = append(names, v1alpha1.SequenceComplete)
+	}
+	return names
 }
 
 // hasSteps reports whether the command can run steps. The Unit may be nil.
 func (c *unitCommand) hasSteps(unit *v1alpha1.Unit) bool {
-	return unit != nil && slices.ContainsFunc(sequencesOf(c.command), func(name v1alpha1.SequenceName) bool {
+	return unit != nil && slices.ContainsFunc(c.sequences(), func(name v1alpha1.SequenceName) bool {
 		return len(unit.Spec.Sequences.Steps(name)) > 0
 	})
 }
 
-// waitLimit returns the longest time to wait for the new state. The Unit may be nil.
+// waitLimit returns the longest time to wait for the new state and the safe state. The Unit may be nil.
 func (c *unitCommand) waitLimit(unit *v1alpha1.Unit) time.Duration {
 	limit := c.timeout
 	if unit != nil && !c.timeoutGiven {
-		for _, name := range sequencesOf(c.command) {
+		for _, name := range c.sequences() {
 			limit += unit.Spec.Sequences.TotalWait(name)
+		}
+		if c.endsSafe() {
+			limit += effective.LogicOf(&unit.Spec).TimeToStop()
 		}
 	}
 	return limit
@@ -101,7 +97,7 @@ func (c *unitCommand) printSteps(ctx context.Context, shown *terminal.Progress, 
 		all := int32(len(unit.Spec.Sequences.Steps(v1alpha1.SequenceReset)))
 		current = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceReset, Step: all, Steps: all}
 	}
-	if current == nil || !slices.Contains(sequencesOf(c.command), current.Name) {
+	if current == nil || !slices.Contains(c.sequences(), current.Name) {
 		return
 	}
 	if c.printed.Name != current.Name {

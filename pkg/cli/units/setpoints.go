@@ -19,7 +19,7 @@ const restoreLong = `Write back the values that the tags of a Unit had before a 
 change them.
 
 The command shows both values of each tag and asks before it writes. It writes only tags that still have their hold values, and
-none that the start or restart sequence has written. The Unit must be Running.`
+none that a sequence writes. The Unit must be Running.`
 
 const restoreExample = `  # Show the values, and write them after confirmation
   kubectl fieldplane restore-setpoints mixing
@@ -110,7 +110,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 	return nil
 }
 
-// tagsAtHoldValues returns the tags that still have their hold values and had another value before, unless a start has set them.
+// tagsAtHoldValues returns the tags that still have their hold values and had another value before.
 func tagsAtHoldValues(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.TagValue, error) {
 	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
 	defer cancel()
@@ -118,12 +118,7 @@ func tagsAtHoldValues(ctx context.Context, t connection.Target, unit string) ([]
 	if err != nil {
 		return nil, err
 	}
-	held := slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return tag.BeforeHold == nil })
-	// The user may not be allowed to read the Unit.
-	if found, err := getUnit(ctx, t, unit); err == nil {
-		held = slices.DeleteFunc(held, func(tag v1alpha1.TagValue) bool { return SetByStart(found, tagName(tag.ControlModule, tag.Name)) })
-	}
-	return held, nil
+	return slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return tag.BeforeHold == nil }), nil
 }
 
 func numberOfTags(n int) string {

@@ -22,7 +22,6 @@ const (
 	rankHeld
 	rankStopped
 	RankUnhealthy
-	rankPaused
 	rankUnderWay
 	RankRunning
 	rankResting
@@ -38,7 +37,7 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
-	if MissingHoldValues(unit) != nil || FailedSequence(unit) != nil {
+	if Unsafe(unit) != nil || FailedSequence(unit) != nil {
 		rank = RankAlarm
 		alarm = true
 	}
@@ -63,7 +62,6 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 		Cells: []terminal.Span{
 			{Text: string(status.State), Tone: emphasis},
 			{Text: terminal.Since(now, status.LastTransitionTime)},
-			{Text: string(status.Mode)},
 			{Text: held, Tone: emphasis},
 			{Text: runtime, Tone: runtimeTone},
 			{Text: strings.Join(alarms, ", "), Tone: alarmTone},
@@ -78,15 +76,6 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	}
 	row.Wide = []terminal.Span{{Text: status.RuntimePodName}, {Text: last}}
 	return row
-}
-
-// MissingHoldValues returns the condition HoldValuesWritten if a user must act: it is False, or no runtime can confirm the values.
-func MissingHoldValues(unit *v1alpha1.Unit) *metav1.Condition {
-	written := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
-	if written == nil || written.Status == metav1.ConditionTrue || written.Reason == v1alpha1.ReasonHoldValuesPending {
-		return nil
-	}
-	return written
 }
 
 // AlarmRow returns the row of a tag's alarm.
@@ -121,8 +110,6 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 		return rankHeld, terminal.Alarm
 	case v1alpha1.UnitStopping, v1alpha1.UnitStopped:
 		return rankStopped, terminal.Warning
-	case v1alpha1.UnitPausing, v1alpha1.UnitPaused:
-		return rankPaused, terminal.Warning
 	case v1alpha1.UnitRestarting, v1alpha1.UnitResetting:
 		return rankUnderWay, terminal.Warning
 	case v1alpha1.UnitStarting, v1alpha1.UnitCompleting:
@@ -138,6 +125,13 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 
 // unitAlarms returns the reasons of conditions that a user must know, and true if one is urgent.
 func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent bool) {
+	switch safe := SafeState(unit); {
+	case safe == nil || safe.Status == metav1.ConditionTrue:
+	case safe.Status == metav1.ConditionFalse:
+		alarms = append(alarms, fmt.Sprintf("%s (%s)", SafeStateLabel(safe), safe.Reason))
+	default:
+		alarms = append(alarms, "safe state "+SafeStateLabel(safe))
+	}
 	if running := RunningSequence(unit); running != nil {
 		alarms = append(alarms, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
 	}
@@ -162,24 +156,25 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 		// urgent applies to active Units.
 		urgent bool
 	}{
-		{v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, true},
-		{v1alpha1.ConditionHoldValuesWritten, metav1.ConditionUnknown, false},
 		{v1alpha1.ConditionEquipmentHealthy, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionEquipmentHealthy, metav1.ConditionUnknown, true},
 		{v1alpha1.ConditionReferencesResolved, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionRestored, metav1.ConditionTrue, true},
-		// Unknown means that the runtime does not answer. The column RUNTIME shows that.
-		{v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionRuntimeDeployed, metav1.ConditionFalse, true},
 		{v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, true},
 		{v1alpha1.ConditionPublishing, metav1.ConditionFalse, false},
 	} {
-		if found := findCondition(unit, check.kind, check.status); found != nil {
+		found := findCondition(unit, check.kind, check.status)
+		if found == nil {
+			continue
+		}
+		urgent = urgent || check.urgent
+		// The column RUNTIME shows a runtime that does not answer.
+		if found.Reason != v1alpha1.ReasonRuntimeUnreachable {
 			alarms = append(alarms, cmp.Or(found.Reason, check.kind))
-			urgent = urgent || check.urgent
 		}
 	}
-	switch count := unit.Status.AlarmCount; {
+	switch count := int(unit.Status.AlarmCount) - alarmsOfSafeWhen(unit); {
 	case count == 1:
 		alarms = append(alarms, "1 tag alarm")
 	case count > 1:
@@ -194,4 +189,20 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 		urgent = true
 	}
 	return alarms, urgent
+}
+
+// alarmsOfSafeWhen returns the number of alarms with which the runtime reports that safeWhen is not reached.
+func alarmsOfSafeWhen(unit *v1alpha1.Unit) int {
+	if findCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionFalse) == nil {
+		return 0
+	}
+	tags := map[string]bool{}
+	for _, alarm := range unit.Status.Alarms {
+		tag := tagName(alarm.ControlModule, alarm.Name)
+		inSafeWhen := slices.ContainsFunc(unit.Spec.SafeWhen, func(when v1alpha1.TagCondition) bool { return when.Tag == tag })
+		if inSafeWhen && alarm.Priority == v1alpha1.AlarmHigh {
+			tags[tag] = true
+		}
+	}
+	return len(tags)
 }

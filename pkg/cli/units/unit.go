@@ -111,6 +111,10 @@ func (a unitAttempt) explainRight() string {
 		needs, a.verb, v1alpha1.GroupName, a.unit, subresource, a.namespace)
 }
 
+func overrideNeedsReason() error {
+	return terminal.NewError("--override needs --reason", "Add --reason and say why it is safe.")
+}
+
 func reasonTooLong(reason string) error {
 	return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(reason), maxCommandReason), "Use a shorter text.")
 }

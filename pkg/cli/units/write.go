@@ -20,13 +20,19 @@ import (
 const writeLong = `Write values to tags of a running Unit, in engineering units. The access of a tag must be Write or ReadWrite. The Unit's
 status records each value with user and reason. You can write parameters also while the Unit is Idle or Held.
 
+Commands and bools that a sequence writes belong to the Unit's sequences. --override writes them anyway. It needs a reason and the
+verb override on units/command.
+
 Each value is sent once. If no answer comes, the record in the Unit's status shows the result.`
 
 const writeExample = `  # Write one value
   kubectl fieldplane write mixing mixer-drive/speed=1450
 
   # Write several values with a reason
-  kubectl fieldplane write mixing dosing/pump-speed=0 dosing/valve-position=0 --reason 'change of the gasket'`
+  kubectl fieldplane write mixing dosing/pump-speed=0 dosing/valve-position=0 --reason 'change of the gasket'
+
+  # Write a bool that belongs to the Unit's sequences
+  kubectl fieldplane write mixing dosing/pump=false --override --reason 'test of the flow switch'`
 
 const (
 	// maxWrites and maxWriteValue are limits of the server.
@@ -43,6 +49,7 @@ type writeCommand struct {
 
 	unit, reason string
 	assignments  []string
+	override     bool
 }
 
 func newWriteCommand(env connection.Environment) *cobra.Command {
@@ -75,6 +82,8 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 			case len(command.assignments) > maxWrites:
 				return terminal.NewError(fmt.Sprintf("%d values are given, the limit is %d", len(command.assignments), maxWrites),
 					"Use several commands.")
+			case command.override && command.reason == "":
+				return overrideNeedsReason()
 			case len(command.reason) > maxCommandReason:
 				return reasonTooLong(command.reason)
 			}
@@ -92,6 +101,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded with each value")
+	cmd.Flags().BoolVar(&command.override, "override", false, "Write also commands and bools that sequences write. Needs --reason")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
 }
@@ -146,7 +156,9 @@ func (w *writeCommand) run(ctx context.Context) error {
 
 // send writes all values in one request.
 func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) error {
-	request := &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: w.unit, Namespace: w.Namespace}, Reason: w.reason, Writes: writes}
+	request := &v1alpha1.UnitTags{
+		ObjectMeta: metav1.ObjectMeta{Name: w.unit, Namespace: w.Namespace}, Reason: w.reason, Override: w.override, Writes: writes,
+	}
 	sending, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_, err := w.Client.PhysicalV1alpha1().Units(w.Namespace).WriteTags(sending, w.unit, request, metav1.UpdateOptions{})
@@ -179,6 +191,7 @@ func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) err
 	default:
 		return unitAttempt{
 			operation: "write the tags", namespace: w.Namespace, unit: w.unit, verb: "update", subresource: "tags", role: unitOperatorRole,
+			override: w.override,
 		}.explain(err)
 	}
 }

@@ -65,7 +65,6 @@ func Mixer(edits ...func(*v1alpha1.Unit)) *v1alpha1.Unit {
 		},
 		Status: v1alpha1.UnitStatus{
 			State:              v1alpha1.UnitRunning,
-			Mode:               v1alpha1.UnitModeAutomatic,
 			LastTransitionTime: Ago(2 * time.Hour),
 			RuntimePodName:     "unit-runtime-mixer",
 			Conditions: []metav1.Condition{
@@ -89,7 +88,7 @@ func HeldByFault(modules ...string) func(*v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
 		u.Status.LastTransitionTime = Ago(5 * time.Minute)
 		u.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseIOModuleFault, Modules: modules, PreviousState: v1alpha1.UnitRunning, Since: Ago(5 * time.Minute),
+			Cause: v1alpha1.HoldCauseDevice, Modules: modules, PreviousState: v1alpha1.UnitRunning, Since: Ago(5 * time.Minute),
 		}
 	}
 }
@@ -199,6 +198,21 @@ func WithLogic(u *v1alpha1.Unit) {
 	u.Spec.CompleteWhen = &v1alpha1.TagCondition{Tag: "plc/state", In: []string{"17"}}
 }
 
+// WithSafeWhen gives a Unit a safe state that its equipment reaches within five minutes.
+func WithSafeWhen(u *v1alpha1.Unit) {
+	u.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"2", "17"}}, {Tag: "pump-3/flow", Below: ptr.To(1.0)}}
+	u.Spec.SafeWithin = &metav1.Duration{Duration: 5 * time.Minute}
+}
+
+// NotReached sets the condition and the alarm with which a Unit reports that the safeWhen of WithSafeWhen is false.
+func NotReached(u *v1alpha1.Unit) {
+	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonNotReached, "plc/state is not 2 or 17")(u)
+	u.Status.Alarms = append(u.Status.Alarms, v1alpha1.UnitAlarm{
+		ControlModule: "plc", Name: "state", Message: "not safe", Priority: v1alpha1.AlarmHigh,
+	})
+	u.Status.AlarmCount++
+}
+
 // AtStep sets the progress of a sequence of WithLogic.
 func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
@@ -230,13 +244,14 @@ func HeldBy(was v1alpha1.UnitState, cause v1alpha1.UnitHoldCause) func(*v1alpha1
 // HeldByInterlock holds a running Unit for an interlock of WithLogic.
 func HeldByInterlock(name string) func(*v1alpha1.Unit) {
 	return HeldBy(v1alpha1.UnitRunning, v1alpha1.UnitHoldCause{
-		Cause: v1alpha1.HoldCauseInterlock, Interlock: name, Message: "interlock " + name + ": the value is 91",
+		Cause: v1alpha1.HoldCauseInterlock, Object: name, Message: "interlock " + name + ": the value is 91",
 	})
 }
 
 // HeldBySequence holds a Unit because the sequence of a state has failed.
 func HeldBySequence(state v1alpha1.UnitState) func(*v1alpha1.Unit) {
 	return HeldBy(state, v1alpha1.UnitHoldCause{
-		Cause: v1alpha1.HoldCauseSequenceFailed, Message: string(state.Sequence()) + " sequence failed at step 2 of 3: timeout",
+		Cause: v1alpha1.HoldCauseSequence, Object: string(state.Sequence()),
+		Message: string(state.Sequence()) + " sequence failed at step 2 of 3: timeout",
 	})
 }

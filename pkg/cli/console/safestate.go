@@ -1,0 +1,97 @@
+package console
+
+import (
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// SafeState is the safe state on the page of its Unit.
+type SafeState struct {
+	// Label and Message are empty while the Unit does not hold.
+	Label   string `json:"label,omitempty"`
+	Message string `json:"message,omitempty"`
+	// Urgent is true if a user must act, and Open while the equipment does not show its safe state.
+	Urgent bool `json:"urgent,omitempty"`
+	Open   bool `json:"open,omitempty"`
+	// When is safeWhen, and Within the time that the equipment has to reach it.
+	When   []Condition `json:"when,omitempty"`
+	Within string      `json:"within,omitempty"`
+}
+
+// safeStateOf returns the safe state of a Unit that holds or has safeWhen, or nil.
+func safeStateOf(unit *physical.Unit) *SafeState {
+	safe := units.SafeState(unit)
+	if safe == nil && len(unit.Spec.SafeWhen) == 0 {
+		return nil
+	}
+	state := &SafeState{Urgent: units.Unsafe(unit) != nil}
+	if safe != nil {
+		state.Label = units.SafeStateLabel(safe)
+		state.Message = sentence(safe.Message)
+		state.Open = safe.Status != metav1.ConditionTrue
+	}
+	for _, when := range unit.Spec.SafeWhen {
+		state.When = append(state.When, Condition{Tag: when.Tag, Condition: when.Describe()})
+		state.Within = formatDuration(effective.LogicOf(&unit.Spec).TimeToStop())
+	}
+	return state
+}
+
+// describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2."
+func describeSafeState(safe *metav1.Condition) string {
+	label := units.SafeStateLabel(safe)
+	if safe.Status == metav1.ConditionUnknown {
+		label = "safe state " + label
+	}
+	return sentence(label + ": " + safe.Message)
+}
+
+// causesOfUnsafe returns the alarms of failed devices that hold a Unit, if these explain why its equipment is not safe.
+func (a *alarms) causesOfUnsafe(s *snapshot, unit *physical.Unit, unsafe *metav1.Condition) []*Alarm {
+	var causes []*Alarm
+	switch unsafe.Reason {
+	case physical.ReasonHoldValuesUnreachable:
+		for _, module := range s.needs[unit.Name] {
+			if alarm := a.ofModule[module]; alarm != nil && holds(unit, module) {
+				causes = append(causes, alarm)
+			}
+		}
+		if alarm := a.ofRuntime[unit.Name]; alarm != nil && alarm.Priority == priorityHigh {
+			causes = append(causes, alarm)
+		}
+	case physical.ReasonNotReached:
+		for _, when := range unit.Spec.SafeWhen {
+			alarm := a.ofDevice(s, unit, when.Tag)
+			if alarm == nil || alarm.Priority != priorityHigh {
+				return nil // The device of this tag works, so its equipment may have a fault of its own.
+			}
+			causes = append(causes, alarm)
+		}
+	}
+	return causes
+}
+
+// warnOfUnsafe adds to the alarms of failed devices that their equipment may still run.
+func warnOfUnsafe(causes []*Alarm) {
+	const todo = "The equipment may not be safe: make it safe locally. "
+	for _, alarm := range causes {
+		if !strings.HasPrefix(alarm.Todo, todo) {
+			alarm.Todo = todo + alarm.Todo
+		}
+	}
+}
+
+// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry. Only the tag's
+// own alarm can otherwise have the priority High. An alarm of a tag whose declaration is unknown is never left out.
+func repeatsSafeState(unit *physical.Unit, active *physical.UnitAlarm, tag declaration) bool {
+	if active.Priority != physical.AlarmHigh || !meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionSafeState) {
+		return false
+	}
+	return tag.IOModule != "" && (tag.Alarm == nil || tag.Alarm.Priority != physical.AlarmHigh)
+}

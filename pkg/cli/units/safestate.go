@@ -1,0 +1,171 @@
+package units
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// StopLocally is the advice after every HOLD, STOP or ABORT whose result is unknown.
+const StopLocally = "The safe state is not confirmed: stop the equipment locally."
+
+// MakeSafeLocally is the advice while the equipment does not show its safe state.
+const MakeSafeLocally = "Make the equipment safe locally."
+
+// CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
+const CheckAfterSequence = "The equipment may have missed steps. Check it."
+
+// MakesSafe reports whether a command leads to the safe state.
+func MakesSafe(command v1alpha1.UnitCommandName) bool {
+	return command == v1alpha1.CommandHold || command == v1alpha1.CommandStop || command == v1alpha1.CommandAbort
+}
+
+// SafeState returns the condition SafeState, or nil if the Unit does not hold.
+func SafeState(unit *v1alpha1.Unit) *metav1.Condition {
+	return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+}
+
+// Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
+func Unsafe(unit *v1alpha1.Unit) *metav1.Condition {
+	safe := SafeState(unit)
+	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == v1alpha1.ReasonPending || notSupervised(safe) {
+		return nil
+	}
+	return safe
+}
+
+func notSupervised(safe *metav1.Condition) bool { return safe.Reason == v1alpha1.ReasonNotSupervised }
+
+// SafeStateLabel returns the condition SafeState in one to three words.
+func SafeStateLabel(safe *metav1.Condition) string {
+	switch {
+	case safe.Status == metav1.ConditionFalse:
+		return "NOT SAFE"
+	case notSupervised(safe):
+		return "not supervised"
+	case safe.Status != metav1.ConditionTrue:
+		return "not confirmed"
+	case safe.Reason == v1alpha1.ReasonNothingToStop:
+		return "nothing to stop"
+	default:
+		return "safe"
+	}
+}
+
+// describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2".
+func describeSafeState(safe *metav1.Condition) string {
+	return terminal.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", SafeStateLabel(safe), safe.Reason, safe.Message), ": "))
+}
+
+// endsSafe reports whether the command ends in the safe state.
+func (c *unitCommand) endsSafe() bool { return MakesSafe(c.command) || c.completes }
+
+// withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
+func (c *unitCommand) withStopLocally(err error) error {
+	if err == nil || !c.endsSafe() || c.safeStateReported {
+		return err
+	}
+	return fmt.Errorf("%w\n%s", err, StopLocally)
+}
+
+// awaitSafeState waits until SafeState has a result. Call it after the command is Done: the server makes the condition Unknown in the
+// same write, so each later value is about this command.
+func (c *unitCommand) awaitSafeState(ctx context.Context, shown *terminal.Progress, started time.Time) error {
+	if !c.endsSafe() {
+		return nil
+	}
+	limit := c.timeout
+	for {
+		unit, err := getUnit(ctx, c.Target, c.unit)
+		if err != nil && !connection.Retriable(err) {
+			return c.unconfirmed(err)
+		}
+		if err == nil {
+			limit = c.waitLimit(unit)
+			safe := SafeState(unit)
+			if safe == nil {
+				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
+			}
+			if safe.Status != metav1.ConditionUnknown || notSupervised(safe) {
+				shown.End()
+				return c.reportSafeState(unit, safe)
+			}
+			c.printAwaited(ctx, shown, unit)
+			err = errors.New(cmp.Or(safe.Message, safe.Reason))
+		}
+		shown.Show(0, 0, "waiting for the safe state: "+terminal.Clean(err.Error()))
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, followEvery) != nil {
+			return c.unconfirmed(err)
+		}
+	}
+}
+
+// printAwaited prints safeWhen once while the equipment has time to stop. It warns at once if a user must act, because the wait can take
+// minutes. The Unit may be nil.
+func (c *unitCommand) printAwaited(ctx context.Context, shown *terminal.Progress, unit *v1alpha1.Unit) {
+	if unit == nil || !c.endsSafe() {
+		return
+	}
+	if unsafe := Unsafe(unit); unsafe != nil {
+		if c.warnedOf != unsafe.Reason {
+			c.warnedOf = unsafe.Reason
+			shown.End()
+			fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+describeSafeState(unsafe)))
+			fmt.Fprintln(c.ErrOut, "WARNING: "+MakeSafeLocally+" This command still waits.")
+		}
+		return
+	}
+	if c.safeWhenPrinted || len(unit.Spec.SafeWhen) == 0 || RunningSequence(unit) != nil {
+		return
+	}
+	c.safeWhenPrinted = true
+	var conditions []string
+	for _, condition := range c.labeled(ctx, unit).Spec.SafeWhen {
+		conditions = append(conditions, condition.Describe())
+	}
+	text := fmt.Sprintf("The equipment has %s until %s", effective.LogicOf(&unit.Spec).TimeToStop(), strings.Join(conditions, ", and "))
+	shown.End()
+	fmt.Fprintln(c.messages, terminal.Wrap(terminal.Clean(text)))
+}
+
+// reportSafeState prints a true condition, and returns any other as an error.
+func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
+	c.safeStateReported = true
+	if failed := FailedSequence(unit); failed != nil {
+		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: the "+terminal.Clean(failed.Describe())))
+		fmt.Fprintln(c.ErrOut, "WARNING: "+CheckAfterSequence)
+	}
+	problem := fmt.Sprintf("the Unit is %s, but %s", terminal.OrUnknown(string(unit.Status.State)), describeSafeState(safe))
+	switch {
+	case safe.Status == metav1.ConditionFalse:
+		again := c.name()
+		if c.completes {
+			again = "stop"
+		}
+		return terminal.NewUnfinished(problem,
+			fmt.Sprintf("%s To send the hold values and stop commands again: kubectl fieldplane -n %s %s %s",
+				MakeSafeLocally, c.Namespace, again, c.unit))
+	case safe.Status != metav1.ConditionTrue:
+		return terminal.NewUnfinished(problem, "Check locally that the equipment is safe.")
+	case safe.Reason == v1alpha1.ReasonNothingToStop:
+		fmt.Fprintln(c.ErrOut, "WARNING: nothing to stop: the Unit has neither hold values nor safeWhen. All outputs keep their values.")
+	default:
+		fmt.Fprintln(c.messages, terminal.Wrap("The equipment is "+describeSafeState(safe)))
+	}
+	return nil
+}
+
+func (c *unitCommand) unconfirmed(cause error) error {
+	return terminal.NewUnfinished("the safe state is unknown: "+terminal.Clean(cause.Error()), c.unitAdvice())
+}

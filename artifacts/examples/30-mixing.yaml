@@ -1,5 +1,6 @@
 # A batch of 60 l is dosed into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
 # The ControlModules come first, because the server checks the tags that the Unit names.
+# Each device clears its outputs if its watchdog stands still for 20 s. The valve waits 5 s longer, so that the pump stops first.
 #
 # The gateway of pump and valve allows one connection. The probe uses it, and reads and writes for the runtime.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -14,11 +15,13 @@ spec:
      unit: "%", range: {low: 10, high: 100}}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
      unit: l/min, range: {low: 0, high: 400}}
-  # The meter counts from the time when the tank was drained.
   - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, unit: l}
+  - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
   - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
      unit: "%", range: {low: 0, high: 100}}
   - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16, unit: "%", range: {low: 0, high: 100}}
+  - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
+  - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -30,6 +33,7 @@ spec:
   - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}}
   - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
   - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
+  - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
 ---
 # No step writes the speed of the mixer. Users set it while the Unit runs, and HOLD sets it to the hold value.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -40,6 +44,7 @@ spec:
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
   - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0"}
+  - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
 ---
 # A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -51,6 +56,10 @@ spec:
   - {name: overfill, tag: tank/level, above: 90}
   - {name: dry-run, tag: dosing/flow, below: 1, for: 5s, armed: Running}
   completeWhen: {tag: dosing/dosed, above: 60}
+  safeWhen:
+  - {tag: dosing/flow, below: 1}
+  - {tag: dosing/valve-position, below: 1}
+  safeWithin: 10s
   sequences:
     start: &open
     - write: {tag: dosing/valve, value: "100"}
@@ -68,3 +77,6 @@ spec:
     - write: {tag: tank/drain, value: "true"}
     - until: {tag: tank/level, below: 0.1, timeout: 20s}
     - write: {tag: tank/drain, value: "false"}
+    - write: {tag: dosing/clear-meter, value: "true"}
+    - until: {tag: dosing/dosed, below: 0.1, timeout: 5s}
+    - write: {tag: dosing/clear-meter, value: "false"}

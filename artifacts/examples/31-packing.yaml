@@ -8,6 +8,7 @@ spec:
   # The PLC clears this register when it has read a command. So it has no hold value.
   - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite,
      texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}}
+  # The machine aborts if this value stands still for 20 s while it produces.
   - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, watchdog: true}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
      parameter: true}
@@ -29,8 +30,11 @@ spec:
   interlocks:
   - {name: plc-halted, tag: plc/heartbeat, unchangedFor: 5s}
   - {name: local-hold, tag: plc/state, in: ["10", "11"], armed: Running}
-  - {name: local-stop, tag: plc/state, in: ["2", "7", "8", "9"], armed: Running}
+  - {name: local-stop, tag: plc/state, in: ["1", "2", "4", "7", "8", "9", "15"], armed: Running}
   completeWhen: {tag: plc/state, in: ["17"]}
+  safeWhen:
+  - {tag: plc/state, in: ["2", "4", "9", "11", "17"]}
+  safeWithin: 5s
   sequences:
     start:
     - write: {tag: plc/command, value: "2"} # Start

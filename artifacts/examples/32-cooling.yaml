@@ -9,6 +9,8 @@ spec:
   - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, parameter: true,
      unit: rpm, range: {low: 300, high: 1500}}
+  # The drive trips if this value stands still for 20 s while it is enabled.
+  - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
   # Bits of the status word.
   - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool}
   - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}
@@ -25,6 +27,9 @@ spec:
   keyValues: [drive/speed, drive/current]
   interlocks:
   - {name: drive-fault, tag: drive/fault, in: ["true"], armed: Running}
+  safeWhen:
+  - {tag: drive/speed, below: 1}
+  safeWithin: 15s # The motor may have to coast.
   sequences:
     start: &enable
     - write: {tag: drive/control, value: "6"} # Shutdown

@@ -7,6 +7,9 @@ spec:
   tags:
   - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
      access: ReadWrite, holdValue: "0", unit: kN}
+  # The press clears its setpoint if this bit stands still for 20 s.
+  - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
+     access: ReadWrite, watchdog: true}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
      unit: kN, range: {low: 0, high: 1000}}
   - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64}
@@ -26,7 +29,12 @@ spec:
   keyValues: [press/oil-temperature, press/force, press/cycles]
   interlocks:
   - {name: door-open, tag: press/door-closed, in: ["false"]}
+  - {name: no-force, tag: press/force, below: 1, for: 5s, armed: Running}
+  safeWhen:
+  - {tag: press/force, below: 1}
+  safeWithin: 5s
   sequences:
     start: &work
     - write: {tag: press/setpoint, value: "815"}
+    - until: {tag: press/force, above: 700, timeout: 10s}
     restart: *work

@@ -1,4 +1,5 @@
 # A conveyor with the protocol simulation. It needs no device: its load follows a curve.
+# Its values exist only in the runtime, so nothing could obey a watchdog or show that the belt has stopped.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: belt, namespace: site-a}

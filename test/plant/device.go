@@ -232,7 +232,8 @@ func (d *opcuaDevice) status() Status {
 type etherNetIPDevice struct {
 	faulty
 
-	device *ethernetiptest.Device
+	device   *ethernetiptest.Device
+	identity ethernetiptest.Identity
 }
 
 func startEtherNetIP(spec EtherNetIPSpec) (*etherNetIPDevice, error) {
@@ -252,11 +253,12 @@ func startEtherNetIP(spec EtherNetIPSpec) (*etherNetIPDevice, error) {
 	}
 
 	device := ethernetiptest.New(address)
+	identity := ethernetiptest.Identity{
+		Vendor: rockwell, DeviceType: programmableController, ProductCode: 166, Major: majorRevision, Minor: minorRev, Status: running,
+		Serial: firstSerial, Name: spec.Product,
+	}
 	if spec.Product != "" {
-		device.SetIdentity(ethernetiptest.Identity{
-			Vendor: rockwell, DeviceType: programmableController, ProductCode: 166, Major: majorRevision, Minor: minorRev, Status: running,
-			Serial: firstSerial, Name: spec.Product,
-		})
+		device.SetIdentity(identity)
 	}
 
 	if spec.Slot != nil {
@@ -290,12 +292,22 @@ func startEtherNetIP(spec EtherNetIPSpec) (*etherNetIPDevice, error) {
 		device.AddWithAccess(tag.Name, kind, access, dims...)
 	}
 
-	d := &etherNetIPDevice{device: device}
+	d := &etherNetIPDevice{device: device, identity: identity}
 	d.faulty = faulty{
 		fixture: device, blackhole: func(on bool) { device.Blackhole(on) }, delay: func(by time.Duration) { device.Delay(by) },
 	}
 
 	return d, device.Start()
+}
+
+// setMajorFault makes the identity report a major recoverable fault, or a program that runs.
+func (d *etherNetIPDevice) setMajorFault(on bool) {
+	const faulted = 0x3450
+	identity := d.identity
+	if on {
+		identity.Status = faulted
+	}
+	d.device.SetIdentity(identity)
 }
 
 func (d *etherNetIPDevice) inject(mode string) error { return d.faulty.inject(mode) }

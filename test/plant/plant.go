@@ -113,6 +113,7 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 			Mixer: p.Modbus("mixer").Unit(1), Tank: p.Modbus("tank").Unit(1), Fan: p.Modbus("fan").Unit(1),
 			Pump: p.Modbus("gateway").Unit(1), Valve: p.Modbus("gateway").Unit(2),
 			Packer: p.EtherNetIP("packer"), Press: p.OPCUA("press"),
+			SetPackerFault: p.devices["packer"].(*etherNetIPDevice).setMajorFault,
 		})
 	}
 

@@ -256,6 +256,7 @@ func pressVariables() []OPCUAVariable {
 		{Path: "Press/CycleTime", Value: 4.2, Unit: "s", High: 60},
 		{Path: "Press/Force", Value: 812.5, Unit: "kN", High: 1000},
 		{Path: "Press/Force/Setpoint", Value: 815.0, Unit: "kN", High: 1000, Writable: true},
+		{Path: "Press/Watchdog", Value: false, Writable: true},
 		{Path: "Press/Doors/Front/Closed", Value: true},
 		{Path: "Press/Doors/Rear/Closed", Value: true},
 	}

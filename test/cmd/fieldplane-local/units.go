@@ -38,7 +38,7 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 	wasIdle := false
 	return wait.PollUntilContextCancel(ctx, 250*time.Millisecond, true, func(ctx context.Context) (bool, error) {
 		unit, err := units.Get(ctx, name, metav1.GetOptions{})
-		if err != nil || !reachesDevices(unit) {
+		if err != nil || !meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) {
 			return false, nil
 		}
 		var command v1alpha1.UnitCommandName
@@ -51,7 +51,7 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 				return true, nil
 			}
 			command = v1alpha1.CommandStop
-		case v1alpha1.UnitHeld, v1alpha1.UnitPaused:
+		case v1alpha1.UnitHeld:
 			command = v1alpha1.CommandStop
 		case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
 			command = v1alpha1.CommandReset
@@ -63,9 +63,4 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 		_, _ = units.Command(ctx, name, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
 		return false, nil
 	})
-}
-
-func reachesDevices(unit *v1alpha1.Unit) bool {
-	return meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy) &&
-		meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeDevicesConnected)
 }

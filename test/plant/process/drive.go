@@ -36,10 +36,14 @@ type Drive struct {
 	Speed float64
 
 	lastControl uint16
+	watchdog    watchdog
 }
 
-func (d *Drive) step(control uint16, setpoint float64) {
+func (d *Drive) step(control uint16, setpoint float64, watchdog int32) {
 	d.State = d.next(control)
+	if d.watchdog.expired(watchdog, WatchdogTime) && d.State == OperationEnabled {
+		d.State = Fault
+	}
 	d.lastControl = control
 	switch {
 	case d.State == OperationEnabled && control&enableOperation != 0:

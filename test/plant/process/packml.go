@@ -44,20 +44,21 @@ const (
 	// actingTime is how long a state that ends in -ing takes.
 	actingTime = 500 * time.Millisecond
 	cartonTime = 500 * time.Millisecond
-	// watchdogTime is how long the machine produces while its watchdog stands still.
-	watchdogTime = time.Minute
 )
 
 // Machine is a PackML machine that packs cartons.
 type Machine struct {
 	State   MachineState
 	Cartons int32
-	// Watchdog is the last value of the supervisor's watchdog.
-	Watchdog int32
 
 	// halted is true while the PLC does not run its program. It still answers.
-	halted           bool
-	inState, starved time.Duration
+	halted bool
+	// faulted is true while the PLC has a major fault. It does not run its program, and reports that.
+	faulted bool
+	// local is true while the machine obeys only its panel.
+	local    bool
+	inState  time.Duration
+	watchdog watchdog
 }
 
 // execute ignores a command that the state does not allow.
@@ -82,6 +83,15 @@ func (m *Machine) execute(command Command) {
 	}
 }
 
+// resume lets the PLC run its program again. After a major fault, the machine is aborted.
+func (m *Machine) resume() {
+	if m.faulted {
+		m.enter(Aborted)
+	}
+	m.halted = false
+	m.faulted = false
+}
+
 func (m *Machine) enter(state MachineState) {
 	m.State = state
 	m.inState = 0
@@ -89,18 +99,14 @@ func (m *Machine) enter(state MachineState) {
 
 func (m *Machine) step(batchSize, watchdog int32) {
 	m.inState += scan
-	m.starved += scan
-	if watchdog != m.Watchdog {
-		m.Watchdog = watchdog
-		m.starved = 0
-	}
+	abandoned := m.watchdog.expired(watchdog, WatchdogTime)
 	switch {
 	case m.State != Execute:
 		if m.inState == actingTime {
 			m.State = m.State.done()
 			m.inState = 0
 		}
-	case m.starved >= watchdogTime:
+	case abandoned:
 		m.enter(Aborting)
 	case m.Cartons >= batchSize:
 		m.enter(Completing)

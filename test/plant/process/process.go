@@ -26,6 +26,8 @@ type Devices struct {
 	Mixer, Tank, Pump, Valve, Fan *modbustest.Unit
 	Packer                        *ethernetiptest.Device
 	Press                         *opcuatest.Server
+	// SetPackerFault sets or clears the major fault in the identity of the packer's PLC.
+	SetPackerFault func(on bool)
 }
 
 // State is the true state of the equipment.
@@ -46,15 +48,20 @@ type Process struct {
 	// seconds is the time since the start, in whole scans.
 	seconds float64
 	strokes float64
+	// watchdogs are those of the devices that have no model of their own.
+	watchdogs struct{ mixer, tank, pump, valve, press watchdog }
 }
 
 // Run puts the devices at rest, and runs the process until Close.
 func Run(d Devices) *Process {
 	d.Mixer.SetHolding(1, 0)
 	d.Tank.SetCoil(0, false, false)
-	d.Pump.SetCoil(0, false).SetHolding(0, 20)
+	d.Pump.SetCoil(0, false, false).SetHolding(0, 20)
 	d.Valve.SetHolding(0, 0)
 	d.Fan.SetHolding(controlWord, 0).SetHolding(speedSetpoint, 1200)
+	for _, unit := range []*modbustest.Unit{d.Mixer, d.Tank, d.Pump, d.Valve, d.Fan} {
+		unit.SetHolding(watchdogRegister, 0)
+	}
 	d.Packer.Set(packing+"BatchSize", int32(100_000))
 	d.Press.Set("Press/Force/Setpoint", 0.0)
 
@@ -95,8 +102,12 @@ func (p *Process) Do(ctx context.Context, action string) error {
 		"tank overfill": func(s *State) { s.Tank.byHand = overfilling },
 		"tank drain":    func(s *State) { s.Tank.byHand = draining },
 		"packer hold":   func(s *State) { s.Packer.execute(Hold) },
+		"packer unhold": func(s *State) { s.Packer.execute(Unhold) },
+		"packer local":  func(s *State) { s.Packer.local = true },
+		"packer remote": func(s *State) { s.Packer.local = false },
 		"packer halt":   func(s *State) { s.Packer.halted = true },
-		"packer run":    func(s *State) { s.Packer.halted = false },
+		"packer fault":  func(s *State) { s.Packer.faulted = true },
+		"packer run":    func(s *State) { s.Packer.resume() },
 		"fan overload":  func(s *State) { s.Fan.State = Fault },
 	}
 	act, ok := actions[action]
@@ -105,6 +116,7 @@ func (p *Process) Do(ctx context.Context, action string) error {
 	}
 	p.mu.Lock()
 	act(&p.state)
+	p.devices.SetPackerFault(p.state.Packer.faulted)
 	p.mu.Unlock()
 	for p.State().Tank.byHand != untouched {
 		select {
@@ -120,21 +132,45 @@ func (p *Process) scan() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.seconds += scan.Seconds()
+	p.scanWatchdogs()
 	p.scanTank()
 	p.scanPacker()
 	p.scanFan()
 	p.scanPress()
 }
 
+// watchdogRegister is the holding register in which each Modbus device expects its watchdog.
+const watchdogRegister = 100
+
+func watchdogOf(unit *modbustest.Unit) int32 { return int32(unit.Holding(watchdogRegister)) }
+
+// scanWatchdogs clears the outputs of each device at the tank while its watchdog is expired.
+func (p *Process) scanWatchdogs() {
+	d := p.devices
+	if p.watchdogs.mixer.expired(watchdogOf(d.Mixer), WatchdogTime) {
+		d.Mixer.SetHolding(1, 0)
+	}
+	if p.watchdogs.tank.expired(watchdogOf(d.Tank), WatchdogTime) {
+		d.Tank.SetCoil(0, false, false)
+	}
+	if p.watchdogs.pump.expired(watchdogOf(d.Pump), WatchdogTime) {
+		d.Pump.SetCoil(0, false, false)
+	}
+	if p.watchdogs.valve.expired(watchdogOf(d.Valve), valveWatchdogTime) {
+		d.Valve.SetHolding(0, 0)
+	}
+}
+
 func (p *Process) scanTank() {
 	d := p.devices
 	tank := &p.state.Tank
 	tank.step(tankOutputs{
-		pump:   d.Pump.Coil(0),
-		speed:  float64(d.Pump.Holding(0)),
-		valve:  float64(d.Valve.Holding(0)),
-		heater: d.Tank.Coil(0),
-		drain:  d.Tank.Coil(1),
+		pump:       d.Pump.Coil(0),
+		clearMeter: d.Pump.Coil(1),
+		speed:      float64(d.Pump.Holding(0)),
+		valve:      float64(d.Valve.Holding(0)),
+		heater:     d.Tank.Coil(0),
+		drain:      d.Tank.Coil(1),
 	})
 	d.Pump.SetInput(0, tenths(tank.Flow), tenths(tank.Dosed))
 	d.Valve.SetInput(0, uint16(tank.Valve)).SetDiscrete(0, tank.Valve == 0)
@@ -148,13 +184,15 @@ const packing = "Program:Packing."
 func (p *Process) scanPacker() {
 	plc := p.devices.Packer
 	machine := &p.state.Packer
-	if machine.halted {
+	if machine.halted || machine.faulted {
 		return
 	}
 	read := func(tag string) int32 { return int32(binary.LittleEndian.Uint32(plc.Bytes(packing + tag))) }
 	if command := Command(read("CntrlCmd")); command != 0 {
 		plc.Set(packing+"CntrlCmd", int32(0))
-		machine.execute(command)
+		if !machine.local {
+			machine.execute(command)
+		}
 	}
 	machine.step(read("BatchSize"), read("Watchdog"))
 	plc.Set(packing+"StateCurrent", int32(machine.State))
@@ -174,7 +212,7 @@ const (
 func (p *Process) scanFan() {
 	device := p.devices.Fan
 	drive := &p.state.Fan
-	drive.step(device.Holding(controlWord), float64(device.Holding(speedSetpoint)))
+	drive.step(device.Holding(controlWord), float64(device.Holding(speedSetpoint)), watchdogOf(device))
 	device.SetHolding(statusWord, drive.status())
 	device.SetHolding(actualSpeed, uint16(drive.Speed*p.wave(0.004, 7)))
 	device.SetHolding(motorCurrent, tenths(drive.Speed/200*p.wave(0.08, 23)))
@@ -184,6 +222,13 @@ func (p *Process) scanFan() {
 func (p *Process) scanPress() {
 	const cycleTime = 4.2
 	press := p.devices.Press
+	var alive int32
+	if press.Value("Press/Watchdog") == true {
+		alive = 1
+	}
+	if p.watchdogs.press.expired(alive, WatchdogTime) {
+		press.Set("Press/Force/Setpoint", 0.0)
+	}
 	setpoint, _ := press.Value("Press/Force/Setpoint").(float64)
 	state := "Stopped"
 	if setpoint > 0 {

@@ -5,6 +5,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
 func during(duration time.Duration, step func()) {
@@ -31,7 +35,7 @@ func TestDriveNeedsItsCommandsInOrder(t *testing.T) {
 	} {
 		drive := c.from
 		for _, command := range c.commands {
-			during(2*time.Second, func() { drive.step(command, 1200) })
+			during(2*time.Second, func() { drive.step(command, 1200, 0) })
 		}
 		assert.Equal(t, c.want, drive.State, name)
 		assert.Equal(t, c.want == OperationEnabled, drive.Speed > 0, name)
@@ -40,10 +44,59 @@ func TestDriveNeedsItsCommandsInOrder(t *testing.T) {
 
 func TestMachineAbortsWhenItsWatchdogStandsStill(t *testing.T) {
 	machine := Machine{State: Execute}
-	during(time.Hour, func() { machine.step(100_000, machine.Watchdog+1) })
+	during(time.Hour, func() { machine.step(100_000, machine.watchdog.last+1) })
 	assert.Equal(t, Execute, machine.State)
-	during(watchdogTime+actingTime, func() { machine.step(100_000, machine.Watchdog) })
+	during(WatchdogTime+actingTime, func() { machine.step(100_000, machine.watchdog.last) })
 	assert.Equal(t, Aborted, machine.State)
+}
+
+func TestWatchdogTripsOnlyAnEnabledDrive(t *testing.T) {
+	var drive Drive
+	during(time.Hour, func() { drive.step(0, 1200, 1) })
+	assert.Equal(t, SwitchOnDisabled, drive.State)
+	for _, command := range []uint16{6, 7, 15} {
+		during(time.Minute, func() { drive.step(command, 1200, drive.watchdog.last+1) })
+	}
+	assert.Equal(t, OperationEnabled, drive.State)
+	during(WatchdogTime, func() { drive.step(15, 1200, drive.watchdog.last) })
+	assert.Equal(t, Fault, drive.State)
+}
+
+func TestWatchdogsSwitchOffTankAndPress(t *testing.T) {
+	bus := modbustest.New("127.0.0.1:0")
+	press, err := opcuatest.New(opcuatest.Options{Address: "127.0.0.1:0", Variables: []opcuatest.Variable{
+		{Path: "Press/State", Value: ""}, {Path: "Press/Cycles", Value: 0.0}, {Path: "Press/Cylinders/3/Temperature", Value: 0.0},
+		{Path: "Press/Force", Value: 0.0}, {Path: "Press/Force/Setpoint", Value: 815.0}, {Path: "Press/Watchdog", Value: true},
+	}})
+	require.NoError(t, err)
+	d := Devices{Mixer: bus.Unit(1), Tank: bus.Unit(2), Pump: bus.Unit(3), Valve: bus.Unit(4), Press: press}
+	d.Mixer.SetHolding(1, 1450).SetHolding(watchdogRegister, 1)
+	d.Tank.SetCoil(0, true, true).SetHolding(watchdogRegister, 1)
+	d.Pump.SetCoil(0, true).SetHolding(0, 100).SetHolding(watchdogRegister, 1)
+	d.Valve.SetHolding(0, 100).SetHolding(watchdogRegister, 1)
+	p := Process{devices: d, state: State{Tank: Tank{Valve: 100}}}
+	scanAll := func() {
+		p.scanWatchdogs()
+		p.scanTank()
+		p.scanPress()
+	}
+	outputs := func() []any {
+		return []any{d.Mixer.Holding(1), d.Tank.Coil(0), d.Tank.Coil(1), d.Pump.Coil(0), d.Valve.Holding(0), press.Value("Press/Force")}
+	}
+
+	during(WatchdogTime, scanAll)
+	for i, value := range outputs() {
+		assert.NotZero(t, value, "output %d before the timeout", i)
+	}
+	during(10*time.Second, scanAll)
+	for i, value := range outputs() {
+		assert.Zero(t, value, "output %d after the timeout", i)
+	}
+	assert.Zero(t, p.state.Tank.Surges)
+
+	d.Valve.SetHolding(watchdogRegister, 2).SetHolding(0, 100)
+	during(5*time.Second, scanAll)
+	assert.EqualValues(t, 100, p.state.Tank.Valve, "a new value of the watchdog frees the output")
 }
 
 func TestValveThatClosesTooEarlyCausesSurges(t *testing.T) {

@@ -20,7 +20,7 @@ const (
 
 // Tank is a heated tank that a pump fills through a valve.
 type Tank struct {
-	// Level is in l. Dosed is what the pump has delivered since the tank was last drained.
+	// Level is in l. Dosed is what the pump has delivered since its meter was cleared.
 	Level, Dosed float64
 	// Flow is in l/min, Valve in percent open, and Temperature in °C.
 	Flow, Valve, Temperature float64
@@ -31,7 +31,7 @@ type Tank struct {
 }
 
 type tankOutputs struct {
-	pump, heater, drain bool
+	pump, heater, drain, clearMeter bool
 	// speed and valve are in percent.
 	speed, valve float64
 }
@@ -49,6 +49,9 @@ func (t *Tank) step(out tankOutputs) {
 	t.Flow = min(approach(t.Flow, flow, 240), fullFlow*t.Valve/100)
 	delivered := t.Flow / 60 * scan.Seconds()
 	t.Dosed += delivered
+	if out.clearMeter {
+		t.Dosed = 0
+	}
 	t.Level = min(t.Level+delivered, capacity)
 
 	switch {
@@ -56,7 +59,6 @@ func (t *Tank) step(out tankOutputs) {
 		t.Level = approach(t.Level, capacity, 20)
 	case t.byHand == draining || out.drain:
 		t.Level = approach(t.Level, 0, 30)
-		t.Dosed = 0
 	}
 	if t.Level == 0 || t.Level == capacity {
 		t.byHand = untouched

@@ -41,8 +41,10 @@ const usage = `Usage: plant [flags] VERB
 Actions:
   tank overfill        fill the tank to the brim with a hose
   tank drain           empty the tank by hand
-  packer hold          press HOLD at the panel of the packer
-  packer halt          halt the program of its PLC, which still answers; packer run continues it
+  packer hold          press HOLD at the panel of the packer; packer unhold presses UNHOLD
+  packer local         let it ignore all commands from the network; packer remote ends that
+  packer halt          halt the program of its PLC, which does not report that; packer run continues it
+  packer fault         give its PLC a major fault; packer run clears it, and leaves the machine Aborted
   fan overload         trip the drive of the fan
 
 Faults of devices: closed, silent, slow, reset; Modbus devices also have exception. Faults of Talos nodes:

@@ -53,7 +53,7 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 		runUnitsWithoutRuntimes(t, namespace, units)
 		used := meter.measure(units, func() {
 			require.NoError(t, server.Controllers(namespace).Delete(t.Context(), "sim", metav1.DeleteOptions{}))
-			waitForEvents(t, namespace, v1alpha1.ReasonHeldByUnknown, units)
+			waitForEvents(t, namespace, v1alpha1.ReasonHeldByDevice, units)
 		})
 		list, err := env.Admin(t).PhysicalV1alpha1().Units(namespace).List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)

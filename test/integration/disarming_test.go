@@ -35,6 +35,10 @@ func disarmings() []disarming {
 		{"moving the runtime", "Unit", "mixer", func(spec fields) { spec["nodeSelector"] = fields{"zone": "nowhere"} }},
 		{"another unitRef", "ControlModule", "drive", func(spec fields) { spec["unitRef"] = fields{"name": "other"} }},
 		{"removing a tag", "ControlModule", "drive", func(spec fields) { spec["tags"] = spec["tags"].([]any)[:1] }},
+		{"a new tag", "ControlModule", "drive", func(spec fields) {
+			added := fields{"name": "volume", "ioModuleRef": fields{"name": "tank"}, "channel": "level"}
+			spec["tags"] = append(spec["tags"].([]any), added)
+		}},
 		{"another module for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["ioModuleRef"] = fields{"name": "other"} })},
 		{"another address for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["address"] = "holding:0" })},
 		{"another type for a tag", "ControlModule", "drive", tag(func(tag fields) { tag["dataType"] = "float32" })},

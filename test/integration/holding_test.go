@@ -122,7 +122,7 @@ func TestStopCommandsBypassForeignWebhooks(t *testing.T) {
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	harness.Within(policyTimeout).Until(t, func() string {
-		_, err := e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandManual})
+		_, err := e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandReset})
 		if err == nil || !strings.Contains(err.Error(), "example.com") {
 			return "no webhook is asked about other commands yet: " + errorText(err)
 		}
@@ -211,10 +211,15 @@ func TestObjectSizeLimitLeavesRoomForStatus(t *testing.T) {
 	assert.NoError(t, patch(least), "%d bytes of labels", least)
 	t.Logf("a Unit takes %d bytes of labels", least)
 	// Fill the command history with reasons of maximum length: 1024 characters of four bytes.
+	reason := strings.Repeat("😀", 1024)
 	for range 20 {
-		_, err := e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandManual, Reason: strings.Repeat("😀", 1024)})
+		_, err := e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold, Reason: reason})
 		require.NoError(t, err)
 	}
+	e.waitForState(t, v1alpha1.UnitHeld)
+	_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandRestart, Override: true, Reason: reason})
+	require.NoError(t, err)
+	e.waitForState(t, v1alpha1.UnitRunning)
 	e.hold(t)
 	assert.NoError(t, patch(1<<10), "it cannot be made smaller")
 }

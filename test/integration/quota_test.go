@@ -54,6 +54,7 @@ func TestQuotaLimitsUnitsInNamespace(t *testing.T) {
 	require.True(t, apierrors.IsForbidden(err), "a second Unit: %v", err)
 	assert.ErrorContains(t, err, "exceeded quota: q", "a second Unit")
 	// A full quota must not block commands.
-	env.MustKubectl(t, `{"apiVersion":"physical.fieldplane.dev/v1alpha1","kind":"UnitCommand","spec":{"command":"MANUAL"}}`,
-		"create", "--raw", k.url(namespace)+"/first/command", "-f", "-")
+	const start = `{"apiVersion":"physical.fieldplane.dev/v1alpha1","kind":"UnitCommand",
+		"spec":{"command":"START","override":true,"reason":"a test"}}`
+	env.MustKubectl(t, start, "create", "--raw", k.url(namespace)+"/first/command", "-f", "-")
 }

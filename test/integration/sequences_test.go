@@ -25,6 +25,8 @@ func TestBadInterlocksAndStepsAreExplained(t *testing.T) {
 		"sequences: {reset: [" + strings.Repeat("{wait: 1s},", 33) + "]}":       "spec.sequences.reset: Too many",
 		"sequences: {hold: [{write: {tag: drive/speed, value: 0}}]}":            "spec.sequences.hold[0].write.value: must be text, not 0",
 		`sequences: {hold: [{write: {tag: drive/level, value: "0"}}]}`:          "is read-only",
+		"sequences: {start: [{wait: 1s}]}":                                      "spec.sequences.restart: Required value",
+		"safeWhen: [{tag: drive/levl, below: 1}]":                               "must be a tag of ControlModule drive",
 		"sequences: {hold: [{wait: 5}]}":                                        "spec.sequences.hold[0].wait: must be a duration",
 	} {
 		out, err := env.Kubectl(t, "", "patch", "units.physical.fieldplane.dev", "mixer", "-n", e.namespace, "--type=merge",

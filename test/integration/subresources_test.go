@@ -380,7 +380,7 @@ func TestStatusIsIgnoredOnCreate(t *testing.T) {
 			initial = fields{"state": "Unknown", "reason": "NotMeasured"}
 		case "Unit":
 			forged["state"] = "Running"
-			initial = fields{"state": "Idle", "mode": "Automatic"}
+			initial = fields{"state": "Idle"}
 		case "TalosMachine":
 			forged["phase"] = "Running"
 			initial = fields{"phase": "Pending"}

@@ -40,8 +40,8 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 		"ControlModule": {
 			[]string{"Name", "Unit", "Tags", "References"}, []string{"Message"}, map[string]string{"Unit": "first", "Tags": "0"},
 		},
-		"Unit": {[]string{"Name", "State", "Since", "Mode", "Hold", "Alarms"}, []string{"Modules", "Step", "Command", "Runtime"},
-			map[string]string{"State": "Idle", "Mode": "Automatic", "Hold": "<none>"}},
+		"Unit": {[]string{"Name", "State", "Since", "Hold", "Alarms"}, []string{"Modules", "Step", "Command", "Runtime"},
+			map[string]string{"State": "Idle", "Hold": "<none>"}},
 		"TalosCluster": {
 			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Sweep"},
 			[]string{"Answered", "Talos", "Kubernetes", "Weak", "Collisions", "Paused"},

@@ -163,9 +163,21 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	e.run(t)
 	version := e.unit(t).ResourceVersion
 
-	// The server ignores the actor, the outcome and the state in the request body.
+	// A dry run checks the command and writes nothing.
+	before := e.unit(t).Status
+	dry, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold}, metav1.DryRunAll)
+	require.NoError(t, err)
+	assert.Equal(t, v1alpha1.CommandAccepted, dry.Status.Record.Outcome)
+	assert.NotEmpty(t, dry.Status.Record.ID)
+	_, err = e.command(t, "operator", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandReset}, metav1.DryRunAll)
+	assert.True(t, apierrors.IsConflict(err), "dry run of what is not allowed: %v", err)
+	after := e.unit(t).Status
+	assert.Equal(t, toJSON(before.LastCommand), toJSON(after.LastCommand))
+	assert.Equal(t, before.State, after.State)
+
+	// HOLD has no preconditions. The server ignores the actor, the outcome and the state in the request body.
 	forged := `{"apiVersion":"physical.fieldplane.dev/v1alpha1","kind":"UnitCommand","metadata":{"name":"mixer","labels":{"a":"b"}},
-		"spec":{"command":"MANUAL","id":"m-1","reason":"Prüfung"},
+		"spec":{"command":"HOLD","id":"m-1","reason":"Prüfung"},
 		"status":{"state":"Aborted","record":{"id":"x","actor":"root","outcome":"Done","command":"ABORT"}}}`
 	path := "/apis/physical.fieldplane.dev/v1alpha1/namespaces/" + e.namespace + "/units/mixer/command"
 	output := env.MustKubectl(t, forged, "create", "--raw", path, "-f", "-", "--as=operator")
@@ -177,46 +189,30 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	assert.Equal(t, v1alpha1.CommandDone, r.Outcome)
 	assert.Equal(t, "m-1", r.ID)
 	assert.Equal(t, "Prüfung", r.Reason)
-	assert.Equal(t, v1alpha1.UnitRunning, answer.Status.State)
+	holding := []v1alpha1.UnitState{v1alpha1.UnitHolding, v1alpha1.UnitHeld}
+	assert.Contains(t, holding, answer.Status.State)
 	assert.Empty(t, answer.Labels)
 	unit := e.unit(t)
-	assert.Equal(t, v1alpha1.UnitModeManual, unit.Status.Mode)
-	assert.Equal(t, v1alpha1.UnitRunning, unit.Status.State)
+	assert.Contains(t, holding, unit.Status.State)
 	assert.NotEqual(t, version, unit.ResourceVersion)
 	assert.Nil(t, unit.Labels)
 	// Repeating a command writes nothing. Another user cannot use the same ID.
-	repeated, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandManual})
+	repeated, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandHold})
 	require.NoError(t, err)
 	assert.Equal(t, v1alpha1.CommandDone, repeated.Status.Record.Outcome)
 	assert.Equal(t, "m-1", e.unit(t).Status.LastCommand.ID)
 	assert.Len(t, e.unit(t).Status.RecentCommands, len(unit.Status.RecentCommands))
-	_, err = e.command(t, "", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandManual})
+	_, err = e.command(t, "", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandHold})
 	require.True(t, apierrors.IsConflict(err), "the id of another's: %v", err)
 	assert.ErrorContains(t, err, "operator", "the id of another's")
-	_, err = e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandAutomatic})
+	_, err = e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "m-1", Command: v1alpha1.CommandStop})
 	assert.True(t, apierrors.IsConflict(err), "the id of another command: %v", err)
 
-	// A dry run checks the command and writes nothing.
-	before := e.unit(t).Status
-	dry, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold}, metav1.DryRunAll)
-	require.NoError(t, err)
-	assert.Equal(t, v1alpha1.CommandAccepted, dry.Status.Record.Outcome)
-	_, err = e.command(t, "operator", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandReset}, metav1.DryRunAll)
-	assert.True(t, apierrors.IsConflict(err), "dry run of what is not allowed: %v", err)
-	after := e.unit(t).Status
-	assert.Equal(t, toJSON(before.LastCommand), toJSON(after.LastCommand))
-	assert.Equal(t, before.State, after.State)
-
-	// HOLD has no preconditions.
-	held, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandHold, Reason: "smoke"})
-	require.NoError(t, err, "HOLD")
-	assert.NotEmpty(t, held.Status.Record.ID, "HOLD")
-	assert.False(t, held.Status.State != v1alpha1.UnitHolding && held.Status.State != v1alpha1.UnitHeld, "HOLD")
 	hold := e.unit(t).Status.Hold
 	require.NotNil(t, hold, "held")
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState, "held")
 	require.NotEmpty(t, hold.Causes, "held")
-	assert.Equal(t, "operator", hold.Causes[0].Actor, "held")
+	assert.Equal(t, "operator", hold.Causes[0].Object, "held")
 }
 
 // Req: A-04, A-05. What comes of a request that is wrong, by every way to make one.
@@ -309,7 +305,7 @@ func TestRightsForCommandsAndOverride(t *testing.T) {
 	} {
 		user += "." + e.namespace
 		grant(t, e.namespace, user, rule(tc.verbs, tc.resources, tc.names...))
-		_, err := e.command(t, user, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandManual}, metav1.DryRunAll)
+		_, err := e.command(t, user, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStop}, metav1.DryRunAll)
 		assert.Equal(t, err == nil, tc.may, user)
 		if err != nil {
 			assert.True(t, apierrors.IsForbidden(err), "%s: %v", user, err)
@@ -374,7 +370,7 @@ func TestWritesToUnitKeepItsStatus(t *testing.T) {
 	client := objects(t, k, e.namespace)
 	change := fields{
 		"metadata": fields{"labels": fields{"touched": "yes"}},
-		"status":   fields{"state": "Idle", "lastCommand": nil, "hold": fields{"cause": "Operator"}, "mode": "Manual"},
+		"status":   fields{"state": "Idle", "lastCommand": nil, "hold": fields{"cause": "Operator"}},
 	}
 	for _, write := range writes() {
 		stored := get(t, k, e.namespace, "mixer")
@@ -384,7 +380,6 @@ func TestWritesToUnitKeepItsStatus(t *testing.T) {
 		assert.Equal(t, v1alpha1.UnitRunning, unit.Status.State, write.name)
 		assert.NotNil(t, unit.Status.LastCommand, write.name)
 		assert.Nil(t, unit.Status.Hold, write.name)
-		assert.Equal(t, v1alpha1.UnitModeAutomatic, unit.Status.Mode, write.name)
 		_, err = write.do(t, client, stored, change, false, "status")
 		assert.True(t, apierrors.IsForbidden(err), "%s to status: %v", write.name, err)
 	}

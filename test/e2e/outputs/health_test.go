@@ -19,17 +19,17 @@ import (
 )
 
 // A device that reports a failure for all tags holds the Unit.
-func allReadsFail(s *site) { s.expectHoldWhile(devices.FailReads, v1alpha1.HoldCauseDeviceUnreadable) }
+func allReadsFail(s *site) { s.expectHoldWhile(devices.FailReads, "read") }
 
 // A device that answers only its check holds the Unit.
 func allReadsIgnored(s *site) {
-	s.expectHoldWhile(devices.IgnoreReads, v1alpha1.HoldCauseDeviceUnreadable, v1alpha1.HoldCauseDeviceLost)
+	s.expectHoldWhile(devices.IgnoreReads, "read|cannot reach")
 }
 
-func (s *site) expectHoldWhile(habit devices.ReadHabit, causes ...v1alpha1.HoldCause) {
+func (s *site) expectHoldWhile(habit devices.ReadHabit, pattern string) {
 	s.run()
 	s.device.OnAllReads(habit)
-	s.waitForHeld(causes...)
+	s.waitForHeld(v1alpha1.HoldCauseDevice, moduleName, pattern)
 	s.waitForOutputs(pump, discharge, agitator)
 	s.expectNoRestart()
 	s.device.OnAllReads(devices.AnswerReads)
@@ -75,9 +75,9 @@ func exchangedDevice(s *site) {
 			s.Error("a user's write succeeds")
 		}
 	}
-	s.waitForHeld(v1alpha1.HoldCauseDeviceExchanged)
+	s.waitForHeld(v1alpha1.HoldCauseDevice, moduleName, "another device")
 	s.expectFailure("hold")
-	s.waitForHoldValues(metav1.ConditionFalse, "HoldValuesUnreachable")
+	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesUnreachable")
 	s.expectNoRestart()
 	s.expectNoWritesSince(exchanged)
 

@@ -31,10 +31,10 @@ func outputChangesWhileHeld(s *site) {
 
 func (s *site) expectCorrection(point int) {
 	s.Helper()
-	s.waitForHoldValues(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
+	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
 	s.waitForAlarm(point)
 	s.waitForOutputs(point)
-	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
 	s.expectState(v1alpha1.UnitHeld)
 }
 
@@ -60,12 +60,12 @@ func ignoredWrites(s *site) {
 	s.device.OnWrite(discharge, devices.IgnoreWrites)
 	s.expectFailure("hold")
 	s.waitForOutputs(agitator)
-	s.waitForHoldValues(metav1.ConditionFalse, "pump", "discharge")
+	s.waitForSafeState(metav1.ConditionFalse, "pump", "discharge")
 
 	s.device.OnWrite(pump, devices.TakeWrites)
 	s.device.OnWrite(discharge, devices.TakeWrites)
 	s.waitForOutputs(pump, discharge)
-	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
 }
 
 // A reading confirms a write whose reply is incomplete.
@@ -74,7 +74,7 @@ func shortReply(s *site) {
 	s.device.OnWrite(pump, devices.ShortReply)
 	require.NoError(s, s.command(v1alpha1.CommandAbort))
 	s.waitForOutputs(pump, discharge, agitator)
-	s.waitForHoldValues(metav1.ConditionTrue, "HoldValuesTaken")
+	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
 }
 
 // Outputs are written in the declared order, which is not the alphabetical one.
@@ -94,7 +94,7 @@ func clampedHoldValue(s *site) {
 	s.device.OnWrite(pump, devices.ClampWrites)
 	held := time.Now()
 	s.expectFailure("hold")
-	s.waitForHoldValues(metav1.ConditionFalse, "HoldValuesNotKept", "pump")
+	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", "pump")
 	s.expectWords(s.waitForAlarm(pump), "20")
 	writes := func() int {
 		return len(slices.DeleteFunc(s.writesSince(held), func(point int) bool { return point != pump }))
@@ -129,7 +129,7 @@ func noHoldValues(s *site) {
 	s.waitForAlarm(level)
 	s.expectWords(s.plugin(0, "start"), "hold value", "pump", "level")
 	s.expectWords(s.plugin(0, "hold"), "hold value")
-	s.waitForHoldValues(metav1.ConditionTrue, "NoHoldValues")
+	s.waitForSafeState(metav1.ConditionTrue, "NothingToStop")
 	s.expectNoWritesSince(created)
 }
 

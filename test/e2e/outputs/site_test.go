@@ -4,6 +4,7 @@ package outputs
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -203,11 +204,11 @@ func (s *site) expectState(want v1alpha1.UnitState) {
 	}
 }
 
-// waitForHoldValues waits until the condition HoldValuesWritten has a status and contains all words in its reason or message.
-func (s *site) waitForHoldValues(status metav1.ConditionStatus, words ...string) {
+// waitForSafeState waits until the condition SafeState has a status and contains all words in its reason or message.
+func (s *site) waitForSafeState(status metav1.ConditionStatus, words ...string) {
 	s.Helper()
-	harness.Within(settleLimit).For(s, fmt.Sprintf("HoldValuesWritten is %s with %q", status, words), func() bool {
-		condition := meta.FindStatusCondition(s.status().Conditions, "HoldValuesWritten")
+	harness.Within(settleLimit).For(s, fmt.Sprintf("SafeState is %s with %q", status, words), func() bool {
+		condition := meta.FindStatusCondition(s.status().Conditions, "SafeState")
 		if condition == nil || condition.Status != status {
 			return false
 		}
@@ -215,13 +216,15 @@ func (s *site) waitForHoldValues(status metav1.ConditionStatus, words ...string)
 	})
 }
 
-// waitForHeld waits until the Unit is Held with one of the causes.
-func (s *site) waitForHeld(causes ...v1alpha1.HoldCause) {
+// waitForHeld waits until the Unit is Held with a cause and its object. The cause's message must match the pattern.
+func (s *site) waitForHeld(cause v1alpha1.HoldCause, object, pattern string) {
 	s.Helper()
 	harness.Within(2*settleLimit).For(s, "the Unit is Held", func() bool { return s.status().State == v1alpha1.UnitHeld })
 	hold := s.status().Hold
-	if !slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return slices.Contains(causes, c.Cause) }) {
-		s.Errorf("the causes are %+v, want one of %v", hold.Causes, causes)
+	if !slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool {
+		return c.Cause == cause && c.Object == object && regexp.MustCompile(pattern).MatchString(c.Message)
+	}) {
+		s.Errorf("the causes are %+v, want %s %s with %q", hold.Causes, cause, object, pattern)
 	}
 }
 

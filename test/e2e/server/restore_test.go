@@ -76,7 +76,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 	setUnitState(t, namespace, "running", physicalv1alpha1.UnitRunning, nil)
 	setUnitState(t, namespace, "held", physicalv1alpha1.UnitHeld, &physicalv1alpha1.UnitHold{
 		Cause: physicalv1alpha1.HoldCauseOperator, PreviousState: physicalv1alpha1.UnitRunning, Episode: "former",
-		Causes: []physicalv1alpha1.UnitHoldCause{{Cause: physicalv1alpha1.HoldCauseOperator, Actor: "ada"}},
+		Causes: []physicalv1alpha1.UnitHoldCause{{Cause: physicalv1alpha1.HoldCauseOperator, Object: "ada"}},
 	})
 
 	snapshot := filepath.Join(t.TempDir(), "snapshot.db")
@@ -182,8 +182,8 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 			}
 			hold := unit.Status.Hold
 			if state := unit.Status.State; state != physicalv1alpha1.UnitHolding && state != physicalv1alpha1.UnitHeld || hold == nil ||
-				hold.Cause != physicalv1alpha1.HoldCauseRestored || hold.PreviousState != physicalv1alpha1.UnitRunning ||
-				hold.Episode == "" {
+				hold.Cause != physicalv1alpha1.HoldCauseSystem || hold.PreviousState != physicalv1alpha1.UnitRunning ||
+				hold.Episode == "" || hold.Causes[0].Object != physicalv1alpha1.ObjectStore {
 				return fmt.Errorf("the Unit is %s, hold %+v", state, hold)
 			}
 			episode = hold.Episode
@@ -195,7 +195,8 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 		assert.Equal(t, physicalv1alpha1.UnitHeld, unit.Status.State)
 		require.NotNil(t, hold)
 		require.Len(t, hold.Causes, 2)
-		assert.Equal(t, physicalv1alpha1.HoldCauseRestored, hold.Causes[1].Cause)
+		assert.Equal(t, physicalv1alpha1.HoldCauseSystem, hold.Causes[1].Cause)
+		assert.Equal(t, physicalv1alpha1.ObjectStore, hold.Causes[1].Object)
 		assert.NotEqual(t, "former", hold.Episode)
 		unit, err = units.Get(ctx, "idle", metav1.GetOptions{})
 		require.NoError(t, err)
@@ -384,7 +385,7 @@ func TestSnapshotOfExternalEtcd(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if hold := unit.Status.Hold; hold == nil || hold.Cause != physicalv1alpha1.HoldCauseRestored {
+		if hold := unit.Status.Hold; hold == nil || hold.Cause != physicalv1alpha1.HoldCauseSystem {
 			return fmt.Errorf("the Unit is %s, hold %+v", unit.Status.State, hold)
 		}
 		return nil

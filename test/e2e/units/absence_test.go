@@ -87,10 +87,8 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				if u.Status.State != v1alpha1.UnitHeld {
 					return "is " + string(u.Status.State)
 				}
-				if !slices.ContainsFunc(u.Status.Hold.Causes, func(c v1alpha1.UnitHoldCause) bool {
-					return c.Cause == v1alpha1.HoldCauseRuntime && c.Module == "pump"
-				}) {
-					return "is not held by its runtime"
+				if !hasCause(u.Status.Hold, v1alpha1.HoldCauseDevice, "pump", "") {
+					return "is not held by the pump"
 				}
 				return ""
 			})
@@ -184,13 +182,10 @@ func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
 	bare := s.waitForState(t, settleLimit, "bare", v1alpha1.UnitHolding)
 	t.Logf("Fault stored -> Holding seen %v, after a kill and a start of the server", time.Since(stored).Round(time.Millisecond))
 	hold := bare.Status.Hold
-	assert.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause)
-	assert.Equal(t, []string{"pump"}, hold.Modules)
+	expectDeviceHold(t, hold, "pump", "Fault")
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 	mixing := s.waitForState(t, contactLimit, "mixing", v1alpha1.UnitHeld)
 	hold = mixing.Status.Hold
-	assert.True(t, slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool {
-		return c.Cause == v1alpha1.HoldCauseIOModuleFault && c.Module == "pump"
-	}), "the hold is %+v", hold)
-	assert.Len(t, waitForEvents(t, s.name, "bare", corev1.EventTypeWarning, "HeldByFault"), 1, "unexpected Events")
+	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, "pump", "Fault"), "the hold is %+v", hold)
+	assert.Len(t, waitForEvents(t, s.name, "bare", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 }

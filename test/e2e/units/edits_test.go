@@ -127,5 +127,5 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForHoldCause(t, settleLimit, "mixing", v1alpha1.HoldCauseIOModuleFault)
+	s.waitForHoldCause(t, settleLimit, "mixing", v1alpha1.HoldCauseDevice, "pump", "Fault")
 }

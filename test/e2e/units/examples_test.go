@@ -85,7 +85,7 @@ func (e example) waitForInterlock(name string) {
 	e.t.Helper()
 	hold := e.waitForState(e.t, settleLimit, e.unit, v1alpha1.UnitHeld).Status.Hold
 	require.NotEmpty(e.t, hold.Causes)
-	require.Equal(e.t, name, hold.Causes[0].Interlock, "%+v", hold.Causes)
+	require.Equal(e.t, name, hold.Causes[0].Object, "%+v", hold.Causes)
 }
 
 // commandMachine sends a command to the Unit. When the plugin ends, the machine must be in a state.
@@ -93,6 +93,13 @@ func (e example) commandMachine(verb string, want process.MachineState) {
 	e.t.Helper()
 	e.send(verb)
 	require.Equal(e.t, want, e.plant.Equipment().Packer.State, "the machine after %s", verb)
+}
+
+func (e example) waitForMachine(want process.MachineState) {
+	e.t.Helper()
+	harness.Within(settleLimit+process.WatchdogTime).For(e.t, fmt.Sprint("the machine has the state ", want), func() bool {
+		return e.plant.Equipment().Packer.State == want
+	})
 }
 
 func TestHowToShowsOnlyTheTestedExamples(t *testing.T) {
@@ -111,7 +118,6 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, "packing")
 	e.commandMachine("start", process.Execute)
-	watchdog := e.plant.Equipment().Packer.Watchdog
 	e.do("packer", "hold")
 	e.waitForInterlock("local-hold")
 
@@ -122,7 +128,6 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	machine := e.plant.Equipment().Packer
 	assert.Equal(t, process.Complete, machine.State)
 	assert.Equal(t, size, machine.Cartons)
-	assert.NotEqual(t, watchdog, machine.Watchdog)
 	e.commandMachine("reset", process.Idle)
 }
 
@@ -146,6 +151,35 @@ func TestEachCommandSendsItsOwnPackMLCode(t *testing.T) {
 	output, err := e.try("start")
 	assert.Error(t, err)
 	assert.Contains(t, output, "plc-halted")
+}
+
+// Req: E-05, S-19
+func TestHeldMachineIsKeptSafe(t *testing.T) {
+	t.Parallel()
+	e := startExample(t, "packing")
+	e.commandMachine("start", process.Execute)
+	e.commandMachine("hold", process.Held)
+	e.do("packer", "unhold")
+	e.waitForMachine(process.Held)
+	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
+
+	// The machine ignores all commands. Only its watchdog can stop it.
+	e.do("packer", "local")
+	e.do("packer", "unhold")
+	e.waitForConditions(t, settleLimit, e.unit, "SafeState False NotReached")
+	e.runPlugin(t, 2, []string{"hold", e.unit}, "plc/state")
+	assert.NotEmpty(t, e.site.unit(t, e.unit).Status.Alarms)
+	e.waitForMachine(process.Aborted)
+	e.do("packer", "remote")
+	e.send("stop")
+	e.commandMachine("reset", process.Idle)
+	e.commandMachine("start", process.Execute)
+
+	e.do("packer", "fault")
+	unit := e.waitForConditions(t, settleLimit, e.unit, "EquipmentHealthy False DeviceHalted")
+	assert.True(t, hasCause(unit.Status.Hold, v1alpha1.HoldCauseDevice, "packer", "major fault"), "%+v", unit.Status.Hold)
+	e.waitForState(t, 2*settleLimit, e.unit, v1alpha1.UnitHeld)
+	e.runPlugin(t, 1, []string{"restart", e.unit}, "major fault")
 }
 
 // Req: E-01, E-02

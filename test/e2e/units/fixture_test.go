@@ -2,12 +2,14 @@ package units
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -258,8 +260,7 @@ func (s site) override(t *testing.T, unit string, name v1alpha1.UnitCommandName)
 // ready waits until a Unit's runtime is in contact and all of its devices are connected.
 func (s site) ready(t *testing.T, unit string) {
 	t.Helper()
-	s.waitForConditions(t, contactLimit, unit,
-		"RuntimeReady True RuntimeInContact", "EquipmentHealthy True ModulesOnline", "RuntimeDevicesConnected True DevicesConnected")
+	s.waitForConditions(t, contactLimit, unit, "RuntimeReady True RuntimeInContact", "EquipmentHealthy True ModulesOnline")
 }
 
 // run sends START or RESTART to a Unit that is ready, and waits until it is Running.
@@ -309,6 +310,22 @@ func (s site) tag(t *testing.T, unit, name string) (v1alpha1.TagValue, error) {
 		}
 	}
 	return v1alpha1.TagValue{}, fmt.Errorf("Unit %s has no tag %s: %+v", unit, name, tags.Items)
+}
+
+// hasCause reports whether a hold has a cause with an object, and with a word in its message.
+func hasCause(hold *v1alpha1.UnitHold, cause v1alpha1.HoldCause, object, word string) bool {
+	return hold != nil && slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool {
+		return c.Cause == cause && c.Object == object && strings.Contains(c.Message, word)
+	})
+}
+
+// expectDeviceHold checks that a device has begun a hold, and that its cause contains a word.
+func expectDeviceHold(t *testing.T, hold *v1alpha1.UnitHold, module, word string) {
+	t.Helper()
+	require.NotNil(t, hold)
+	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
+	assert.Equal(t, []string{module}, hold.Modules)
+	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, module, word), "no cause contains %q: %+v", word, hold.Causes)
 }
 
 // states returns the states of a Unit in order, without repetitions.

@@ -93,9 +93,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			assert.LessOrEqual(t, fault.At.Sub(cut), pump.limit+harness.Loaded, pump.state)
 			assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 			hold := holding.Object.Status.Hold
-			require.NotNil(t, hold)
-			require.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause)
-			require.Equal(t, []string{"pump"}, hold.Modules)
+			expectDeviceHold(t, hold, "pump", string(pump.state))
 			require.NotNil(t, hold.Since)
 			require.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 			require.NotEmpty(t, hold.Episode)
@@ -105,14 +103,14 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 				v1alpha1.ModuleFault: "False ModuleFault", v1alpha1.ModuleOffline: "False ModuleOffline",
 			}[pump.state]
 			assert.Equal(t, healthy, condition(holding.Object.Status.Conditions, "EquipmentHealthy"))
-			lines := waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByFault")
+			lines := waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice")
 			require.Len(t, lines, 1, "unexpected Events")
 			assert.Contains(t, lines[0], "pump", "unexpected Events")
 			assert.Contains(t, lines[0], hold.Episode, "unexpected Events")
 			if pump.device != nil {
-				s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten False HoldValuesUnreachable")
+				s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesUnreachable")
 			} else {
-				s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
+				s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
 			}
 
 			// While the Unit is held, writes and RESTART are refused.
@@ -126,8 +124,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			})
 			t.Logf("back -> Online %v", online.At.Sub(healed).Round(time.Millisecond))
 			assert.LessOrEqual(t, online.At.Sub(healed), onlineLimit+harness.Loaded)
-			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline",
-				"HoldValuesWritten True HoldValuesTaken", "RuntimeDevicesConnected True DevicesConnected")
+			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
 			if pump.device != nil {
 				have := pump.device.written(1)
 				require.GreaterOrEqual(t, len(have), 2)

@@ -415,7 +415,7 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	})
 	resume()
 	hold := c.site.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld).Status.Hold
-	assert.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause, "the server did not hold the Unit")
+	expectDeviceHold(t, hold, "level", "Fault")
 }
 
 // A runtime hangs before or after it gets the order to hold. It wakes up when the Unit runs again with its successor.
@@ -491,8 +491,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.ready(t, "mixing")
 
 	require.NoError(t, network.Cut("pump"))
-	unit = s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseOutputOverwritten)
-	t.Logf("held: %+v", unit.Status.Hold)
+	s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "valve")
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 
 	// The former runtime learns of its successor and disconnects from its devices.

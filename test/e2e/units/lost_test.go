@@ -1,7 +1,6 @@
 package units
 
 import (
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -32,15 +32,11 @@ func (s site) waitForSuccessor(t *testing.T, unit string, former *corev1.Pod) *v
 	})
 }
 
-// waitForHoldCause waits until a Unit is held for a cause.
-func (s site) waitForHoldCause(t *testing.T, limit time.Duration, unit string, cause v1alpha1.HoldCause) *v1alpha1.Unit {
+// waitForHoldCause waits until a Unit is held for a cause with an object, and with a word in its message.
+func (s site) waitForHoldCause(t *testing.T, limit time.Duration, unit string, cause v1alpha1.HoldCause, object, word string) {
 	t.Helper()
-	return harness.GetUntil(t, limit, unit, s.units().Get, func(u *v1alpha1.Unit) string {
-		if u.Status.Hold == nil ||
-			!slices.ContainsFunc(u.Status.Hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Cause == cause }) {
-			return "is not held by " + string(cause)
-		}
-		return ""
+	harness.GetUntil(t, limit, unit, s.units().Get, func(u *v1alpha1.Unit) string {
+		return testkit.Unless(hasCause(u.Status.Hold, cause, object, word), "is not held by %s %s with %q", cause, object, word)
 	})
 }
 
@@ -81,7 +77,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	require.NoError(t, env.Cluster.LoseNode("silent-1"))
 	freeze(t, idle)
 	freeze(t, stuck)
-	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseRuntimeLost)
+	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "")
 	harness.Within(replaceLimit).Until(t, func() string {
 		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.SuccessorName("idle", idle.UID), metav1.GetOptions{})
 		if err != nil {

@@ -57,11 +57,7 @@ func TestOutOfServiceDeviceHoldsNoUnit(t *testing.T) {
 
 	outOfService(time.Now().Add(5 * time.Second))
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	hold := held.Status.Hold
-	require.NotNil(t, hold)
-	assert.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause)
-	require.Len(t, hold.Modules, 1)
-	assert.Equal(t, "press", hold.Modules[0])
+	expectDeviceHold(t, held.Status.Hold, "press", "Fault")
 	harness.GetUntil(t, settleLimit, "press", s.modules().Get, func(m *v1alpha1.IOModule) string {
 		if m.Status.Health != v1alpha1.HealthFailure || condition(m.Status.Conditions, "OutOfService") != "" {
 			return fmt.Sprintf("shows %s, OutOfService %q", m.Status.Health, condition(m.Status.Conditions, "OutOfService"))

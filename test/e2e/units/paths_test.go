@@ -76,7 +76,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	last := writes[len(writes)-1]
 	require.Equal(t, []uint16{5}, last.Values)
 	require.False(t, last.At.After(held.At), "%s, %s", held.At, last.At)
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
 	harness.Within(settleLimit).Until(t, func() string {
 		if open := d.Open(); open > 0 {
 			return fmt.Sprintf("%d connections to the device are open", open)
@@ -88,7 +88,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	d.cut(t, "closed")
 	d.Unit(1).SetHolding(speedRegister, 900)
 	s.runPlugin(t, 2, []string{"stop", "mixing", "--timeout", "90s"}, "Stopped", "mixing/speed of pump")
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten False HoldValuesUnreachable")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesUnreachable")
 	d.heal(t)
 	harness.Within(contactLimit).Until(t, func() string {
 		if value := d.Unit(1).Holding(speedRegister); value != 5 {
@@ -96,7 +96,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
 
 	// The next probe gets the connection.
 	back()
@@ -125,13 +125,12 @@ func TestUnitIsHeldWhenOnlyRuntimeLosesDevice(t *testing.T) {
 	unit := s.waitForState(t, contactLimit, "mixing", v1alpha1.UnitHeld)
 	t.Logf("refused -> Held %v", time.Since(cut).Round(time.Millisecond))
 	hold := unit.Status.Hold
-	assert.Equal(t, v1alpha1.HoldCauseDeviceLost, hold.Cause)
-	assert.Equal(t, []string{"pump"}, hold.Modules)
+	expectDeviceHold(t, hold, "pump", "cannot reach")
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
-	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByLostDevice")
+	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice")
 	// The probe still reaches the device, so the hold values arrive.
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken", "EquipmentHealthy True ModulesOnline")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed", "EquipmentHealthy False DeviceLost")
 	expectConflict(t, "RESTART", s.command(t, "mixing", v1alpha1.CommandRestart), "the runtime cannot reach pump")
 	for _, m := range modules.All() {
 		assert.Equal(t, v1alpha1.ModuleOnline, m.Object.Status.State)

@@ -93,7 +93,6 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	s.runPlugin(t, 1, []string{"write", "mixing", "mixing/speed=900"}, "Running")
 	d.heal(t)
 	s.waitForConditions(t, onlineLimit+settleLimit, "mixing", "EquipmentHealthy True ModulesOnline")
-	s.waitForConditions(t, settleLimit, "mixing", "RuntimeDevicesConnected True DevicesConnected")
 	s.runPlugin(t, 0, []string{"status"}, "mixing", "Held")
 	s.runPlugin(t, 0, []string{"restart", "mixing", "--reason", "the pump is back"}, "Running")
 	last := s.unit(t, "mixing").Status.LastCommand
@@ -108,7 +107,7 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	s.runPlugin(t, 0, []string{"reset", "mixing"}, "Idle")
 	s.runPlugin(t, 1, []string{"hold", "mixing"}, "send STOP", "stop the equipment locally")
 	d.Unit(1).SetHolding(speedRegister, 77)
-	s.runPlugin(t, 0, []string{"stop", "mixing"}, "Idle → Stopping", "HoldValuesTaken")
+	s.runPlugin(t, 0, []string{"stop", "mixing"}, "Idle → Stopping", "Confirmed")
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 
 	require.NoError(t, follower.Process.Signal(syscall.SIGINT))

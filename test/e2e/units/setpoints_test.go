@@ -44,15 +44,15 @@ func TestHoldValuesAreReadBackAndSetpointsRestored(t *testing.T) {
 	// A program in the device overwrites the speed.
 	d.Unit(1).Force(speedRegister, 1200)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
-	unit := s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten False HoldValuesNotKept")
-	c := meta.FindStatusCondition(unit.Status.Conditions, "HoldValuesWritten")
+	unit := s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesNotKept")
+	c := meta.FindStatusCondition(unit.Status.Conditions, "SafeState")
 	assert.Equal(t, v1alpha1.UnitHolding, unit.Status.State)
 	assert.Contains(t, c.Message, "mixing/speed of pump (wrote 5, but the device reported 1200)", "the Unit is %s", unit.Status.State)
 	d.Unit(1).Release(speedRegister)
 	// The runtime may have used all its attempts.
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 
 	s.runPlugin(t, 0, []string{"restart", "mixing"}, "1 tag still has its hold value: mixing/speed (was 1200)", "restore-setpoints mixing")
@@ -122,7 +122,7 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 	array("after a write", true)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
 	array("held,", false)
 
 	s.ready(t, "cooling")

@@ -64,14 +64,12 @@ func TestLostProbeHoldsUnitAfterUnknownHoldAfter(t *testing.T) {
 	took := holding.At.Sub(unknown.Object.Status.LastTransitionTime.Time)
 	assert.GreaterOrEqual(t, took, holdAfter)
 	assert.LessOrEqual(t, took, holdAfter+time.Second+harness.Loaded)
-	hold := holding.Object.Status.Hold
-	assert.Equal(t, v1alpha1.HoldCauseIOModuleUnknown, hold.Cause)
-	assert.Equal(t, []string{"pump"}, hold.Modules)
+	expectDeviceHold(t, holding.Object.Status.Hold, "pump", "Unknown")
 	// The runtime has its own connection to the device.
 	s.waitForState(t, settleLimit, "soon", v1alpha1.UnitHeld)
 	assert.Equal(t, []string{"2=5"}, d.written(1))
 	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "ModuleUnknown")
-	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "HeldByUnknown")
+	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "HeldByDevice")
 	waitForEvents(t, s.name, "never", corev1.EventTypeWarning, "ModuleUnknown")
 	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "never").Status.State)
 	expectConflict(t, "RESTART", s.command(t, "soon", v1alpha1.CommandRestart), "pump")
@@ -105,7 +103,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 			return m.Status.State == v1alpha1.ModuleOnline
 		})
 	}
-	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 	for _, m := range units.All() {
@@ -117,7 +115,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 	// The cause has the time of the last loss.
 	hold := held.Status.Hold
 	assert.True(t, hold.Causes[0].At.After(hold.Since.Time), "the last cause is %+v, since %s", hold.Causes[0], hold.Since)
-	assert.Len(t, waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByFault"), 1, "unexpected Events")
+	assert.Len(t, waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 	have := d.written(1)
 	assert.False(t, slices.ContainsFunc(have, func(line string) bool { return line != "2=5" }), "the device was written %q", have)
 }
@@ -234,13 +232,13 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	t.Logf("first Fault -> Holding stored %v, -> all %d causes stored %v",
 		holding.At.Sub(fault.At).Round(time.Millisecond), all, whole.At.Sub(fault.At).Round(time.Millisecond))
 	held := s.waitForConditions(t, settleLimit, "line",
-		"EquipmentHealthy False ModuleFault", "HoldValuesWritten False HoldValuesUnreachable")
+		"EquipmentHealthy False ModuleFault", "SafeState False HoldValuesUnreachable")
 	have := held.Status.Hold
 	assert.Len(t, have.Causes, all)
 	assert.Equal(t, holding.Object.Status.Hold.Episode, have.Episode)
-	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "HeldByFault"), 1, "unexpected Events")
+	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 	gateway.heal(t)
-	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True ModulesOnline", "HoldValuesWritten True HoldValuesTaken")
+	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
 	for _, id := range ids {
 		have := gateway.Unit(id).Holding(speedRegister)
 		assert.Equal(t, uint16(id), have, "unit %d has %d for its hold value", id, have)
@@ -288,8 +286,7 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 				t.Parallel()
 				for round := range rounds {
 					s.waitForState(t, settleLimit, r.unit, v1alpha1.UnitHeld)
-					s.waitForConditions(t, settleLimit, r.unit,
-						"EquipmentHealthy True ModulesOnline", "RuntimeDevicesConnected True DevicesConnected")
+					s.waitForConditions(t, settleLimit, r.unit, "EquipmentHealthy True ModulesOnline")
 					began := time.Now()
 					answered := make(chan error)
 					go func() {

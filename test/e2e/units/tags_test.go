@@ -157,7 +157,7 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	d.heal(t)
 	for _, unit := range []string{"mixing", "cleaning"} {
 		s.waitForConditions(t, onlineLimit+settleLimit, unit,
-			"EquipmentHealthy True ModulesOnline", "HoldValuesWritten True HoldValuesTaken")
+			"EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
 	}
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 	assert.EqualValues(t, 7, d.Unit(1).Holding(valveRegister))

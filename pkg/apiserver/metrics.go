@@ -92,7 +92,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 		unitsByState: prometheus.NewDesc("fieldplane_units",
 			"Units by state.", []string{"namespace", "state"}, nil),
 		unconfirmed: prometheus.NewDesc("fieldplane_unit_hold_values_unconfirmed",
-			"1 for each Unit whose condition HoldValuesWritten is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
+			"1 for each Unit whose condition SafeState is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
 		unitAlarms: prometheus.NewDesc("fieldplane_unit_alarms",
 			"Active alarms of a Unit's tags by priority, the 32 most urgent at most. Units without alarms have no sample.",
 			[]string{"namespace", "unit", "priority"}, nil),
@@ -214,7 +214,7 @@ func (m *plantMetrics) collectUnits(gauge func(desc *prometheus.Desc, value int,
 	states := map[series]int{}
 	for _, unit := range units {
 		states[series{namespace: unit.Namespace, state: string(cmp.Or(unit.Status.State, physicalv1alpha1.UnitIdle))}]++
-		written := meta.FindStatusCondition(unit.Status.Conditions, physicalv1alpha1.ConditionHoldValuesWritten)
+		written := meta.FindStatusCondition(unit.Status.Conditions, physicalv1alpha1.ConditionSafeState)
 		if written != nil && written.Status != metav1.ConditionTrue {
 			gauge(m.unconfirmed, 1, unit.Namespace, unit.Name, written.Reason)
 		}

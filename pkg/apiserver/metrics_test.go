@@ -55,7 +55,7 @@ func TestPlantMetrics(t *testing.T) {
 		unit := &physicalv1alpha1.Unit{ObjectMeta: named("site-a", fmt.Sprint(i)), Status: physicalv1alpha1.UnitStatus{State: state}}
 		if state == physicalv1alpha1.UnitHeld {
 			unit.Status.Conditions = []metav1.Condition{{
-				Type: "HoldValuesWritten", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept",
+				Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept",
 			}}
 		}
 		if i == 1 {

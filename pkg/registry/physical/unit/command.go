@@ -319,15 +319,8 @@ func stops(command physical.UnitCommandName) bool {
 	return command == physical.CommandHold || command == physical.CommandStop || command == physical.CommandAbort
 }
 
-func isMode(command physical.UnitCommandName) bool {
-	return command == physical.CommandAutomatic || command == physical.CommandManual
-}
-
-// allows reports whether a state allows a command. All states allow a change of the mode.
+// allows reports whether a state allows a command.
 func allows(state physical.UnitState, command physical.UnitCommandName) bool {
-	if isMode(command) {
-		return true
-	}
 	_, ok := isa88.Next(isa88.State(state), isa88.Command(command))
 	return ok
 }
@@ -335,7 +328,7 @@ func allows(state physical.UnitState, command physical.UnitCommandName) bool {
 // advice returns what a user can send instead of a refused command.
 func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
-		return "send STOP to write the hold values; " + allowedCommands(unit)
+		return "send STOP to stop the equipment; " + allowedCommands(unit)
 	}
 	return allowedCommands(unit, refused)
 }
@@ -365,14 +358,10 @@ func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) s
 		}
 	}
 	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
-		text += fmt.Sprintf("; held by %s", withDetail(hold.Cause, firstInterlock(hold)))
-		switch causes := hold.Causes; {
-		case len(hold.Modules) == 0:
-		case len(causes) > 0 && causes[0].Module == "":
-			// The first cause has no module. The modules came later.
-			text += ", then by " + shortList(hold.Modules)
-		default:
-			text += " of " + shortList(hold.Modules)
+		text += fmt.Sprintf("; held by %s", firstCause(hold))
+		isFirst := func(module string) bool { return hold.Cause == physical.HoldCauseDevice && module == firstObject(hold) }
+		if later := slices.DeleteFunc(slices.Clone(hold.Modules), isFirst); len(later) > 0 {
+			text += ", then by " + shortList(later)
 		}
 	}
 	return text

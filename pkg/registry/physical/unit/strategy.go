@@ -19,7 +19,7 @@ func parts(clock clock.PassiveClock) object.SpecStatus[*physical.Unit, physical.
 		Status:     func(unit *physical.Unit) *physical.UnitStatus { return &unit.Status },
 		Conditions: func(status *physical.UnitStatus) *[]metav1.Condition { return &status.Conditions },
 		InitialStatus: func(*physical.Unit) physical.UnitStatus {
-			return physical.UnitStatus{State: physical.UnitIdle, Mode: physical.UnitModeAutomatic}
+			return physical.UnitStatus{State: physical.UnitIdle}
 		},
 		Validate: func(unit *physical.Unit) field.ErrorList {
 			return append(validation.ValidateUnit(unit), validation.ValidateBypasses(unit, nil, clock.Now())...)

@@ -2,6 +2,7 @@ package unit
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -22,8 +23,7 @@ func newTable(clock clock.PassiveClock) table {
 	table.Columns = []object.Column[*physical.Unit]{
 		{Name: "State", Description: "ISA-88 state.", Cell: func(u *physical.Unit) any { return string(u.Status.State) }},
 		{Name: "Since", Description: "Time since the last change of state.", Cell: func(u *physical.Unit) any { return since(table, u) }},
-		{Name: "Mode", Description: "ISA-88 mode.", Cell: func(u *physical.Unit) any { return string(u.Status.Mode) }},
-		{Name: "Hold", Description: "Why the Unit is held, which sequence failed, and why hold values are not confirmed.",
+		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
 			Name:        "Alarms",
@@ -59,38 +59,45 @@ func newTable(clock clock.PassiveClock) table {
 	return table
 }
 
+// holdCause returns a text such as "NotSafe(NotReached),Interlock(overfill)".
 func holdCause(u *physical.Unit) string {
 	var parts []string
-	hold := u.Status.Hold
-	if hold != nil {
-		parts = append(parts, withDetail(hold.Cause, firstInterlock(hold)))
+	switch safe := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState); {
+	case safe == nil:
+	case safe.Status == metav1.ConditionFalse:
+		parts = append(parts, withDetail("NotSafe", safe.Reason))
+	case safe.Status == metav1.ConditionUnknown:
+		parts = append(parts, withDetail("Unconfirmed", safe.Reason))
+	}
+	if hold := u.Status.Hold; hold != nil {
+		parts = append(parts, firstCause(hold))
 	}
 	if sequence := u.Status.Sequence; sequence != nil && sequence.Phase == physical.SequenceFailed {
-		if hold != nil && hold.Cause == physical.HoldCauseSequenceFailed {
-			parts = nil
-		}
-		parts = append(parts, withDetail(physical.HoldCauseSequenceFailed, string(sequence.Name)))
+		parts = append(parts, withDetail(string(physical.HoldCauseSequence), string(sequence.Name)))
 	}
-	written := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
-	if written != nil && written.Status != metav1.ConditionTrue {
-		parts = append(parts, written.Reason)
-	}
-	return strings.Join(parts, ",")
+	return strings.Join(slices.Compact(parts), ",")
 }
 
-func withDetail(cause physical.HoldCause, detail string) string {
+func withDetail(text, detail string) string {
 	if detail == "" {
-		return string(cause)
+		return text
 	}
-	return fmt.Sprintf("%s(%s)", cause, detail)
+	return fmt.Sprintf("%s(%s)", text, detail)
 }
 
-// firstInterlock returns the name of the interlock that began a hold, or "".
-func firstInterlock(hold *physical.UnitHold) string {
+// firstCause returns the cause that began a hold, with its object. It leaves out the name of a user, which can be very long.
+func firstCause(hold *physical.UnitHold) string {
+	if hold.Cause == physical.HoldCauseOperator {
+		return string(hold.Cause)
+	}
+	return withDetail(string(hold.Cause), firstObject(hold))
+}
+
+func firstObject(hold *physical.UnitHold) string {
 	if len(hold.Causes) == 0 {
 		return ""
 	}
-	return hold.Causes[0].Interlock
+	return hold.Causes[0].Object
 }
 
 // currentStep returns a text such as "hold 2/3: wait 2s", or "" if no sequence runs.

@@ -65,7 +65,7 @@ func TestHelpShowsExamples(t *testing.T) {
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
 		"The commands are: abort, accept, accept-drift, add, adopt, approve, backup, bypass, channels, client-certificate, "+
 			"config, consent, console, discover, doctor, export, gen-secrets, hold, import, init, kubeconfig, "+
-			"mode, pause, pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, resume, scan, start, status, "+
+			"pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, scan, start, status, "+
 			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, upgrade, write. See")
 }
 

@@ -162,7 +162,6 @@ func quickstartTags() *physical.UnitTags {
 var destinations = map[physical.UnitCommandName]physical.UnitState{
 	physical.CommandHold: physical.UnitHeld, physical.CommandRestart: physical.UnitRunning, physical.CommandStart: physical.UnitRunning,
 	physical.CommandStop: physical.UnitStopped, physical.CommandAbort: physical.UnitAborted, physical.CommandReset: physical.UnitIdle,
-	physical.CommandPause: physical.UnitPaused, physical.CommandResume: physical.UnitRunning,
 }
 
 // words splits a line as a shell does, single quotes included.
@@ -192,10 +191,10 @@ func siteFor(args []string) []runtime.Object {
 			},
 		}
 	}
-	taken := plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionTrue, "HoldValuesTaken", "")
+	safe := plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionTrue, physical.ReasonConfirmed, "")
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: physical.DeviceProfileSpec{Channels: channels},
-	}, plugintest.Mixer(taken, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
+	}, plugintest.Mixer(safe, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	given := map[string]bool{}
 	for _, arg := range args {

@@ -56,7 +56,7 @@ func longPlant() []runtime.Object {
 		unit("carbonation-mixer-2",
 			plugintest.HeldByFault("carbonation-plc-main", "carbonation-flow-meter", "carbonation-pressure", "valve-island-7"),
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", ""),
-			plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesRefused", ""),
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", ""),
 			func(u *physical.Unit) { u.Status.Overridden = []physical.OverriddenModule{{Module: "valve-island-7"}} }),

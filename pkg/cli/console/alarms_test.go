@@ -97,10 +97,10 @@ func TestAlarmsHaveOneEntryForEachCause(t *testing.T) {
 		"hold values are missing": {
 			[]metav1.Object{
 				mixer("mixing", plugintest.HeldByFault("pump"),
-					plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesRefused",
+					plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused",
 						"refused: a/b")),
 			},
-			[]string{"1 mixing Refused: a/b. Affects 1"},
+			[]string{"1 mixing NOT SAFE: refused: a/b. Affects 1"},
 		},
 		"a device that does not exist": {
 			[]metav1.Object{mixer("mixing"), wire("mixing", "pump")}, []string{"2 pump does not exist, but tags use it. Affects 1"},

@@ -37,6 +37,9 @@ func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 		"1 RESTART Held by interlock overfill: tank/level is 93 %, above 90.": {heldByOperator, plugintest.Overfilled},
 		"2 RESTART Held by interlock overfill: the value is 91. It no longer": {overfill},
 		"1 RESTART Held by interlock dry-run: the value is 91.":               {plugintest.HeldByInterlock("dry-run")},
+		"1 RESTART Held by interlock completeWhen: the value is 91. Check the measurement of plc/state": {
+			plugintest.HeldByInterlock(physical.ObjectCompleteWhen),
+		},
 		"1 STOP The reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
 			plugintest.HeldBySequence(physical.UnitResetting),
 		},
@@ -80,10 +83,10 @@ func TestOnlyInterlocksInEffectAreObstacles(t *testing.T) {
 // Req: E-02
 func TestCommandsNameTheirSteps(t *testing.T) {
 	for want, unit := range map[string]*physical.Unit{
-		"[START true 3 STOP false 0 ABORT false 0]": withLogic(plugintest.InState(physical.UnitIdle)),
-		"[STOP false 3 ABORT false 3]":              withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
-		"[RESET true 3]":                            withLogic(plugintest.InState(physical.UnitComplete)),
-		"[RESET false 0]":                           mixer("mixing", plugintest.InState(physical.UnitComplete)),
+		"[START true 3 STOP false 0 ABORT false 0]":  withLogic(plugintest.InState(physical.UnitIdle)),
+		"[STOP false 3 ABORT false 3]":               withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
+		"[RESET true 3 STOP false 3 ABORT false 3]":  withLogic(plugintest.InState(physical.UnitComplete)),
+		"[RESET false 0 STOP false 0 ABORT false 0]": mixer("mixing", plugintest.InState(physical.UnitComplete)),
 	} {
 		have := names(commandsOf(unit), func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
 		assert.Equal(t, want, fmt.Sprint(have))

@@ -75,8 +75,8 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 	s := plantOf(
 		mixer("mixing", plugintest.HeldByFault("pump"), func(u *physical.Unit) {
 			u.Status.Hold.Causes = []physical.UnitHoldCause{{
-				Cause:   physical.HoldCauseIOModuleFault,
-				Module:  "pump",
+				Cause:   physical.HoldCauseDevice,
+				Object:  "pump",
 				At:      plugintest.Ago(5 * time.Minute),
 				Message: "pump is Fault (Timeout)",
 			}}

@@ -22,8 +22,7 @@ type Sequence struct {
 // Step is a step of a sequence.
 type Step struct {
 	Text string `json:"text"`
-	// Writes or Awaits is its tag as MODULE/TAG.
-	Writes string `json:"writes,omitempty"`
+	// Awaits is the tag that it waits for, as MODULE/TAG.
 	Awaits string `json:"awaits,omitempty"`
 }
 
@@ -57,9 +56,6 @@ func stepsOf(declared []physical.Step) []Step {
 	var steps []Step
 	for _, one := range declared {
 		step := Step{Text: one.Describe()}
-		if one.Write != nil {
-			step.Writes = one.Write.Tag
-		}
 		if one.Until != nil {
 			step.Awaits = one.Until.Tag
 		}

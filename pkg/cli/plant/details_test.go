@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
 
-// Req: E-01, E-02, E-03
+// Req: E-01, E-02, E-03, E-05
 func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 	type edits = []func(*physical.Unit)
 	for name, test := range map[string]struct {
@@ -20,20 +20,19 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 		wants []string
 	}{
 		"running, and the bypass has ended": {
-			edits{plugintest.Bypassed(0), plugintest.UnitCondition(physical.ConditionCompletionArmed, metav1.ConditionTrue, "", "")},
+			edits{plugintest.Bypassed(0)},
 			[]string{
-				"Automatic ready Interlock overfill: clear; trips if tank/level is above 90 Interlock dry-run: clear;",
-				"Completes when: plc/state is 17; armed",
+				"ready Interlock overfill: clear; trips if tank/level is above 90 Interlock dry-run: clear;",
+				"Completes when: plc/state is 17",
 			},
 		},
 		"starting": {
 			edits{
 				plugintest.InState(physical.UnitStarting), plugintest.AtStep(physical.SequenceStart, physical.SequenceRunning, 3),
-				plugintest.UnitCondition(physical.ConditionCompletionArmed, metav1.ConditionFalse, "", ""),
 			},
 			[]string{
 				"ready step 3 of 3 Sequence: start sequence, step 3 of 3: wait 2s",
-				"dry-run: not armed; trips if pump-3/flow is below 1, only while the Unit runs", "not armed: it must first be false",
+				"dry-run: not armed; trips if pump-3/flow is below 1, only while the Unit runs",
 			},
 		},
 		"held": {
@@ -45,6 +44,20 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 				"Interlock overfill ready hold sequence failed, overfill tripped", "First cause: interlock overfill: the value is 91",
 				"Sequence: hold sequence failed at step 1 of 3", "Interlock overfill: tripped 60s ago: tank/level is 93 %, above 90",
 			},
+		},
+		"not safe, which is one alarm": {
+			edits{plugintest.WithSafeWhen, plugintest.InState(physical.UnitStopped), plugintest.NotReached},
+			[]string{
+				"ready NOT SAFE (NotReached) ALARM", "Safe state: NOT SAFE (NotReached): plc/state is not 2 or 17",
+				"Safe when: plc/state is 2 or 17 Safe when: pump-3/flow is below 1",
+			},
+		},
+		"not supervised": {
+			edits{
+				plugintest.InState(physical.UnitHeld),
+				plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionUnknown, physical.ReasonNotSupervised, "see plc"),
+			},
+			[]string{"ready safe state not supervised", "Safe state: not supervised (NotSupervised): see plc"},
 		},
 		"bypassed": {
 			edits{plugintest.Overfilled, plugintest.Bypassed(time.Hour)},
@@ -79,6 +92,6 @@ func TestStatusShowsTextsOfTagOrChannel(t *testing.T) {
 		plc.Spec.UnitRef.Name = "mixer"
 		plc.Spec.Tags = []physical.Tag{tag}
 		s := newSession(plugintest.Mixer(plugintest.WithLogic), plc, module).Run(t, "status", "mixer").WantOK(t)
-		assert.Contains(t, s.Out, "plc/state is 17 (Complete);")
+		assert.Contains(t, s.Out, "plc/state is 17 (Complete)\n")
 	}
 }

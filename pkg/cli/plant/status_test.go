@@ -93,10 +93,10 @@ func ailing() []runtime.Object {
 		unit("e-stuck", plugintest.InState(physical.UnitHolding), func(u *physical.Unit) {
 			u.Status.Hold = &physical.UnitHold{
 				Cause:  physical.HoldCauseOperator,
-				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Actor: "alice\x1b"}},
+				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice\x1b"}},
 			}
 		}, plugintest.UnitCondition(physical.ConditionTransientStateTimeout, metav1.ConditionTrue, "HoldTimeout", ""),
-			plugintest.UnitCondition(physical.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesRefused", "")),
+			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", "")),
 		unit("f-aborted", plugintest.InState(physical.UnitAborted)),
 		unit("g-overridden", func(u *physical.Unit) {
 			u.Status.Overridden = []physical.OverriddenModule{{Module: "plc-1"}}
@@ -163,17 +163,15 @@ func TestStatusShowsWorstFirst(t *testing.T) {
 		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle); 5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online);
   4 Controllers (2 not ready, 2 ready); 5 machines (4 to check); 3 TalosClusters (2 with a problem)
 
-UNIT           STATE     SINCE   MODE        HELD BY                                     RUNTIME              ALARMS
-e-stuck        Holding   120m    Automatic   Operator alice`+"\uFFFD"+
-			`                             ready                TransientStateTimeout, HoldValuesRefused
-f-aborted      Aborted   120m    Automatic                                               ready
-c-held         Held      5m      Automatic   IOModuleFault: plc-1, plc-2, plc-3 and 1…   ready                ModuleFault,`+
-			` RESTART not executed yet
-d-unsure       Running   120m    Automatic                                               RuntimeUnreachable   `+
-			`ModuleUnknown, RuntimeUnschedulable
-g-overridden   Running   120m    Automatic                                               ready                40 tag alarms, 1 ignored
-b-runs         Running   120m    Automatic                                               ready
-a-idle         Idle      120m    Automatic                                               ready                1 tag alarm
+UNIT           STATE     SINCE   HELD BY                                  RUNTIME              ALARMS
+e-stuck        Holding   120m    Operator alice`+"\uFFFD"+
+			`                          ready                NOT SAFE (HoldValuesRefused), TransientStateTimeout
+f-aborted      Aborted   120m                                             ready
+c-held         Held      5m      Device: plc-1, plc-2, plc-3 and 1 more   ready                ModuleFault, RESTART not executed yet
+d-unsure       Running   120m                                             RuntimeUnreachable   ModuleUnknown, RuntimeUnschedulable
+g-overridden   Running   120m                                             ready                40 tag alarms, 1 ignored
+b-runs         Running   120m                                             ready
+a-idle         Idle      120m                                             ready                1 tag alarm
 
 ALARM               UNIT           PRIORITY   SINCE   MESSAGE         RESPONSE
 drive/temperature   g-overridden   High       60s     above 80 °C`+"\uFFFD"+`    Stop the Unit.
@@ -244,8 +242,8 @@ func TestStatusOfUnitShowsItsAlarms(t *testing.T) {
 	s := newSession(ailing()...).Run(t, "status", "unit/g-overridden").WantOK(t)
 	plugintest.WantText(t, s.Out, `Namespace site-a: 1 Unit (1 Running)
 
-UNIT           STATE     SINCE   MODE        HELD BY   RUNTIME   ALARMS
-g-overridden   Running   120m    Automatic             ready     40 tag alarms, 1 ignored
+UNIT           STATE     SINCE   HELD BY   RUNTIME   ALARMS
+g-overridden   Running   120m              ready     40 tag alarms, 1 ignored
 
 ALARM               UNIT           PRIORITY   SINCE   MESSAGE         RESPONSE
 drive/temperature   g-overridden   High       60s     above 80 °C`+"\uFFFD"+`    Stop the Unit.
@@ -332,7 +330,7 @@ func TestStatusLogsChangesWithoutTerminal(t *testing.T) {
 		}
 		edit(plugintest.HeldByFault("plc-1"))
 		w.Tick(statusEvery).Until("Unit site-a/mixer: Held")
-		edit(plugintest.HeldByFault("plc-1"), func(u *physical.Unit) { u.Status.Mode = physical.UnitModeManual })
+		edit(plugintest.HeldByFault("plc-1"), func(u *physical.Unit) { u.Status.RuntimePodName = "another" })
 		w.Tick(statusEvery).Tick(0)
 		require.NoError(t, s.Client.Tracker().Delete(physical.SchemeGroupVersion.WithResource("units"), "site-a", "other"))
 		w.Tick(statusEvery).Until("no longer listed")
@@ -341,7 +339,7 @@ func TestStatusLogsChangesWithoutTerminal(t *testing.T) {
 			`2026-11-29T12:00:00.000Z Namespace site-a: 2 Units (2 Running); 0 IOModules; 0 Controllers; 0 machines; 0 TalosClusters
 2026-11-29T12:00:00.000Z Unit site-a/mixer: Running
 2026-11-29T12:00:00.000Z Unit site-a/other: Running
-2026-11-29T12:00:02.000Z Unit site-a/mixer: Held IOModuleFault: plc-1
+2026-11-29T12:00:02.000Z Unit site-a/mixer: Held Device: plc-1
 2026-11-29T12:00:06.000Z Unit site-a/other: no longer listed
 `)
 	})

@@ -33,10 +33,10 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(test.transient))).AnswerUnits(plugintest.Done(test.transient), nil, nil)
 			s.NoTerminal = true
 			s.Steps = append(s.Steps, func() {})
-			s.ThenUnit(t, plugintest.InState(test.ends), taken).Run(t, test.name, "mixer", "--reason", " leak ").WantOK(t)
+			s.ThenUnit(t, plugintest.InState(test.ends), confirmed).Run(t, test.name, "mixer", "--reason", " leak ").WantOK(t)
 			name := strings.ToUpper(test.name)
 			plugintest.WantText(t, s.Out, "unit.physical.fieldplane.dev/mixer: "+name+" executed, state "+string(test.transient)+"\n"+
-				"unit.physical.fieldplane.dev/mixer is "+string(test.ends)+"\nHoldValuesTaken: pump/speed\n")
+				"unit.physical.fieldplane.dev/mixer is "+string(test.ends)+"\nThe equipment is safe (Confirmed): pump/speed\n")
 			plugintest.WantText(t, s.ErrOut, string(test.transient)+"; waiting for "+string(test.ends)+"\n")
 			want := v1alpha1.UnitCommandSpec{ID: "id-1", Command: v1alpha1.UnitCommandName(name), Reason: "leak"}
 			sent := s.Commands()
@@ -66,8 +66,7 @@ func TestStartingCommandsShowUnitFirst(t *testing.T) {
 	plugintest.WantText(t, s.Out, `Unit:           mixer
 Namespace:      site-a
 State:          Held, for 5m
-Mode:           Automatic
-Held by:        IOModuleFault: plc-1, plc-2, plc-3, plc-4
+Held by:        Device: plc-1, plc-2, plc-3, plc-4
 Was:            Running
 Equipment:      ModuleFault plc-1 is Fault`+"\uFFFD"+`
 Runtime:        healthy
@@ -77,7 +76,7 @@ unit.physical.fieldplane.dev/mixer: RESTART executed, state Restarting
 unit.physical.fieldplane.dev/mixer is Running
 `)
 	for command, state := range map[string]v1alpha1.UnitState{
-		"start": v1alpha1.UnitRunning, "resume": v1alpha1.UnitRunning, "reset": v1alpha1.UnitIdle,
+		"start": v1alpha1.UnitRunning, "reset": v1alpha1.UnitIdle,
 	} {
 		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitStopped))).AnswerUnits(plugintest.Done(state), nil, nil).Run(t,
 			command, "mixer").WantOK(t)
@@ -100,15 +99,6 @@ unit.physical.fieldplane.dev/mixer is Running
 	assert.Len(t, s.Commands(), 1, "no command sent, want one from a user who may not read Units")
 }
 
-func TestModeIsSentAsCommand(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil).Run(t, "mode", "mixer", "manual",
-		"--id", "mine").WantOK(t)
-	plugintest.WantText(t, s.Out, "unit.physical.fieldplane.dev/mixer: mode manual\n")
-	sent := s.Commands()
-	require.Len(t, sent, 1)
-	assert.Equal(t, v1alpha1.UnitCommandSpec{ID: "mine", Command: v1alpha1.CommandManual}, sent[0])
-}
-
 func TestCommandOutputs(t *testing.T) {
 	for _, test := range []struct {
 		name  string
@@ -123,7 +113,7 @@ func TestCommandOutputs(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding))).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding),
 				nil, nil)
-			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), taken).Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
 			plugintest.WantContains(t, s.Out, test.wants...)
 			assert.NotContains(t, s.Out, "executed")
 			assert.Contains(t, s.ErrOut, "HOLD executed, state Holding\n")
@@ -135,7 +125,7 @@ func TestCommandOutputs(t *testing.T) {
 func TestRefusedCommandShowsServerMessage(t *testing.T) {
 	group := v1alpha1.Resource("units")
 	conflict := apierrors.NewConflict(group, "mixer",
-		errors.New("RESTART is not allowed in state Running; in state Running these are allowed: PAUSE, HOLD\x1b"))
+		errors.New("RESTART is not allowed in state Running; in state Running these are allowed: HOLD\x1b"))
 	for _, test := range []struct {
 		name   string
 		args   []string
@@ -146,7 +136,7 @@ func TestRefusedCommandShowsServerMessage(t *testing.T) {
 	}{
 		{
 			"refused in this state", []string{"restart", "mixer"}, conflict,
-			"the server refuses: RESTART is not allowed in state Running; in state Running these are allowed: PAUSE, HOLD\uFFFD",
+			"the server refuses: RESTART is not allowed in state Running; in state Running these are allowed: HOLD\uFFFD",
 			"Nothing changed.", 1,
 		},
 		{"unknown Unit", []string{"hold", "mixer"}, apierrors.NewNotFound(group, "mixer"), "there is no Unit mixer in namespace site-a",
@@ -199,8 +189,7 @@ func TestInvalidCommandIsNotSent(t *testing.T) {
 		{"ID too long", []string{"hold", "mixer", "--id", strings.Repeat("x", 129)}, "--id has 129 bytes", "shorter"},
 		{"invalid timeout", []string{"hold", "mixer", "--timeout", "0s"}, "--timeout 0s is not a valid time", "--no-wait"},
 		{"unsupported output", []string{"hold", "mixer", "-o", "wide"}, "-o wide is not supported", "json, yaml or name"},
-		{"no mode", []string{"mode", "mixer"}, "the mode is missing", "mode UNIT automatic|manual"},
-		{"unknown mode", []string{"mode", "mixer", "START"}, `"START" is not a mode`, "automatic or manual"},
+		{"reset with override, without a reason", []string{"reset", "mixer", "--override"}, "--override needs --reason", "Add --reason"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
@@ -267,13 +256,13 @@ func TestLostAnswerRepeatsSameCommand(t *testing.T) {
 			code:    terminal.ExitFailed,
 			wants: []string{
 				"error: START was not executed: Expired: not executed within 10 s\n" +
-					"The Unit is Running. Allowed now: PAUSE, HOLD, STOP, ABORT.",
+					"The Unit is Running. Allowed now: HOLD, STOP, ABORT.",
 			},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			answers := test.answers
-			s := newSession(plugintest.Mixer(taken, func(u *v1alpha1.Unit) {
+			s := newSession(plugintest.Mixer(confirmed, func(u *v1alpha1.Unit) {
 				if test.stored != nil {
 					u.Status.RecentCommands = []v1alpha1.UnitCommandRecord{{ID: "other"}, *test.stored}
 				}
@@ -345,11 +334,11 @@ func TestCommandWaitsForNewState(t *testing.T) {
 				"error: RESTART was not executed: Refused: plc-1 is Fault\nThe Unit is Held. Allowed now: HOLD, RESTART, STOP, ABORT.\n",
 			}},
 		{name: "command superseded",
-			args:   []string{"pause", "mixer"},
+			args:   []string{"restart", "mixer"},
 			answer: accepted,
-			then:   []func(*v1alpha1.Unit){remembers(v1alpha1.CommandPause, v1alpha1.CommandSuperseded, "", v1alpha1.UnitHolding)},
+			then:   []func(*v1alpha1.Unit){remembers(v1alpha1.CommandRestart, v1alpha1.CommandSuperseded, "", v1alpha1.UnitHolding)},
 			code:   terminal.ExitFailed,
-			wants:  []string{"error: PAUSE was not executed: Superseded\nThe Unit is Holding. Allowed now: HOLD, STOP, ABORT.\n"}},
+			wants:  []string{"error: RESTART was not executed: Superseded\nThe Unit is Holding. Allowed now: HOLD, STOP, ABORT.\n"}},
 		{name: "module fault during the command",
 			args:   []string{"restart", "mixer"},
 			answer: plugintest.Done(v1alpha1.UnitRestarting),
@@ -358,7 +347,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 			},
 			code: terminal.ExitFailed,
 			wants: []string{
-				"error: the Unit did not reach Running: it is Holding, held by IOModuleFault: plc-1\nAllowed now: HOLD, STOP, ABORT.",
+				"error: the Unit did not reach Running: it is Holding, held by Device: plc-1\nAllowed now: HOLD, STOP, ABORT.",
 			}},
 		{name: "command from another user", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
@@ -372,7 +361,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 			answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitHolding
-				plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesRefused",
+				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused",
 					"not taken: pump-3/speed")(u)
 			}},
 			code: terminal.ExitUnfinished,
@@ -382,12 +371,12 @@ func TestCommandWaitsForNewState(t *testing.T) {
 		{name: "missing hold values are shown", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitHeld
-				plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, metav1.ConditionFalse, "HoldValuesUnreachable",
+				plugintest.UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, "HoldValuesUnreachable",
 					"no path reaches the device: dosing/speed of pump-3")(u)
 			}}, code: terminal.ExitUnfinished,
 			wants: []string{
 				"mixer is Held\n",
-				"error: the Unit is Held, but reports HoldValuesUnreachable: no path reaches the device: dosing/speed of pump-3\n",
+				"error: the Unit is Held, but NOT SAFE (HoldValuesUnreachable): no path reaches the device: dosing/speed of pump-3\n",
 			}},
 		{
 			name:   "not executed before the timeout",
@@ -411,7 +400,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Mixer(taken)).AnswerUnits(test.answer, nil, nil)
+			s := newSession(plugintest.Mixer(confirmed)).AnswerUnits(test.answer, nil, nil)
 			s.Draws = true
 			for _, step := range test.then {
 				s.ThenUnit(t, step)
@@ -426,7 +415,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 
 func TestWaitingSurvivesServerRestart(t *testing.T) {
 	away := true
-	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), taken)).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil,
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed)).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil,
 		nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return away, nil, apierrors.NewServiceUnavailable("away")
@@ -453,11 +442,11 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 		assert.Contains(t, s.ErrOut, test.want)
 	}
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitPausing), nil, nil)
+	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitStarting), nil, nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no"))
 	})
-	s.Run(t, "pause", "mixer").WantOK(t)
+	s.Run(t, "start", "mixer").WantOK(t)
 	plugintest.WantContains(t, s.ErrOut, "Not waiting for the new state: you may not read Units")
 }
 
@@ -525,26 +514,34 @@ Restarting; waiting for Running
 	plugintest.WantContains(t, s.ErrOut, "WARNING: cannot list the ignored modules: ")
 }
 
+// Req: E-05
+func TestResetWithOverrideWarns(t *testing.T) {
+	unit := plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitStopped), plugintest.NotReached)
+	s := newSession(unit).AnswerUnits(plugintest.Done(v1alpha1.UnitIdle), nil, nil)
+	s.Run(t, "reset", "mixer", "--override", "--reason", "locked out").WantOK(t)
+	plugintest.WantContains(t, s.Out, "NOT SAFE (NotReached): plc/state is not 2 or 17\n")
+	plugintest.WantContains(t, s.ErrOut, "WARNING: --override resets mixer although its equipment may not be safe.")
+	want := v1alpha1.UnitCommandSpec{ID: "id-1", Command: v1alpha1.CommandReset, Reason: "locked out", Override: true}
+	assert.Equal(t, []v1alpha1.UnitCommandSpec{want}, s.Commands())
+}
+
 func TestCompletionOffersUnitsForCommand(t *testing.T) {
 	named := func(name string, edits ...func(*v1alpha1.Unit)) *v1alpha1.Unit {
 		return plugintest.Mixer(append(edits, func(u *v1alpha1.Unit) { u.Name = name })...)
 	}
 	objects := []runtime.Object{
 		named("held", plugintest.HeldByFault("plc-1", "plc-2", "plc-3", "plc-4")), named("idle", plugintest.InState(v1alpha1.UnitIdle)),
-		named("paused", plugintest.InState(v1alpha1.UnitPaused)),
+		named("complete", plugintest.InState(v1alpha1.UnitComplete)),
 		named("running"), named("stopped", plugintest.InState(v1alpha1.UnitStopped)),
 	}
 	for command, want := range map[string]string{
-		"hold":    "held paused running",
+		"hold":    "held running",
 		"restart": "held",
 		"start":   "idle",
-		"stop":    "held idle paused running stopped",
-		"abort":   "held idle paused running stopped",
-		"reset":   "stopped",
-		"pause":   "running",
-		"resume":  "paused",
-		"mode":    "held idle paused running stopped",
-		"tags":    "held idle paused running stopped",
+		"stop":    "complete held idle running stopped",
+		"abort":   "complete held idle running stopped",
+		"reset":   "complete stopped",
+		"tags":    "complete held idle running stopped",
 		"write":   "held idle running",
 	} {
 		s := newSession(objects...).Run(t, "__complete", command, "").WantOK(t)
@@ -557,31 +554,28 @@ func TestCompletionOffersUnitsForCommand(t *testing.T) {
 		assert.Equal(t, want, strings.Join(names, " "), command)
 	}
 	s := newSession(objects...).Run(t, "__complete", "restart", "h").WantOK(t)
-	plugintest.WantContains(t, s.Out, "held\tHeld IOModuleFault: plc-1, plc-2, plc-3 and 1 more\n")
-	s = newSession(objects...).Run(t, "__complete", "mode", "held", "").WantOK(t)
-	plugintest.WantContains(t, s.Out, "automatic\nmanual\n:4\n")
-	for _, args := range [][]string{{"hold", "held", ""}, {"mode", "held", "manual", ""}} {
-		s := newSession(objects...).Run(t, append([]string{"__complete"}, args...)...).WantOK(t)
-		assert.True(t, strings.HasPrefix(s.Out, ":4\n"), "%v: %q", args, s.Out)
-	}
+	plugintest.WantContains(t, s.Out, "held\tHeld Device: plc-1, plc-2, plc-3 and 1 more\n")
+	s = newSession(objects...).Run(t, "__complete", "hold", "held", "").WantOK(t)
+	assert.True(t, strings.HasPrefix(s.Out, ":4\n"), s.Out)
 }
 
 func TestHeldByIsShort(t *testing.T) {
 	operator := []v1alpha1.UnitHoldCause{
-		{Cause: v1alpha1.HoldCauseOperator, Actor: "alice"}, {Cause: v1alpha1.HoldCauseIOModuleFault, Module: "a"},
+		{Cause: v1alpha1.HoldCauseOperator, Object: "alice"}, {Cause: v1alpha1.HoldCauseDevice, Object: "a"},
 	}
+	system := []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectRuntime}, operator[1]}
 	for _, test := range []struct {
 		hold *v1alpha1.UnitHold
 		want string
 	}{
 		{nil, ""},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseIOModuleFault, Modules: []string{"a"}}, "IOModuleFault: a"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseIOModuleMissing, Modules: []string{"a", "b", "c", "d", "e"}},
-			"IOModuleMissing: a, b, c and 2 more"},
+		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseDevice, Modules: []string{"a"}}, "Device: a"},
+		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseDevice, Modules: []string{"a", "b", "c", "d", "e"}},
+			"Device: a, b, c and 2 more"},
 		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Causes: operator[:1]}, "Operator alice"},
 		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Modules: []string{"a"}, Causes: operator}, "Operator alice; then a"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseRestored}, "Restored"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseRuntimeLost, Modules: []string{"a"}}, "RuntimeLost; then a"},
+		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseSystem}, "System"},
+		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseSystem, Modules: []string{"a"}, Causes: system}, "System runtime; then a"},
 	} {
 		assert.Equal(t, test.want, heldBy(plugintest.Mixer(func(u *v1alpha1.Unit) { u.Status.Hold = test.hold }), shownModules))
 	}
@@ -590,16 +584,12 @@ func TestHeldByIsShort(t *testing.T) {
 // TestEveryCommandHasDestination checks the state that the plugin waits for after each command.
 func TestEveryCommandHasDestination(t *testing.T) {
 	for command, want := range map[v1alpha1.UnitCommandName]v1alpha1.UnitState{
-		v1alpha1.CommandStart:     v1alpha1.UnitRunning,
-		v1alpha1.CommandPause:     v1alpha1.UnitPaused,
-		v1alpha1.CommandResume:    v1alpha1.UnitRunning,
-		v1alpha1.CommandHold:      v1alpha1.UnitHeld,
-		v1alpha1.CommandRestart:   v1alpha1.UnitRunning,
-		v1alpha1.CommandStop:      v1alpha1.UnitStopped,
-		v1alpha1.CommandAbort:     v1alpha1.UnitAborted,
-		v1alpha1.CommandReset:     v1alpha1.UnitIdle,
-		v1alpha1.CommandManual:    "",
-		v1alpha1.CommandAutomatic: "",
+		v1alpha1.CommandStart:   v1alpha1.UnitRunning,
+		v1alpha1.CommandHold:    v1alpha1.UnitHeld,
+		v1alpha1.CommandRestart: v1alpha1.UnitRunning,
+		v1alpha1.CommandStop:    v1alpha1.UnitStopped,
+		v1alpha1.CommandAbort:   v1alpha1.UnitAborted,
+		v1alpha1.CommandReset:   v1alpha1.UnitIdle,
 	} {
 		assert.Equal(t, want, destination(command), command)
 	}

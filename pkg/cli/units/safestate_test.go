@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,11 +20,11 @@ import (
 
 var holdingCommands = map[string]v1alpha1.UnitState{"hold": v1alpha1.UnitHeld, "stop": v1alpha1.UnitStopped, "abort": v1alpha1.UnitAborted}
 
-func holdValues(status metav1.ConditionStatus, reason string) func(*v1alpha1.Unit) {
-	return plugintest.UnitCondition(v1alpha1.ConditionHoldValuesWritten, status, reason, "pump/speed")
+func safeState(status metav1.ConditionStatus, reason string) func(*v1alpha1.Unit) {
+	return plugintest.UnitCondition(v1alpha1.ConditionSafeState, status, reason, "pump/speed")
 }
 
-func taken(u *v1alpha1.Unit) { holdValues(metav1.ConditionTrue, "HoldValuesTaken")(u) }
+func confirmed(u *v1alpha1.Unit) { safeState(metav1.ConditionTrue, v1alpha1.ReasonConfirmed)(u) }
 
 // Req: S-02, S-13
 func TestExitCodeFollowsConditionAfterCommand(t *testing.T) {
@@ -33,24 +34,85 @@ func TestExitCodeFollowsConditionAfterCommand(t *testing.T) {
 			code   int
 			want   string
 		}{
-			{taken, terminal.ExitDone, "HoldValuesTaken: pump/speed"},
-			{holdValues(metav1.ConditionTrue, "HoldValuesSent"), terminal.ExitDone, "HoldValuesSent: pump/speed"},
-			{holdValues(metav1.ConditionTrue, "NoHoldValues"), terminal.ExitDone, "WARNING: the Unit has no hold values"},
-			{holdValues(metav1.ConditionFalse, "HoldValuesNotKept"), terminal.ExitUnfinished, "HoldValuesNotKept: pump/speed"},
-			{holdValues(metav1.ConditionFalse, "NewReason"), terminal.ExitUnfinished, "NewReason: pump/speed"},
-			{holdValues(metav1.ConditionUnknown, "RuntimeUnreachable"), terminal.ExitUnfinished, "not confirmed: pump/speed"},
+			{confirmed, terminal.ExitDone, "The equipment is safe (Confirmed): pump/speed"},
+			{safeState(metav1.ConditionTrue, "HoldValuesSent"), terminal.ExitDone, "safe (HoldValuesSent): pump/speed"},
+			{safeState(metav1.ConditionTrue, "NothingToStop"), terminal.ExitDone, "WARNING: nothing to stop"},
+			{
+				safeState(metav1.ConditionFalse, "NotReached"), terminal.ExitUnfinished,
+				"but NOT SAFE (NotReached): pump/speed\n" + MakeSafeLocally +
+					" To send the hold values and stop commands again: kubectl fieldplane -n site-a " + command + " mixer\n",
+			},
+			{safeState(metav1.ConditionFalse, "NewReason"), terminal.ExitUnfinished, "NOT SAFE (NewReason): pump/speed"},
+			{safeState(metav1.ConditionUnknown, "NotSupervised"), terminal.ExitUnfinished, "not supervised (NotSupervised): pump/speed"},
+			{safeState(metav1.ConditionUnknown, "RuntimeUnreachable"), terminal.ExitUnfinished, "the safe state is unknown: pump/speed"},
 			{func(u *v1alpha1.Unit) { u.Status = plugintest.Mixer().Status }, terminal.ExitUnfinished, "the Unit is Running now"},
 		} {
 			// The condition of an earlier command is still True.
-			s := newSession(plugintest.Mixer(plugintest.InState(state), taken))
+			s := newSession(plugintest.Mixer(plugintest.InState(state), confirmed))
 			s.AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, state), nil, nil).ThenUnit(t)
-			s.ThenUnit(t, holdValues(metav1.ConditionUnknown, "HoldValuesPending"), func(u *v1alpha1.Unit) {
+			s.ThenUnit(t, safeState(metav1.ConditionUnknown, v1alpha1.ReasonPending), func(u *v1alpha1.Unit) {
 				u.Status.LastCommand = plugintest.Recorded(v1alpha1.UnitCommandName(strings.ToUpper(command)), v1alpha1.CommandDone, "")
 			})
 			s.ThenUnit(t).ThenUnit(t, test.result).Run(t, command, "mixer")
 			plugintest.WantContains(t, s.Out+s.ErrOut, test.want)
 			assert.Equal(t, test.code, s.Code, command)
-			assert.Equal(t, test.code != terminal.ExitDone, strings.Contains(s.ErrOut, StopLocally), command)
+			assert.Equal(t, test.code != terminal.ExitDone, strings.Contains(s.ErrOut, "locally"), command)
+		}
+	}
+}
+
+// Req: E-05
+func TestCommandsWaitForSafeWithin(t *testing.T) {
+	pending := safeState(metav1.ConditionUnknown, v1alpha1.ReasonPending)
+	for command, final := range holdingCommands {
+		// A first command waits in the transient state, and a repeated one in the final state.
+		for _, state := range []v1alpha1.UnitState{transientStates[command], final} {
+			s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(state), pending))
+			s.AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
+			assert.Equal(t, terminal.ExitUnfinished, s.Code, state)
+			assert.Equal(t, 5*time.Minute+commandTimeout, s.Clock.Since(plugintest.Now()), state)
+			const awaited = "The equipment has 5m0s until plc/state is 2 or 17, and pump-3/flow is below 1\n"
+			assert.Equal(t, 1, strings.Count(s.Out, awaited), s.Out)
+		}
+	}
+}
+
+// Req: E-05
+func TestNotSupervisedEndsTheWait(t *testing.T) {
+	unsupervised := safeState(metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised)
+	s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitHeld), unsupervised))
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).Run(t, "hold", "mixer")
+	assert.Equal(t, terminal.ExitUnfinished, s.Code)
+	assert.Zero(t, s.Clock.Since(plugintest.Now()))
+}
+
+// Req: E-05
+func TestUnsafeEquipmentIsShownWhileWaiting(t *testing.T) {
+	refused := safeState(metav1.ConditionFalse, v1alpha1.ReasonHoldValuesRefused)
+	s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(v1alpha1.UnitHolding), refused))
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil).ThenUnit(t).ThenUnit(t)
+	s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, "hold", "mixer").WantOK(t)
+	assert.Equal(t, 1, strings.Count(s.ErrOut, "WARNING: NOT SAFE (HoldValuesRefused): pump/speed\nWARNING: "+MakeSafeLocally), s.ErrOut)
+}
+
+// Req: E-05, E-06
+func TestStartFollowsCompletionToSafeState(t *testing.T) {
+	for _, command := range []string{"start", "restart"} {
+		for _, test := range []struct {
+			result func(*v1alpha1.Unit)
+			code   int
+			want   string
+		}{
+			{confirmed, terminal.ExitDone, "The equipment is safe"},
+			{plugintest.NotReached, terminal.ExitUnfinished, "again: kubectl fieldplane -n site-a stop mixer\n"},
+			{plugintest.HeldByFault("plc-1"), terminal.ExitUnfinished, "did not reach Complete: it is Held"},
+		} {
+			s := atSecondStep(command, atHoldValue("valve"))
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitCompleting), plugintest.AtStep(v1alpha1.SequenceComplete, v1alpha1.SequenceDone, 3))
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitComplete), test.result).Run(t, command, "mixer")
+			assert.Equal(t, test.code, s.Code, test.want)
+			plugintest.WantContains(t, s.Out+s.ErrOut, "mixer has reached the end of its run", "complete sequence, step 3 of 3", test.want)
+			assert.NotContains(t, s.Out, "restore-setpoints")
 		}
 	}
 }
@@ -66,7 +128,7 @@ func TestEveryFailureAdvisesLocalStop(t *testing.T) {
 				apierrors.NewUnauthorized("expired"),
 				apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no")),
 			} {
-				s := newSession(plugintest.Mixer(plugintest.InState(state), taken)).AnswerUnits(plugintest.Done(state), nil, nil)
+				s := newSession(plugintest.Mixer(plugintest.InState(state), confirmed)).AnswerUnits(plugintest.Done(state), nil, nil)
 				s.Client.PrependReactor(verb, "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 					return true, nil, failure
 				})
@@ -79,9 +141,9 @@ func TestEveryFailureAdvisesLocalStop(t *testing.T) {
 }
 
 // Req: S-13
-func TestUnitWithoutItsHoldValuesComesFirst(t *testing.T) {
+func TestUnsafeUnitComesFirst(t *testing.T) {
 	for _, state := range holdingCommands {
-		row := Row(plugintest.Mixer(plugintest.InState(state), holdValues(metav1.ConditionFalse, "HoldValuesNotKept")), plugintest.Now())
+		row := Row(plugintest.Mixer(plugintest.InState(state), safeState(metav1.ConditionFalse, "HoldValuesNotKept")), plugintest.Now())
 		assert.Equal(t, RankAlarm, row.Rank, state)
 		assert.Contains(t, row.State, "HoldValuesNotKept", state)
 	}

@@ -36,7 +36,7 @@ func TestCommandsPrintEachStepOnce(t *testing.T) {
 		if final == v1alpha1.UnitIdle {
 			done = func(u *v1alpha1.Unit) { u.Status.Sequence = nil }
 		}
-		s.ThenUnit(t, plugintest.InState(final), done, taken)
+		s.ThenUnit(t, plugintest.InState(final), done, confirmed)
 		s.Run(t, command, "mixer").WantOK(t)
 		plugintest.WantContains(t, s.Out, "executed, state "+string(state)+"\n"+
 			command+" sequence, step 1 of 3: write 0 to pump-3/speed\n"+
@@ -48,8 +48,8 @@ func TestCommandsPrintEachStepOnce(t *testing.T) {
 
 func TestStepsOfEarlierCommandsAreNotPrinted(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.WithLogic, plugintest.AtStep(v1alpha1.SequenceStart, v1alpha1.SequenceDone, 3)))
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitPausing), nil, nil).ThenUnit(t, plugintest.InState(v1alpha1.UnitPaused))
-	assert.NotContains(t, s.Run(t, "pause", "mixer").WantOK(t).Out, "step")
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil).ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed)
+	assert.NotContains(t, s.Run(t, "hold", "mixer").WantOK(t).Out, "step")
 }
 
 // Req: E-02
@@ -77,8 +77,6 @@ func TestStartReportsWhereItEnds(t *testing.T) {
 		code    int
 		want    string
 	}{
-		{"start", plugintest.InState(v1alpha1.UnitCompleting), terminal.ExitDone, "mixer is Completing: its run has already ended\n"},
-		{"restart", plugintest.InState(v1alpha1.UnitComplete), terminal.ExitDone, "mixer is Complete: its run has already ended\n"},
 		{"start", plugintest.HeldByInterlock("overfill"), terminal.ExitUnfinished, "held by interlock overfill: the value is 91\n"},
 		{
 			"start", plugintest.HeldBySequence(v1alpha1.UnitStarting), terminal.ExitUnfinished,
@@ -94,42 +92,23 @@ func TestStartReportsWhereItEnds(t *testing.T) {
 }
 
 // Req: E-02
-func TestFailedSequenceFailsCommandDespiteHoldValues(t *testing.T) {
+func TestSafeStateDecidesAfterFailedSequence(t *testing.T) {
 	for command, state := range holdingCommands {
-		for _, written := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse} {
+		for safe, code := range map[metav1.ConditionStatus]int{
+			metav1.ConditionTrue: terminal.ExitDone, metav1.ConditionFalse: terminal.ExitUnfinished,
+		} {
 			failed := plugintest.AtStep(v1alpha1.SequenceName(command), v1alpha1.SequenceFailed, 2)
-			s := atSecondStep(command).ThenUnit(t, plugintest.InState(state), failed, holdValues(written, "Reason"))
+			s := atSecondStep(command).ThenUnit(t, plugintest.InState(state), failed, safeState(safe, "Reason"))
 			s.Run(t, command, "mixer")
-			assert.Equal(t, terminal.ExitUnfinished, s.Code, command)
-			plugintest.WantContains(t, s.ErrOut, "error: the "+command+" sequence failed at step 2 of 3: wait until", CheckAfterSequence)
-			plugintest.WantContains(t, s.Out+s.ErrOut, "Reason: pump/speed")
-			assert.Equal(t, written == metav1.ConditionFalse, strings.Contains(s.ErrOut, StopLocally), command)
+			assert.Equal(t, code, s.Code, command)
+			plugintest.WantContains(t, s.ErrOut, "WARNING: the "+command+" sequence failed at step 2 of 3: wait until", CheckAfterSequence)
+			plugintest.WantContains(t, s.Out+s.ErrOut, "(Reason): pump/speed")
 		}
 	}
 }
 
-func TestHoldWithOnlyStepsDoesNotWarn(t *testing.T) {
-	s := atSecondStep("hold").ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld),
-		plugintest.AtStep(v1alpha1.SequenceHold, v1alpha1.SequenceDone, 3), holdValues(metav1.ConditionTrue, v1alpha1.ReasonNoHoldValues))
-	assert.NotContains(t, s.Run(t, "hold", "mixer").WantOK(t).ErrOut, "wrote nothing")
-}
-
 func atHoldValue(name string) v1alpha1.TagValue {
 	return plugintest.Tag("pump-3", name, "0", v1alpha1.QualityGood, func(tag *v1alpha1.TagValue) { tag.BeforeHold = ptr.To("7") })
-}
-
-// Req: E-02
-func TestTagsOfStartSequenceAreNotRestored(t *testing.T) {
-	const hint = "1 tag still has its hold value: pump-3/valve (was 7)\n"
-	for _, command := range []string{"start", "restart"} {
-		s := atSecondStep(command, atHoldValue("speed"), atHoldValue("valve"))
-		plugintest.WantContains(t, s.Run(t, command, "mixer", "--no-wait").WantOK(t).Out, hint)
-		s.ThenUnit(t, plugintest.InState(v1alpha1.UnitRunning), plugintest.AtStep(v1alpha1.SequenceName(command), v1alpha1.SequenceDone, 3))
-		plugintest.WantContains(t, s.Run(t, command, "mixer").WantOK(t).Out, hint)
-		s.Run(t, "restore-setpoints", "mixer", "--yes").WantOK(t)
-		assert.Contains(t, s.Out, "pump-3/valve = 7")
-		assert.NotContains(t, s.Out, "pump-3/speed")
-	}
 }
 
 // Req: E-04

@@ -30,6 +30,13 @@ func TestRestartListsSetpoints(t *testing.T) {
 }
 
 // Req: S-07
+func TestRestartWithoutSetpointsGivesNoAdvice(t *testing.T) {
+	s := newSession(plugintest.Mixer(plugintest.HeldByFault("plc-1")))
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), plugintest.MixerTags(), nil).Run(t, "restart", "mixer").WantOK(t)
+	assert.NotContains(t, s.Out+s.ErrOut, "restore-setpoints")
+}
+
+// Req: S-07
 func TestRestoreSetpoints(t *testing.T) {
 	want := []v1alpha1.TagWrite{
 		{ControlModule: "pump-3", Name: "limit", Value: "35"}, {ControlModule: "valve-1", Name: "open", Value: "true\x1b"},

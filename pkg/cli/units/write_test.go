@@ -137,3 +137,16 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-07
+func TestWriteSendsOverrideOnlyWithReason(t *testing.T) {
+	s := newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil)
+	s.Run(t, "write", "mixer", "pump-3/on=true", "--override").WantRefused(t, "--override needs --reason", "Add --reason")
+	s.Run(t, "write", "mixer", "pump-3/on=true", "--override", "--reason", "test").WantOK(t)
+	s.Run(t, "write", "mixer", "pump-3/speed=1", "--reason", "test").WantOK(t)
+	var overrides []bool
+	for _, request := range written(s) {
+		overrides = append(overrides, request.Override)
+	}
+	assert.Equal(t, []bool{true, false}, overrides)
+}

@@ -1,5 +1,5 @@
 import { row } from './connection'
-import type { Interlock, Sequence, Step, TagValue, UnitHead } from './model'
+import type { Interlock, SafeState, Sequence, Step, TagValue, UnitHead } from './model'
 import { Value } from './parts'
 import { clock, since } from './text'
 
@@ -79,11 +79,36 @@ export const Completion = ({ unit }: { unit: UnitHead }) =>
       <h2>End of the run</h2>
       <ul class="conditions">
         <li>
-          <span>
-            When {unit.completion.condition}.<small class="dim">{unit.completion.state}</small>
-          </span>
+          <span>When {unit.completion.condition}.</span>
           <Live name={unit.completion.tag} unit={unit} />
         </li>
       </ul>
     </section>
   ) : null
+
+// Safety shows whether the equipment is safe, and the conditions by which it shows that.
+export const Safety = ({ of, unit }: { of: SafeState; unit: UnitHead }) => (
+  <section class="panel">
+    <h2>Safe state</h2>
+    {of.label && (
+      <p>
+        <span class={of.urgent ? 'flag tripped' : of.open ? 'flag' : 'dim'}>{of.label}</span> {of.message}
+      </p>
+    )}
+    {of.when && (
+      <>
+        <ul class="conditions">
+          {of.when.map((part, i) => (
+            <li key={i}>
+              <span>
+                {i === 0 ? 'Safe when' : 'and'} {part.condition}
+              </span>
+              <Live name={part.tag} unit={unit} />
+            </li>
+          ))}
+        </ul>
+        <p class="dim">The equipment has {of.within} to stop.</p>
+      </>
+    )}
+  </section>
+)

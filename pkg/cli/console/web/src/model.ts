@@ -138,10 +138,9 @@ export interface Interlock {
   bypassedUntil?: number /* int64 */
   bypassReason?: string
 }
-export interface Completion {
+export interface Condition {
   tag: string
   condition: string
-  state: string
 }
 
 //////////
@@ -250,6 +249,18 @@ export const MarkUnknown = '?'
 export type Mark = typeof MarkFailure | typeof MarkFunctionCheck | typeof MarkSpecification | typeof MarkMaintenance | typeof MarkUnknown
 
 //////////
+// source: safestate.go
+
+export interface SafeState {
+  label?: string
+  message?: string
+  urgent?: boolean
+  open?: boolean
+  when?: Condition[]
+  within?: string
+}
+
+//////////
 // source: scans.go
 
 export interface ScanRow {
@@ -280,7 +291,6 @@ export interface Sequence {
 }
 export interface Step {
   text: string
-  writes?: string
   awaits?: string
 }
 
@@ -364,7 +374,6 @@ export type Interval = number /* float64 */[]
 
 export interface UnitHead extends UnitRow {
   missing?: boolean
-  mode?: string
   runtime?: string
   commands?: AllowedCommand[]
   override?: boolean
@@ -372,7 +381,8 @@ export interface UnitHead extends UnitRow {
   onlyParameters?: boolean
   sequence?: Sequence
   interlocks?: Interlock[]
-  completion?: Completion
+  completion?: Condition
+  safeState?: SafeState
   obstacles?: Obstacle[]
   alarms?: Alarm[]
   groupedAlarms?: Alarm[]

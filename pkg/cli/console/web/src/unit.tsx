@@ -2,7 +2,7 @@ import { type Signal, useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
 import { List, narrow } from './list'
-import { Completion, Interlocks, Planned, Progress } from './logic'
+import { Completion, Interlocks, Planned, Progress, Safety } from './logic'
 import type { Alarm, DeviceChain, AllowedCommand, Obstacle, TagValue, UnitHead } from './model'
 import { Act, Cause, Mark, Priority, Sentence, Value } from './parts'
 import { openIfStillHere, route, to } from './route'
@@ -29,7 +29,6 @@ export function Unit() {
           <b>{unit.state}</b>
           {unit.since ? <> for {since(unit.since)}</> : null}
         </span>
-        <span class="dim">{unit.mode}</span>
         <span class="space" />
         {unit.commands?.map(command => (
           <Send key={command.name} unit={unit.name} command={command} site={site} />
@@ -57,6 +56,7 @@ export function Unit() {
       <div class="columns">
         <Tags key={unit.name} unit={unit} />
         <div>
+          {unit.safeState && <Safety of={unit.safeState} unit={unit} />}
           {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
           <Completion unit={unit} />
           <Devices devices={unit.devices ?? []} site={site} />
@@ -119,7 +119,10 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
   const obstacles = command.starts ? (unit.obstacles ?? []) : []
   const close = openIfStillHere(to(site, 'unit', unit.name))
   const send = (override: boolean) => sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override }).then(close)
-  const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined && !command.steps?.some(step => step.writes === key)
+  const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined
+  // The server decides whether RESET needs an override, so the usual button stays.
+  const unsafe = command.name === 'RESET' && unit.safeState?.open
+  const overridable = (obstacles.length > 0 || unsafe) && unit.override && !obstacles.some(found => found.final)
   const kept = command.to === 'Running' ? order.value.filter(keeps).length : 0
   return (
     <section
@@ -136,10 +139,13 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
         {unit.state} → <b>{command.to}</b>.
         {kept > 0 && ` ${kept === 1 ? '1 tag keeps its hold value' : `${kept} tags keep their hold values`} until you write another one.`}
         {(command.name === 'STOP' || command.name === 'ABORT') &&
-          ' The outputs get their hold values. Before the next START the Unit needs a RESET.'}
+          ' The Unit sends its hold values and stop commands. Before the next START the Unit needs a RESET.'}
       </p>
       {command.steps && <Planned command={command.name} steps={command.steps} />}
       {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
+      {unsafe && (
+        <p class="warning">The equipment does not show its safe state. {unit.safeState?.message} After RESET, nothing stops it.</p>
+      )}
       {command.starts &&
         (obstacles.length ? (
           <>
@@ -151,10 +157,10 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
             </ul>
           </>
         ) : (
-          <p>{command.name} is possible. Check the equipment first.</p>
+          !unsafe && <p>{command.name} is possible. Check the equipment first.</p>
         ))}
       {!obstacles.length && <Reason of={reason} label="Reason (optional)" />}
-      {obstacles.length > 0 && unit.override && command.to === 'Running' && !obstacles.some(found => found.final) && (
+      {overridable && (
         <details>
           <summary>Ignore these problems</summary>
           <Reason of={reason} label="Why is that safe? The reason is recorded." />

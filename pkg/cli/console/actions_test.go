@@ -1,0 +1,63 @@
+package console
+
+import (
+	"encoding/json"
+	"errors"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+// sessionFor returns a session that runs an action of the page, and stores the problem that the page gets.
+func sessionFor(t *testing.T, request string, problem *string) *plugintest.Session {
+	var action Action
+	require.NoError(t, json.Unmarshal([]byte(request), &action))
+	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
+		return []*cobra.Command{{Use: "act", RunE: func(cmd *cobra.Command, _ []string) error {
+			target, err := env.Connect()
+			require.NoError(t, err)
+			if _, err := action.run(cmd.Context(), env, target); err != nil {
+				*problem = explain(err)
+			}
+			return nil
+		}}}
+	}), plugintest.Mixer(plugintest.InState(physical.UnitIdle)))
+}
+
+// Req: E-06
+func TestPageGetsLateResultOfStart(t *testing.T) {
+	for outcome, want := range map[physical.CommandOutcome]string{
+		physical.CommandDone:     "",
+		physical.CommandRefused:  "START was not executed: Refused: tank/level is Bad.",
+		physical.CommandAccepted: "The server has stored START, but has not executed it.",
+	} {
+		var problem string
+		s := sessionFor(t, `{"command": {"unit": "mixer", "name": "START"}}`, &problem)
+		s.AnswerUnits(plugintest.AnsweredWith(physical.CommandAccepted, physical.UnitIdle), nil, nil).ThenUnit(t)
+		s.ThenUnit(t, func(u *physical.Unit) {
+			u.Status.LastCommand = plugintest.Recorded(physical.CommandStart, outcome, "tank/level is Bad")
+		})
+		s.Run(t, "act").WantOK(t)
+		assert.Equal(t, want, problem)
+		assert.Len(t, s.Commands(), 1)
+	}
+}
+
+// Req: E-07
+func TestPageGetsRefusalOfWrite(t *testing.T) {
+	resource := physical.Resource("units")
+	cause := errors.New("pump/on belongs to the sequences")
+	for _, refusal := range []error{apierrors.NewConflict(resource, "mixer", cause), apierrors.NewForbidden(resource, "mixer", cause)} {
+		var problem string
+		s := sessionFor(t, `{"write": {"unit": "mixer", "values": {"pump/on": "true"}}}`, &problem)
+		s.AnswerUnits(nil, nil, refusal).Run(t, "act").WantOK(t)
+		assert.Contains(t, problem, "/on belongs to the sequences")
+	}
+}

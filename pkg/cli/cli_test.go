@@ -46,7 +46,6 @@ func TestHelpShowsExamples(t *testing.T) {
 			[]string{"kubectl fieldplane gen-secrets CLUSTER", "--from-file", "--secret-namespace", "fieldplane-system"}},
 		{[]string{"hold", "--help"}, []string{"kubectl fieldplane hold UNIT", "--reason", "--no-wait", "Exit codes: 0 means done"}},
 		{[]string{"restart", "--help"}, []string{"kubectl fieldplane restart UNIT", "--override", "verb override"}},
-		{[]string{"mode", "--help"}, []string{"kubectl fieldplane mode UNIT automatic|manual"}},
 		{[]string{"tags", "--help"}, []string{"kubectl fieldplane tags UNIT [MODULE[/TAG]...]", "--watch"}},
 		{[]string{"write", "--help"}, []string{"kubectl fieldplane write UNIT MODULE/TAG=VALUE...", "--reason"}},
 		{[]string{"status", "--help"}, []string{"kubectl fieldplane status", "--all-namespaces", "--watch"}},

@@ -54,10 +54,10 @@ await run(async page => {
   await unit.getByText('Held', { exact: true }).waitFor()
   await picture(page, 'plant-fault')
   await accessible(page, 'the plant with a fault')
-  await unit.getByText('make it safe yourself').waitFor()
+  await unit.getByText('make it safe locally').waitFor()
   await complete(page, 'the plant')
   await unit.getByRole('link', { name: 'mixing', exact: true }).click()
-  await page.locator('.panel.urgent1').getByText('make it safe yourself').waitFor()
+  await page.locator('.panel.urgent1').getByText('make it safe locally').waitFor()
   await complete(page, 'the Unit')
   await page.getByRole('link', { name: 'Plant' }).click()
 

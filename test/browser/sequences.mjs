@@ -1,4 +1,4 @@
-// The pages show steps, interlocks, bypasses and parameters. A Unit that starts or is complete looks normal.
+// The pages show steps, interlocks, bypasses, parameters and the safe state. A Unit that starts or is complete looks normal.
 import assert from 'node:assert/strict'
 import { accessible, complete, picture, run } from './page.mjs'
 
@@ -49,4 +49,16 @@ await run(async page => {
   await page.locator('.review', { hasText: 'RESET executes these steps' }).getByText('write 60 to done/pump').waitFor()
   await page.getByText('RESET is possible. Check the equipment first.').waitFor()
   await check('reset')
+
+  await go('unit/leaking')
+  await page.locator('.panel.urgent1', { hasText: 'NOT SAFE: leaking/flow is not below 1.' }).waitFor()
+  await page.locator('.conditions li', { hasText: 'Safe when leaking/flow is below 1' }).getByText('3 l/min').waitFor()
+  await check('not-safe')
+
+  await go('unit/leaking?do=RESET')
+  await page.locator('.review', { hasText: 'The equipment does not show its safe state.' }).waitFor()
+  await page.getByText('Ignore these problems').click()
+  await page.getByLabel('Why is that safe?').fill('the pump is locked out')
+  await page.getByRole('button', { name: 'RESET anyway' }).waitFor()
+  await check('reset-not-safe')
 })

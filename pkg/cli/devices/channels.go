@@ -40,6 +40,9 @@ const channelsExample = `  # List the channels of a device
   # Follow the values of some channels
   kubectl fieldplane channels mixer --values -w --filter 'temp*'
 
+  # Read the value of the channel at an address
+  kubectl fieldplane channels meter --values --filter holding:0
+
   # Make all channels tags of Unit mixing, which sets the speed to 0 when it is held
   kubectl fieldplane channels mixer -o controlmodule --unit mixing --hold-value speed=0 | kubectl apply -f -
 
@@ -101,7 +104,7 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 			return command.run(cmd.Context())
 		},
 	}
-	cmd.Flags().StringVar(&command.filter, "filter", "", "Show only channels whose name matches, for example 'Pump/*'; * matches any text")
+	cmd.Flags().StringVar(&command.filter, "filter", "", "Show only channels whose name or address matches; * matches any text")
 	cmd.Flags().BoolVar(&command.values, "values", false, "Read the values from the device")
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: follow the values until Ctrl-C")
 	cmd.Flags().StringVarP(&command.output, "output", "o", "", "Output format: wide, json, yaml, address or controlmodule")

@@ -137,7 +137,7 @@ func (c *catalogue) page(name string, query probeapi.ChannelQuery) (*probeapi.Ch
 	size := 0
 	for i := from; i < len(l.list.Items); i++ {
 		item := &l.list.Items[i]
-		if !matches(item.Name) {
+		if !matches(item.Name) && !matches(item.Address) {
 			continue
 		}
 		if size += sizeOf(item); remaining == 0 && len(items) < query.Limit && (size <= maxPageSize || len(items) == 0) {

@@ -41,7 +41,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	s.add(t, batch, part)
 }
 
-// Req: E-01, E-02, E-03, U-05
+// Req: E-01, E-02, E-03, E-05, U-05
 func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	t.Parallel()
 	s := newSite(device("plc", "192.0.2.90", physical.ModuleOnline, "Connected", time.Hour))
@@ -53,14 +53,12 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	}
 	s.batchUnit(t, "starts", physical.UnitStarting, "12", func(u *physical.Unit) {
 		progress(u, physical.SequenceStart, physical.SequenceRunning, "")
-		armed := metav1.Condition{Type: physical.ConditionCompletionArmed, Status: metav1.ConditionTrue}
-		u.Status.Conditions = append(u.Status.Conditions, armed)
 	})
 	s.batchUnit(t, "full", physical.UnitHeld, "93", func(u *physical.Unit) {
 		const trip = "full/level is 93 %, above 90"
 		u.Status.Interlocks = []physical.TrippedInterlock{{Name: "overfill", Message: trip}}
 		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseInterlock, Interlock: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
+			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
 		}}}
 	})
 	s.batchUnit(t, "serviced", physical.UnitRunning, "40", func(u *physical.Unit) {
@@ -70,5 +68,12 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 		progress(u, physical.SequenceStop, physical.SequenceFailed, ": it is 3 l/min")
 	})
 	s.batchUnit(t, "done", physical.UnitComplete, "81", func(*physical.Unit) {})
+	s.batchUnit(t, "leaking", physical.UnitAborted, "40", func(u *physical.Unit) {
+		u.Spec.SafeWhen = []physical.TagCondition{{Tag: "leaking/flow", Below: ptr.To(1.0)}}
+		u.Status.Conditions = append(u.Status.Conditions, metav1.Condition{
+			Type: physical.ConditionSafeState, Status: metav1.ConditionFalse, Reason: physical.ReasonNotReached,
+			Message: "leaking/flow is not below 1", LastTransitionTime: *ago(time.Second),
+		})
+	})
 	browser.Run(t, "sequences.mjs", s.serve(t), nil)
 }

@@ -85,7 +85,7 @@ func newSite(objects ...runtime.Object) *site {
 			unit.Status.Hold = &physical.UnitHold{
 				Cause:  physical.HoldCauseOperator,
 				Since:  ptr.To(metav1.Now()),
-				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Actor: "alice"}},
+				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
 			}
 		}
 		command.Status = physical.UnitCommandStatus{Record: &record, State: unit.Status.State}
@@ -253,7 +253,7 @@ func device(name, address string, state physical.ModuleState, reason string, age
 
 func unit(name string, state physical.UnitState, age time.Duration) *physical.Unit {
 	return &physical.Unit{ObjectMeta: named(name), Status: physical.UnitStatus{
-		State: state, Mode: physical.UnitModeAutomatic, LastTransitionTime: ago(age), RuntimePodName: "unit-runtime-" + name,
+		State: state, LastTransitionTime: ago(age), RuntimePodName: "unit-runtime-" + name,
 		LastCommand: &physical.UnitCommandRecord{
 			Command: physical.CommandStart,
 			Actor:   "alice",
@@ -332,18 +332,18 @@ func dayShift(t testing.TB) *site {
 	s := newSite()
 	mixing := unit("mixing", physical.UnitHeld, 200*time.Second)
 	mixing.Status.Hold = &physical.UnitHold{
-		Cause:         physical.HoldCauseIOModuleFault,
+		Cause:         physical.HoldCauseDevice,
 		Modules:       []string{"pump"},
 		Since:         ago(204 * time.Second),
 		PreviousState: physical.UnitRunning,
 		Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseIOModuleFault, Module: "pump", At: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
+			Cause: physical.HoldCauseDevice, Object: "pump", At: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
 		}},
 	}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
 		Cause:  physical.HoldCauseOperator,
-		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Actor: "bob"}},
+		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
 		Since:  ago(25 * time.Minute),
 	}
 	held.Status.LastCommand = &physical.UnitCommandRecord{

@@ -184,7 +184,7 @@ func (r *Reader) simulated(
 	remaining := int64(0)
 	for i, c := range all[from:] {
 		switch {
-		case !filter.Match(c.Name):
+		case !filter.Match(c.Name) && !filter.Match(c.Address):
 		case len(out.Items) < query.Limit:
 			info := driver.ChannelInfo{
 				Name: c.Name, Address: c.Address, DataType: driver.DataType(c.DataType), Count: int(ptr.Deref(c.Count, 1)),

@@ -10,27 +10,37 @@ spec:
   groups:
   - name: fieldplane-units
     rules:
-    - alert: FieldplaneHoldIncomplete
-      expr: sum by (namespace, state) (fieldplane_units{state=~"Holding|Stopping|Aborting"}) > 0
-      for: 2m
+    - alert: FieldplaneUnitNotSafe
+      expr: max by (namespace, unit) (fieldplane_unit_safe_state_unconfirmed{reason!~"Pending|NotSupervised|RuntimeUnreachable"}) > 0
       labels:
         severity: critical
       annotations:
-        summary: '{{ $value }} Units in {{ $labels.namespace }} have been {{ $labels.state }} for 2 minutes'
+        summary: 'The equipment of Unit {{ $labels.namespace }}/{{ $labels.unit }} is not safe'
         description: >-
-          Some outputs may not have their hold values. Run `kubectl fieldplane status -n {{ $labels.namespace }}`, and bring the equipment
-          of these Units to a safe state by other means.
+          Make the equipment safe locally. Run `kubectl fieldplane status {{ $labels.unit }} -n {{ $labels.namespace }}` to see the tags
+          and the alarms. Then repeat the command.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
-    - alert: FieldplaneHoldValuesUnconfirmed
-      expr: max by (namespace, unit) (fieldplane_unit_hold_values_unconfirmed) > 0
+    - alert: FieldplaneSafeStateUnknown
+      expr: max by (namespace, unit) (fieldplane_unit_safe_state_unconfirmed{reason="RuntimeUnreachable"}) > 0
       for: 1m
       labels:
         severity: critical
       annotations:
-        summary: 'Outputs of Unit {{ $labels.namespace }}/{{ $labels.unit }} may not have their hold values'
+        summary: 'No runtime observes whether the equipment of Unit {{ $labels.namespace }}/{{ $labels.unit }} is safe'
         description: >-
-          Stop the equipment locally. Run `kubectl describe unit {{ $labels.unit }} -n {{ $labels.namespace }}`: the condition
-          HoldValuesWritten names the outputs.
+          Check the equipment locally. Run `kubectl describe unit {{ $labels.unit }} -n {{ $labels.namespace }}`, and check the node of
+          its runtime.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneHoldIncomplete
+      expr: sum by (namespace, state) (fieldplane_units{state=~"Holding|Stopping|Aborting"}) > 0
+      # Equipment may need 10 minutes to stop.
+      for: 12m
+      labels:
+        severity: critical
+      annotations:
+        summary: '{{ $value }} Units in {{ $labels.namespace }} have been {{ $labels.state }} for 12 minutes'
+        description: >-
+          Their equipment may not be safe. Run `kubectl fieldplane status -n {{ $labels.namespace }}`, and make it safe locally.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneUnitHeld
       expr: sum by (namespace) (fieldplane_units{state="Held"}) > 0
@@ -43,7 +53,11 @@ spec:
           Run `kubectl fieldplane status -n {{ $labels.namespace }}` to see the causes. Repair them, then restart the Units.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneAlarmHigh
-      expr: sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) > 0
+      # With these reasons, one alarm is that of the safe state. FieldplaneUnitNotSafe reports it.
+      expr: >-
+        sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) > 0
+        unless (sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) == 1
+        and on (namespace, unit) fieldplane_unit_safe_state_unconfirmed{reason=~"NotReached|HoldValuesRefused|HoldValuesNotKept"})
       labels:
         severity: critical
       annotations:

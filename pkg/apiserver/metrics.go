@@ -91,7 +91,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"IOModules that are out of service.", []string{"namespace"}, nil),
 		unitsByState: prometheus.NewDesc("fieldplane_units",
 			"Units by state.", []string{"namespace", "state"}, nil),
-		unconfirmed: prometheus.NewDesc("fieldplane_unit_hold_values_unconfirmed",
+		unconfirmed: prometheus.NewDesc("fieldplane_unit_safe_state_unconfirmed",
 			"1 for each Unit whose condition SafeState is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
 		unitAlarms: prometheus.NewDesc("fieldplane_unit_alarms",
 			"Active alarms of a Unit's tags by priority, the 32 most urgent at most. Units without alarms have no sample.",

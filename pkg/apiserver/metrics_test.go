@@ -136,7 +136,7 @@ fieldplane_modules{namespace="site-a",reason="Timeout",state="Fault"} 2
 fieldplane_modules_out_of_service{namespace="site-a"} 1
 fieldplane_unit_alarms{namespace="site-a",priority="High",unit="1"} 1
 fieldplane_unit_alarms{namespace="site-a",priority="Low",unit="1"} 2
-fieldplane_unit_hold_values_unconfirmed{namespace="site-a",reason="HoldValuesNotKept",unit="2"} 1
+fieldplane_unit_safe_state_unconfirmed{namespace="site-a",reason="HoldValuesNotKept",unit="2"} 1
 fieldplane_units{namespace="site-a",state="Held"} 1
 fieldplane_units{namespace="site-a",state="Idle"} 1
 fieldplane_units{namespace="site-a",state="Running"} 2

@@ -24,15 +24,24 @@ type alertCase struct {
 
 // alertCases has, for each alert, series that raise it and series that do not.
 var alertCases = map[string][]alertCase{
-	"FieldplaneHoldIncomplete": {
-		{`fieldplane_units{namespace="site-a",state="Holding"} 0x176 2x3`, "2 Units in site-a have been Holding for 2 minutes"},
-		{`fieldplane_units{namespace="site-a",state="Holding"} 0x178 2x1
-		  fieldplane_units{namespace="site-a",state="Held"} 5x180`, ""},
+	"FieldplaneUnitNotSafe": {
+		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="NotReached"} _x180 1
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="HoldValuesNotKept"} _x180 1`,
+			"The equipment of Unit site-a/dosing is not safe; The equipment of Unit site-a/mixing is not safe"},
+		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="Pending"} 1x180
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="NotSupervised"} 1x180
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="drying",reason="RuntimeUnreachable"} 1x180`, ""},
 	},
-	"FieldplaneHoldValuesUnconfirmed": {
-		{`fieldplane_unit_hold_values_unconfirmed{namespace="site-a",unit="mixing",reason="HoldValuesNotKept"} _x177 1x3`,
-			"Outputs of Unit site-a/mixing may not have their hold values"},
-		{`fieldplane_unit_hold_values_unconfirmed{namespace="site-a",unit="mixing",reason="HoldValuesPending"} _x180 1`, ""},
+	"FieldplaneSafeStateUnknown": {
+		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="RuntimeUnreachable"} _x177 1x3`,
+			"No runtime observes whether the equipment of Unit site-a/mixing is safe"},
+		{`fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="RuntimeUnreachable"} _x180 1
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="Pending"} 1x180`, ""},
+	},
+	"FieldplaneHoldIncomplete": {
+		{`fieldplane_units{namespace="site-a",state="Holding"} 0x166 2x13`, "2 Units in site-a have been Holding for 12 minutes"},
+		{`fieldplane_units{namespace="site-a",state="Holding"} 0x168 2x11
+		  fieldplane_units{namespace="site-a",state="Held"} 5x180`, ""},
 	},
 	"FieldplaneUnitHeld": {
 		{`fieldplane_units{namespace="site-a",state="Held"} 3x180
@@ -44,6 +53,12 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="Low"} 5x180`,
 			"2 alarms of Unit site-a/mixing have the priority High"},
 		{`fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="Medium"} 5x180`, ""},
+		// The first alarm is that of the safe state.
+		{`fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="High"} 1x180
+		  fieldplane_unit_alarms{namespace="site-a",unit="dosing",priority="High"} 2x180
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="NotReached"} 1x180
+		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="NotReached"} 1x180`,
+			"2 alarms of Unit site-a/dosing have the priority High"},
 	},
 	"FieldplaneHoldSlow": {
 		{`fieldplane_unit_hold_latency_seconds_bucket{le="1"} 0x180

@@ -241,7 +241,7 @@ fieldplane_machines_awaiting_approval{job="fieldplane-apiserver",instance="a",na
 fieldplane_discovery_machines{job="fieldplane-apiserver",instance="a",namespace="site-a",cluster="line-1"} 6x180
 fieldplane_discovery_unregistered_machines{job="fieldplane-apiserver",instance="a",namespace="site-a",cluster="line-1"} 1x180
 fieldplane_unit_alarms{job="fieldplane-apiserver",instance="a",namespace="site-a",unit="mixing",priority="High"} 1x180
-fieldplane_unit_holds_total{job="fieldplane-apiserver",instance="a",cause="IOModuleFault"} 0+1x180
+fieldplane_unit_holds_total{job="fieldplane-apiserver",instance="a",cause="Device"} 0+1x180
 fieldplane_unit_hold_latency_seconds_bucket{job="fieldplane-apiserver",instance="a",le="0.05"} 0+1x180
 fieldplane_unit_hold_latency_seconds_bucket{job="fieldplane-apiserver",instance="a",le="+Inf"} 0+1x180
 fieldplane_store_quota_bytes{job="fieldplane-apiserver",instance="a"} 2000000000x180

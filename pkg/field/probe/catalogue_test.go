@@ -84,6 +84,9 @@ func TestPagesOfFilterHaveOnlyMatchingChannels(t *testing.T) {
 	require.NotNil(t, page.Items)
 	assert.Empty(t, page.Items)
 	assert.Empty(t, page.Continue)
+	page, err = c.page("a", probeapi.ChannelQuery{Limit: 4, Filter: "a7"})
+	require.Nil(t, err)
+	assert.Equal(t, []driver.ChannelInfo{{Name: "c7", Address: "a7"}}, page.Items, "by address")
 }
 
 // Req: P-06

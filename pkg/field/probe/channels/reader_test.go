@@ -309,4 +309,8 @@ func TestSimulationHasValues(t *testing.T) {
 	require.Len(t, page.Items, 1)
 	assert.Equal(t, "speed", page.Items[0].Name)
 	assert.Empty(t, page.Continue)
+	page, err = reader.Page(t.Context(), simulated, probeapi.ChannelQuery{Limit: 1, Filter: "b"})
+	require.NoError(t, err)
+	require.Len(t, page.Items, 1)
+	assert.Equal(t, "valve", page.Items[0].Name, "by address")
 }

@@ -33,7 +33,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	state := &SafeState{Urgent: units.Unsafe(unit) != nil}
 	if safe != nil {
 		state.Label = units.SafeStateLabel(safe)
-		state.Message = sentence(safe.Message)
+		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}
 	for _, when := range unit.Spec.SafeWhen {

@@ -128,7 +128,7 @@ func TestPageShowsSafeStateAsReported(t *testing.T) {
 		s := plantOf(unit)
 		head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
 		assert.Equal(t, &SafeState{
-			Label: want.label, Message: "See plc.", Urgent: want.status == metav1.ConditionFalse, Open: want.status != metav1.ConditionTrue,
+			Label: want.label, Message: "see plc", Urgent: want.status == metav1.ConditionFalse, Open: want.status != metav1.ConditionTrue,
 			When: []Condition{{Tag: "plc/state", Condition: "plc/state is 2 or 17"}}, Within: "5 min",
 		}, head.SafeState, reason)
 		assert.Equal(t, want.what, head.What, reason)

@@ -69,9 +69,9 @@ back. Tags that a sequence writes are never restored.`,
 			example: `  # Start a Unit
   kubectl fieldplane start mixing`},
 		{command: v1alpha1.CommandStop, short: "Stop a Unit",
-			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values. An idle Unit
-sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit before you
-start it again.` + safeLong,
+			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values.
+An idle Unit sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit
+before you start it again.` + safeLong,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
 		{command: v1alpha1.CommandAbort, short: "Abort a Unit",

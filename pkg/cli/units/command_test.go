@@ -113,7 +113,8 @@ func TestCommandOutputs(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHolding))).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding),
 				nil, nil)
-			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed).Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitHeld), confirmed)
+			s.Run(t, append([]string{"hold", "mixer"}, test.args...)...).WantOK(t)
 			plugintest.WantContains(t, s.Out, test.wants...)
 			assert.NotContains(t, s.Out, "executed")
 			assert.Contains(t, s.ErrOut, "HOLD executed, state Holding\n")
@@ -415,8 +416,8 @@ func TestCommandWaitsForNewState(t *testing.T) {
 
 func TestWaitingSurvivesServerRestart(t *testing.T) {
 	away := true
-	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed)).AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil,
-		nil)
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed))
+	s.AnswerUnits(plugintest.Done(v1alpha1.UnitHolding), nil, nil)
 	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return away, nil, apierrors.NewServiceUnavailable("away")
 	})

@@ -108,7 +108,8 @@ func TestStartFollowsCompletionToSafeState(t *testing.T) {
 			{plugintest.HeldByFault("plc-1"), terminal.ExitUnfinished, "did not reach Complete: it is Held"},
 		} {
 			s := atSecondStep(command, atHoldValue("valve"))
-			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitCompleting), plugintest.AtStep(v1alpha1.SequenceComplete, v1alpha1.SequenceDone, 3))
+			done := plugintest.AtStep(v1alpha1.SequenceComplete, v1alpha1.SequenceDone, 3)
+			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitCompleting), done)
 			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitComplete), test.result).Run(t, command, "mixer")
 			assert.Equal(t, test.code, s.Code, test.want)
 			plugintest.WantContains(t, s.Out+s.ErrOut, "mixer has reached the end of its run", "complete sequence, step 3 of 3", test.want)

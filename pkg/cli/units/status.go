@@ -174,13 +174,13 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 			alarms = append(alarms, cmp.Or(found.Reason, check.kind))
 		}
 	}
-	switch count := int(unit.Status.AlarmCount) - alarmsOfSafeWhen(unit); {
+	switch count := int(unit.Status.AlarmCount) - alarmsOfSafeState(unit); {
 	case count == 1:
 		alarms = append(alarms, "1 tag alarm")
 	case count > 1:
 		alarms = append(alarms, fmt.Sprintf("%d tag alarms", count))
 	}
-	urgent = urgent || slices.ContainsFunc(unit.Status.Alarms, func(a v1alpha1.UnitAlarm) bool { return a.Priority == v1alpha1.AlarmHigh })
+	urgent = urgent || hasHighAlarm(unit)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted {
 		alarms = append(alarms, string(last.Command)+" not executed yet")
 	}
@@ -191,18 +191,14 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 	return alarms, urgent
 }
 
-// alarmsOfSafeWhen returns the number of alarms with which the runtime reports that safeWhen is not reached.
-func alarmsOfSafeWhen(unit *v1alpha1.Unit) int {
-	if findCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionFalse) == nil {
-		return 0
+// alarmsOfSafeState returns 1 if one of a Unit's alarms reports that its equipment has not stopped, and otherwise 0.
+func alarmsOfSafeState(unit *v1alpha1.Unit) int {
+	if safe := SafeState(unit); safe != nil && safe.Reason == v1alpha1.ReasonNotReached && hasHighAlarm(unit) {
+		return 1
 	}
-	tags := map[string]bool{}
-	for _, alarm := range unit.Status.Alarms {
-		tag := tagName(alarm.ControlModule, alarm.Name)
-		inSafeWhen := slices.ContainsFunc(unit.Spec.SafeWhen, func(when v1alpha1.TagCondition) bool { return when.Tag == tag })
-		if inSafeWhen && alarm.Priority == v1alpha1.AlarmHigh {
-			tags[tag] = true
-		}
-	}
-	return len(tags)
+	return 0
+}
+
+func hasHighAlarm(unit *v1alpha1.Unit) bool {
+	return slices.ContainsFunc(unit.Status.Alarms, func(a v1alpha1.UnitAlarm) bool { return a.Priority == v1alpha1.AlarmHigh })
 }

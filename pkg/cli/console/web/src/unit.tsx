@@ -144,7 +144,7 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
       {command.steps && <Planned command={command.name} steps={command.steps} />}
       {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
       {unsafe && (
-        <p class="warning">The equipment does not show its safe state. {unit.safeState?.message} After RESET, nothing stops it.</p>
+        <p class="warning">The equipment does not show its safe state: {unit.safeState?.message}. After RESET, nothing stops it.</p>
       )}
       {command.starts &&
         (obstacles.length ? (
@@ -159,7 +159,7 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
         ) : (
           !unsafe && <p>{command.name} is possible. Check the equipment first.</p>
         ))}
-      {!obstacles.length && <Reason of={reason} label="Reason (optional)" />}
+      {!obstacles.length && !overridable && <Reason of={reason} label="Reason (optional)" />}
       {overridable && (
         <details>
           <summary>Ignore these problems</summary>

@@ -69,7 +69,7 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 		changed = true
 		if message != "" {
 			klog.FromContext(ctx).Info("Hold", "unit", klog.KObj(unit), "episode", unit.Status.Hold.Episode,
-				"cause", v1alpha1.HoldCauseRestored, "reason", message)
+				"cause", v1alpha1.HoldCauseSystem, "object", v1alpha1.ObjectStore, "reason", message)
 			p.sendEvent("Unit", unit, v1alpha1.SchemeGroupVersion.String(), message)
 		}
 		return nil
@@ -116,15 +116,15 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 // hold holds a Unit according to its state. The server does not know what happened since the snapshot, so a Unit must not run before
 // a user has checked the equipment.
 //
-//   - Starting, Running, Pausing, Paused, Restarting and unknown states: Holding, with the cause Restored. Also Resetting with a
+//   - Starting, Running, Restarting and unknown states: Holding, with the restore as a cause. Also Resetting with a
 //     sequence, whose steps must not begin now.
-//   - Holding, Held: no change, but with the cause Restored and a new episode. The runtime writes the hold values again, because the
+//   - Holding, Held: no change, but with the restore as a cause and a new episode. The runtime writes the hold values again, because the
 //     devices may have other values since the snapshot.
 //   - Completing, Stopping, Aborting, Resetting: no change. These states never lead to Running, and a held Unit could be restarted.
 //   - Idle, Complete, Stopped, Aborted: no change.
 func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) (message string, changed bool) {
 	status := &unit.Status
-	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseRestored, At: &now, Message: mark.String()}
+	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: &now, Message: mark.String()}
 	known := func(c v1alpha1.UnitHoldCause) bool { return c.Cause == cause.Cause && c.Message == cause.Message }
 
 	switch state := isa88.State(status.State); {

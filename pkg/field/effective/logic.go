@@ -91,8 +91,12 @@ func (l Logic) References() []Reference {
 // Empty reports whether the Unit has no condition and no step.
 func (l Logic) Empty() bool {
 	hasSteps := func(name v1alpha1.SequenceName) bool { return len(l.Sequences.Steps(name)) > 0 }
-	hasConditions := len(l.Interlocks) > 0 || l.CompleteWhen != nil || len(l.SafeWhen) > 0
-	return !hasConditions && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+	return !l.HasConditions() && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+}
+
+// HasConditions reports whether the Unit has interlocks, completeWhen or safeWhen.
+func (l Logic) HasConditions() bool {
+	return len(l.Interlocks) > 0 || l.CompleteWhen != nil || len(l.SafeWhen) > 0
 }
 
 // TimeToStop returns safeWithin or its default, and 0 without safeWhen.

@@ -185,13 +185,18 @@ func (p *Plant) needsProbeForNow(u activeUnit) bool {
 
 // supervisionProblem returns the condition which shows that the runtime does not supervise the devices of a Unit that is not Held, or nil.
 func (u activeUnit) supervisionProblem() *metav1.Condition {
-	for _, kind := range []string{v1alpha1.ConditionRuntimeReady, v1alpha1.ConditionRuntimeDevicesConnected} {
-		c := meta.FindStatusCondition(u.Status.Conditions, kind)
-		if c != nil && c.Status != metav1.ConditionTrue && u.Status.State != v1alpha1.UnitHeld {
-			return c
-		}
+	ready := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeReady)
+	healthy := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+	switch {
+	case u.Status.State == v1alpha1.UnitHeld:
+		return nil
+	case ready != nil && ready.Status != metav1.ConditionTrue:
+		return ready
+	case healthy != nil && healthy.Reason == v1alpha1.ReasonDeviceLost:
+		return healthy
+	default:
+		return nil
 	}
-	return nil
 }
 
 // awaitsProbe reports whether the probe of a module may have just left a node. Nothing records where a probe was before.

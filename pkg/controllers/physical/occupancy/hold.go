@@ -35,10 +35,10 @@ func (p *Plant) Hold(ctx context.Context, key types.NamespacedName, reason strin
 	return nil
 }
 
-// isSafe reports whether the runtime observes the hold values of an active Unit, and no command is about to change that.
+// isSafe reports whether the runtime observes the safe state of an active Unit, and no command is about to change that.
 func isSafe(unit *v1alpha1.Unit) bool {
 	status := &unit.Status
 	pending := status.LastCommand != nil && status.LastCommand.Outcome == v1alpha1.CommandAccepted
 	return status.State == v1alpha1.UnitHeld && !pending &&
-		meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+		meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState)
 }

@@ -113,6 +113,7 @@ func (c *Controller) checkContacts(ctx context.Context) {
 			s.check()
 		}
 		c.forgetGone()
+		c.delays.forgetOld()
 	})
 }
 

@@ -73,6 +73,7 @@ type Controller struct {
 	sources    []watch.Source
 	queue      work.Queue
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
+	delays     *delays
 
 	mu        sync.Mutex
 	startedAt time.Time
@@ -88,6 +89,7 @@ func New(o Options) *Controller {
 		Options:    o,
 		podsByUnit: hosted.PodsByUnit(o.Pods),
 		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		delays:     &delays{clock: o.Clock, byUnit: map[types.NamespacedName]reportedDelays{}},
 		orders:     map[types.NamespacedName]runtimeapi.Order{},
 		sessions:   map[types.NamespacedName]map[types.UID]*session{},
 		gone:       map[types.NamespacedName][]*session{},

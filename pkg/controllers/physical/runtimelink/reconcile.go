@@ -78,6 +78,7 @@ func (c *Controller) startSessions(
 			clock:       c.Clock,
 			startedAt:   c.Clock.Now(),
 			terminating: deleting[uid],
+			delays:      c.delays,
 			changed:     c.Changed,
 			distrusted:  c.Distrusted,
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),

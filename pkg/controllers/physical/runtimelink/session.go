@@ -40,6 +40,7 @@ type session struct {
 	runtime   Runtime
 	clock     clock.WithTicker
 	startedAt time.Time
+	delays    *delays
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
 	// certificate.
 	changed    func(types.NamespacedName)
@@ -112,8 +113,8 @@ func (s *session) forget() {
 	s.order = nil
 }
 
-// end makes the runtime write its hold values. It reports whether the pod may be deleted: the Unit was at rest, all devices have their hold
-// values, or runtimeapi.EndLimit has passed.
+// end makes the runtime write its hold values. It reports whether the pod may be deleted: the Unit was at rest, the equipment is in its
+// safe state, or runtimeapi.EndLimit has passed.
 func (s *session) end() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,8 +136,8 @@ func (s *session) end() bool {
 		}
 		s.wake()
 	}
-	return report != nil && report.State == isa88.Aborting && s.report.Applied && len(s.report.Outstanding) == 0 ||
-		s.clock.Since(s.endingSince) >= runtimeapi.EndLimit
+	aborted := report != nil && report.State == isa88.Aborting && s.report.Applied && s.report.AtGoal()
+	return aborted || s.clock.Since(s.endingSince) >= runtimeapi.EndLimit
 }
 
 // atRest reports whether the runtime needs no order to write hold values. The caller holds mu.
@@ -225,6 +226,7 @@ func (s *session) beginOrder(interrupt context.CancelFunc) (runtimeapi.Order, bo
 	}
 	order := *current
 	order.Heard = s.report.Runtime.Uptime
+	order.Delays = s.delays.encode(s.unit)
 	if s.lastReportAt.IsZero() {
 		// The runtime cannot know the age of this order. It is repeated after the first report.
 		order.Contested = true
@@ -283,6 +285,7 @@ func (s *session) reportCertificateError(err error) {
 
 // receive handles a report.
 func (s *session) receive(report runtimeapi.Report) {
+	s.delays.record(s.unit, &report)
 	if s.storeReport(report) {
 		s.changed(s.unit)
 	}
@@ -394,9 +397,10 @@ func (s *session) state() Contact {
 	}
 }
 
-// sameReport reports whether two reports are equal except for their time.
+// sameReport reports whether two reports are equal except for their times and delays.
 func sameReport(a, b runtimeapi.Report) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime
+	a.Delays = b.Delays
 	return reflect.DeepEqual(a, b)
 }

@@ -28,22 +28,13 @@ func (d *draft) pending() *v1alpha1.UnitCommandRecord {
 // executeAlways executes a pending command that does not depend on the devices. Such a command never expires.
 func (d *draft) executeAlways() {
 	c := d.pending()
-	if c == nil || c.Command == v1alpha1.CommandPause || setsInMotion(d.unit, c.Command) {
+	if c == nil || setsInMotion(d.unit, c.Command) {
 		return // executeIfReady executes these, after the check for faults
-	}
-	if c.Command == v1alpha1.CommandAutomatic || c.Command == v1alpha1.CommandManual {
-		mode := v1alpha1.UnitModeAutomatic
-		if c.Command == v1alpha1.CommandManual {
-			mode = v1alpha1.UnitModeManual
-		}
-		d.status.Mode = mode
-		d.finishCommand(v1alpha1.CommandDone, "mode: %s", mode)
-		return
 	}
 	before := d.state()
 	next, ok := d.nextState(c)
 	switch {
-	case !ok:
+	case !ok, !d.mayLeaveSafeState(c):
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
 	case c.Command == v1alpha1.CommandHold && stoppedFromIdle(d.unit):
@@ -51,7 +42,7 @@ func (d *draft) executeAlways() {
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Actor: c.Actor, Message: describeCommand("HOLD", c),
+			Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Object: c.Actor, Message: describeCommand("HOLD", c),
 		}
 		if next == before {
 			d.addCause(cause)
@@ -67,10 +58,10 @@ func (d *draft) executeAlways() {
 	}
 }
 
-// executeIfReady executes a pending PAUSE or a command that moves equipment, unless this decision already changed the state.
+// executeIfReady executes a pending command that moves equipment, unless this decision already changed the state.
 func (d *draft) executeIfReady() {
 	c := d.pending()
-	if c == nil {
+	if c == nil || !setsInMotion(d.unit, c.Command) {
 		return
 	}
 	if d.stateChanged {
@@ -79,14 +70,14 @@ func (d *draft) executeIfReady() {
 		}
 		return // otherwise the next decision executes it
 	}
-	if setsInMotion(d.unit, c.Command) && d.expired(c) {
+	if d.expired(c) {
 		d.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
 		d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
 		return
 	}
 	before := d.state()
 	next, ok := d.nextState(c)
-	if !ok {
+	if !ok || !d.mayLeaveSafeState(c) {
 		return
 	}
 	if next == isa88.Starting && !effective.HasSteps(d.unit, next) {
@@ -95,11 +86,6 @@ func (d *draft) executeIfReady() {
 	if d.unsupervised != "" {
 		// An override cannot help: the runtime would not get the order.
 		d.refuseCommand(c, "%s", d.unsupervised)
-		return
-	}
-	if !setsInMotion(d.unit, c.Command) {
-		d.changeState(next, describeCommand(string(c.Command), c))
-		d.finishCommand(v1alpha1.CommandDone, "%s", transition(before, next))
 		return
 	}
 	if !d.live {
@@ -115,13 +101,13 @@ func (d *draft) executeIfReady() {
 		d.refuseMotion(c, joinSome(obstacles))
 		return
 	}
-	if d.awaitsRuntime(next) {
+	if d.awaitsRuntime(next) || d.awaitsPermissive() {
 		// The command expires if that takes too long.
 		d.recheckIn(confirmationPause)
 		return
 	}
-	if causes := d.interlockCauses(); len(causes) > 0 {
-		d.refuseMotion(c, joinSome(messagesOfCauses(causes)))
+	if blockers := cmp.Or(joinSome(messagesOfCauses(d.interlockCauses())), d.permissiveBlockers()); blockers != "" {
+		d.refuseMotion(c, blockers)
 		return
 	}
 	if len(overridden) > maxOverridden {
@@ -142,7 +128,7 @@ func (d *draft) executeIfReady() {
 		// The outputs are checked now, as after START.
 		d.status.Hold = nil
 	} else {
-		message = d.withWarnings(message)
+		message = d.withWarnings(message, c)
 	}
 	d.changeState(next, why)
 	d.status.Overridden = overridden

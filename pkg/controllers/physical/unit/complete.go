@@ -7,7 +7,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -24,7 +23,7 @@ func (d *draft) completeState() {
 	if !ok {
 		return
 	}
-	// A runtime that never gets its plan must not keep the Unit from coming to rest. HoldValuesWritten stays False.
+	// A runtime that never gets its plan must not keep the Unit from coming to rest. SafeState stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
 	if isa88.Holds(next) && (d.awaitsPlan() && !overdue || !d.reportsOnHold()) {
 		return
@@ -49,13 +48,7 @@ func (d *draft) mayRun() bool {
 		case d.overridden(m) || d.outOfService(m) || m.obstacle() == "":
 		case m.state != v1alpha1.ModuleOnline:
 			// checkHold has handled missing modules and the states of spec.holdOn.
-			cause := v1alpha1.HoldCauseIOModuleFault
-			if m.state == v1alpha1.ModuleUnknown {
-				cause = v1alpha1.HoldCauseIOModuleUnknown
-			}
-			causes = append(causes, v1alpha1.UnitHoldCause{
-				Cause: cause, Module: m.name, At: storedTime(m.since), Message: notice.Bounded(m.describe()),
-			})
+			causes = append(causes, m.cause())
 		default:
 			wait = true
 		}

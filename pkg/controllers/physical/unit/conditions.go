@@ -18,20 +18,11 @@ import (
 // holdReasons returns the reason of the Event for each cause of a hold.
 func holdReasons() map[v1alpha1.HoldCause]string {
 	return map[v1alpha1.HoldCause]string{
-		v1alpha1.HoldCauseIOModuleFault:   v1alpha1.ReasonHeldByFault,
-		v1alpha1.HoldCauseIOModuleMissing: v1alpha1.ReasonHeldByMissingModule,
-		v1alpha1.HoldCauseIOModuleUnknown: v1alpha1.ReasonHeldByUnknown,
-		v1alpha1.HoldCauseOperator:        v1alpha1.ReasonHeldByOperator,
-		v1alpha1.HoldCauseRuntime:         v1alpha1.ReasonHeldByRuntime,
-		v1alpha1.HoldCauseDeviceLost:      v1alpha1.ReasonHeldByLostDevice,
-
-		v1alpha1.HoldCauseRuntimeLost:       v1alpha1.ReasonRuntimeLost,
-		v1alpha1.HoldCauseOutputOverwritten: v1alpha1.ReasonOutputOverwritten,
-		v1alpha1.HoldCauseOutputRemoved:     v1alpha1.ReasonOutputRemoved,
-		v1alpha1.HoldCauseDeviceUnreadable:  v1alpha1.ReasonDeviceUnreadable,
-		v1alpha1.HoldCauseDeviceExchanged:   v1alpha1.ReasonDeviceExchanged,
-		v1alpha1.HoldCauseInterlock:         v1alpha1.ReasonHeldByInterlock,
-		v1alpha1.HoldCauseSequenceFailed:    v1alpha1.ReasonSequenceFailed,
+		v1alpha1.HoldCauseOperator:  v1alpha1.ReasonHeldByOperator,
+		v1alpha1.HoldCauseInterlock: v1alpha1.ReasonHeldByInterlock,
+		v1alpha1.HoldCauseDevice:    v1alpha1.ReasonHeldByDevice,
+		v1alpha1.HoldCauseSequence:  v1alpha1.ReasonHeldBySequence,
+		v1alpha1.HoldCauseSystem:    v1alpha1.ReasonHeldBySystem,
 	}
 }
 
@@ -57,18 +48,32 @@ func (d *draft) setEquipmentHealthy() {
 		return // the next decision reads the store
 	}
 	status, reason, message := d.equipmentHealth()
+	if reason == v1alpha1.ReasonRuntimeUnreachable && d.keepsUntilReport(v1alpha1.ConditionEquipmentHealthy) {
+		return
+	}
 	previous, changed := d.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
 	state := d.state()
 	held := state == isa88.Holding || state == isa88.Held
 	if !changed || d.stateChanged || !isa88.Holdable(state) && state != isa88.Completing && !held {
 		return
 	}
-	switch {
+	switch wasUnhealthy := previous != nil && previous.Status != metav1.ConditionTrue; {
+	case reason == v1alpha1.ReasonRuntimeUnreachable:
+		// RuntimeReady has the Event.
 	case status == metav1.ConditionUnknown, status == metav1.ConditionFalse && !held:
 		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, state)
-	case status == metav1.ConditionTrue && previous != nil && previous.Status != metav1.ConditionTrue:
+	case status == metav1.ConditionTrue && wasUnhealthy && previous.Reason != v1alpha1.ReasonRuntimeUnreachable:
 		d.event(corev1.EventTypeNormal, v1alpha1.ReasonEquipmentRecovered, "%s; the Unit stays %s", message, state)
 	}
+}
+
+// keepsUntilReport reports whether a True condition stays, because the runtime has had no time to report to the new controllers.
+func (d *draft) keepsUntilReport(condition string) bool {
+	if !d.runtime.awaited || !meta.IsStatusConditionTrue(d.status.Conditions, condition) {
+		return false
+	}
+	d.recheckIn(awaitLimit)
+	return true
 }
 
 func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
@@ -81,8 +86,8 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		texts[reason] = append(texts[reason], text)
 	}
 	reason, all := mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault, v1alpha1.ReasonModuleOffline,
-		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceUnreadable,
-		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonModuleOutOfService)
+		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
+		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonValuesTooOld, v1alpha1.ReasonModuleOutOfService)
 	switch {
 	case reason == v1alpha1.ReasonModuleUnknown:
 		return metav1.ConditionUnknown, reason, joinSome(all)
@@ -90,6 +95,8 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		return metav1.ConditionFalse, reason, joinSome(all)
 	case len(d.modules) == 0:
 		return metav1.ConditionTrue, v1alpha1.ReasonNoModules, "no ControlModule of the Unit has a tag"
+	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(d.modules) == 1:
 		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, "the required module is Online" + d.unreadableTags()
 	default:
@@ -126,10 +133,16 @@ func (d *draft) healthOf(m module) (reason, text string) {
 		return v1alpha1.ReasonModuleOffline, m.describe()
 	case m.connection.problem == runtimeapi.DeviceExchanged:
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
+	case m.connection.halted():
+		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
+	case m.connection.lost && m.state == v1alpha1.ModuleOnline:
+		return v1alpha1.ReasonDeviceLost, m.connection.describeLoss(m.name)
 	case m.connection.problem.Holds():
 		return v1alpha1.ReasonDeviceUnreadable, m.connection.describe(m.name)
 	case m.state == v1alpha1.ModuleUnknown:
 		return v1alpha1.ReasonModuleUnknown, m.describe()
+	case m.connection.oldTags != "":
+		return v1alpha1.ReasonValuesTooOld, fmt.Sprintf("%s is too slow for the period of %s", m.name, m.connection.oldTags)
 	default:
 		return "", ""
 	}
@@ -163,48 +176,30 @@ func (r runtime) problem(unit *v1alpha1.Unit) (reason, message string) {
 	}
 }
 
-// setRuntimeConditions sets RuntimeReady, WatchdogFailed and RuntimeDevicesConnected. They only alarm; lostDevices holds the Unit.
+// setRuntimeConditions sets RuntimeReady and WatchdogFailed.
 func (d *draft) setRuntimeConditions() {
-	if d.runtime.awaited && meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionRuntimeReady) {
-		// Keep the condition until the runtime has had time to report to the new controllers.
-		d.recheckIn(awaitLimit)
+	if d.keepsUntilReport(v1alpha1.ConditionRuntimeReady) {
 		return
 	}
+	d.setRuntimeReady()
+	d.setWatchdogFailed()
+}
+
+func (d *draft) setRuntimeReady() {
 	reason, message := d.runtime.problem(d.unit)
 	if reason == "" {
 		d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonRuntimeInContact,
 			fmt.Sprintf("the runtime %s answers", d.runtime.pod))
-	} else if previous, changed := d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, reason, message); changed &&
-		previous != nil && isa88.Active(d.state()) {
+		return
+	}
+	previous, changed := d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, reason, message)
+	if !changed {
+		return
+	}
+	// spec.unknownHoldAfter counts from the loss, not from an earlier problem.
+	meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady).LastTransitionTime = d.now
+	if previous != nil && isa88.Active(d.state()) {
 		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", notice.Bounded(message), d.state())
-	}
-
-	d.setWatchdogFailed()
-	if !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
-		d.setCondition(v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable,
-			"the runtime does not answer")
-		return
-	}
-	var lost []string
-	for _, m := range d.modules {
-		if !m.connection.lost || m.state != v1alpha1.ModuleOnline || d.outOfService(m) {
-			continue
-		}
-		text := m.name
-		if m.connection.reason != "" {
-			text += " (" + m.connection.reason + ")"
-		}
-		lost = append(lost, text)
-	}
-	if len(lost) == 0 {
-		d.setCondition(v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionTrue, v1alpha1.ReasonDevicesConnected,
-			"the runtime reaches every device that is Online")
-		return
-	}
-	message = fmt.Sprintf("the runtime does not reach devices that are Online: %s", joinSome(lost))
-	_, changed := d.setCondition(v1alpha1.ConditionRuntimeDevicesConnected, metav1.ConditionFalse, v1alpha1.ReasonDevicesLost, message)
-	if changed && isa88.Active(d.state()) {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonDevicesLost, "%s; the Unit is %s", message, d.state())
 	}
 }
 
@@ -228,7 +223,8 @@ func (d *draft) setWatchdogFailed() {
 	}
 }
 
-// setReady sets Ready from the first condition that keeps the Unit from running. A device that is out of service does not.
+// setReady sets Ready from the first condition that keeps the Unit from running. Old values and a device that is out of service
+// do not.
 func (d *draft) setReady() {
 	if d.unsupervised != "" {
 		d.setCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ConditionReconcileFailed, d.unsupervised)
@@ -240,7 +236,10 @@ func (d *draft) setReady() {
 		v1alpha1.ConditionEquipmentHealthy,
 	} {
 		c := meta.FindStatusCondition(d.status.Conditions, kind)
-		if c != nil && c.Status != metav1.ConditionTrue && c.Reason != v1alpha1.ReasonModuleOutOfService {
+		if c == nil || c.Reason == v1alpha1.ReasonModuleOutOfService || c.Reason == v1alpha1.ReasonValuesTooOld {
+			continue
+		}
+		if c.Status != metav1.ConditionTrue {
 			d.setCondition(v1alpha1.ConditionReady, c.Status, c.Reason, c.Message)
 			return
 		}
@@ -263,6 +262,9 @@ func (d *draft) checkTimeout() {
 		limit = timeout.Duration
 	}
 	limit += d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
+	if isa88.Holds(state) {
+		limit += effective.LogicOf(&d.unit.Spec).TimeToStop()
+	}
 	if d.status.Sequence == nil && effective.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
 		// The order must expire on time.
 		d.recheckIn(confirmationPause)

@@ -51,9 +51,6 @@ func decide(f facts) decision {
 	if d.status.State == "" {
 		d.status.State = v1alpha1.UnitIdle
 	}
-	if d.status.Mode == "" {
-		d.status.Mode = v1alpha1.UnitModeAutomatic
-	}
 	if !f.runtime.awaited {
 		d.status.RuntimePodName = f.runtime.pod
 		d.status.RuntimePodUID = f.runtime.uid
@@ -67,11 +64,10 @@ func decide(f facts) decision {
 	d.executeIfReady()
 	d.setInterlocks()
 	d.setInterlockBypassed()
-	d.setCompletionArmed()
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
 	d.setPublishing()
-	d.setHoldValuesWritten()
+	d.setSafeState()
 	d.setReady()
 	d.checkTimeout()
 

@@ -26,6 +26,8 @@ type facts struct {
 	invalid, invalidLogic []string
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	withoutHoldValue, writtenElsewhere []runtimeapi.TagKey
+	// withoutHeartbeat are the modules with outputs or tags of conditions, but without an interlock with unchangedFor.
+	withoutHeartbeat []string
 	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
 	holdPlan string
 	// unsupervised is why the server may miss a fault of the Unit, or "".
@@ -83,8 +85,6 @@ type runtime struct {
 	skipped string
 	// doubtful: a former runtime may have written hold values, and the server does not know.
 	doubtful bool
-	// formerHolds: another runtime has held the Unit by itself.
-	formerHolds bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.

@@ -53,7 +53,7 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	}
 	var why []string
 	for _, cause := range causes {
-		if d.addCause(cause) || cause.Interlock == "" {
+		if d.addCause(cause) || len(d.status.Hold.Causes) >= maxCauses {
 			why = append(why, cause.Message)
 		}
 	}
@@ -61,8 +61,8 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.setState(isa88.Holding)
 }
 
-// addCause adds a cause to the hold and reports whether it is new. If the hold has the cause, its time is updated, except for
-// an interlock: it keeps the value that held the Unit.
+// addCause adds a cause to the hold and reports whether it is new. A known cause keeps the message with which it began,
+// except for a user who repeats HOLD.
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
@@ -73,8 +73,9 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if hold.Episode == "" {
 		hold.Episode = d.newEpisode()
 	}
-	if at, listed := slices.BinarySearch(hold.Modules, cause.Module); cause.Module != "" && !listed && len(hold.Modules) < maxModules {
-		hold.Modules = slices.Insert(slices.Clone(hold.Modules), at, cause.Module)
+	at, listed := slices.BinarySearch(hold.Modules, cause.Object)
+	if cause.Cause == v1alpha1.HoldCauseDevice && !listed && len(hold.Modules) < maxModules {
+		hold.Modules = slices.Insert(slices.Clone(hold.Modules), at, cause.Object)
 	}
 	i := slices.IndexFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return sameCause(c, cause) })
 	switch {
@@ -87,7 +88,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
-	case cause.Interlock == "" && cause.At != nil && !cause.At.Equal(hold.Causes[i].At):
+	case cause.Cause == v1alpha1.HoldCauseOperator && cause.At != nil && !cause.At.Equal(hold.Causes[i].At):
 		hold.Causes = slices.Clone(hold.Causes)
 		hold.Causes[i].At = cause.At
 		hold.Causes[i].Message = cause.Message
@@ -96,26 +97,14 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 }
 
 func sameCause(a, b v1alpha1.UnitHoldCause) bool {
-	return a.Cause == b.Cause && a.Module == b.Module && a.Actor == b.Actor && a.Interlock == b.Interlock
+	return a.Cause == b.Cause && a.Object == b.Object
 }
 
 // causes returns everything that holds the Unit now. Each cause has the time of its event, so that a second decision on the same facts
 // has the same result.
 func (d *draft) causes() []v1alpha1.UnitHoldCause {
-	var causes, ofLatch []v1alpha1.UnitHoldCause
-	switch latch := d.runtime.latch(d.unit); {
-	case latch == nil:
-	case latch.Interlock != nil || latch.Sequence != nil:
-		// The runtime has held the Unit before the server could.
-		causes = latchCauses(latch)
-	default:
-		ofLatch = latchCauses(latch)
-	}
-	add := func(m module, cause v1alpha1.HoldCause) {
-		causes = append(causes, v1alpha1.UnitHoldCause{
-			Cause: cause, Module: m.name, At: storedTime(m.since), Message: notice.Bounded(m.describe()),
-		})
-	}
+	// The runtime has held the Unit before the server could.
+	causes := latchCauses(d.runtime.latch(d.unit))
 	for _, m := range d.modules {
 		if d.overridden(m) || d.outOfService(m) {
 			continue
@@ -124,45 +113,55 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 		case !m.found:
 			// The cache may lack a new module.
 			if d.live {
-				add(m, v1alpha1.HoldCauseIOModuleMissing)
+				causes = append(causes, m.cause())
 			} else {
 				d.missing = true
 			}
 		case m.state == v1alpha1.ModuleUnknown:
 			if d.unknownTooLong(m) {
-				add(m, v1alpha1.HoldCauseIOModuleUnknown)
+				causes = append(causes, m.cause())
 			}
 		case d.holdsOn(m.state):
-			add(m, v1alpha1.HoldCauseIOModuleFault)
+			causes = append(causes, m.cause())
 		}
 	}
-	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), ofLatch, d.interlockCauses(), d.runtimeCauses())
+	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.runtimeCauses())
 }
 
-// latchCauses returns the causes of a hold that the runtime began by itself.
+// cause returns the cause of a hold for the state of the module.
+func (m module) cause() v1alpha1.UnitHoldCause {
+	return v1alpha1.UnitHoldCause{
+		Cause: v1alpha1.HoldCauseDevice, Object: m.name, At: storedTime(m.since), Message: notice.Bounded(m.describe()),
+	}
+}
+
+// systemCause returns a cause that is in fieldplane itself.
+func systemCause(object string, at *metav1.Time, message string) []v1alpha1.UnitHoldCause {
+	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: object, At: at, Message: notice.Bounded(message)}}
+}
+
+// latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
 func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
+	if !latch.Holds() {
+		return nil
+	}
 	// A cause without a time gets the current time.
 	at := reportedTime(latch.At)
-	switch {
-	case !latch.Holds():
-		return nil
+	switch failed := latch.Sequence; {
 	case latch.Interlock != nil:
 		return []v1alpha1.UnitHoldCause{causeOfTrip(*latch.Interlock)}
-	case latch.Sequence != nil:
-		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSequenceFailed, At: at, Message: latch.Sequence.Describe()}}
-	}
-	modules := latch.Modules
-	if len(modules) == 0 {
-		modules = []string{""}
+	case failed != nil:
+		return []v1alpha1.UnitHoldCause{{
+			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), At: at, Message: failed.Describe(),
+		}}
+	case len(latch.Modules) == 0:
+		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end without a successor")
 	}
 	var causes []v1alpha1.UnitHoldCause
-	for _, name := range modules {
-		message := "the runtime held the Unit because it had to end without a successor"
-		if name != "" {
-			message = fmt.Sprintf("the runtime held the Unit because it lost %s while the server was away", name)
-		}
+	for _, name := range latch.Modules {
+		message := fmt.Sprintf("the runtime held the Unit because %s failed while the server was away", name)
 		causes = append(causes, v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseRuntime, Module: name, At: at, Message: notice.Bounded(message),
+			Cause: v1alpha1.HoldCauseDevice, Object: name, At: at, Message: notice.Bounded(message),
 		})
 	}
 	return causes

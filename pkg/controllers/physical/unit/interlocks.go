@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
@@ -78,10 +79,38 @@ func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
 }
 
 func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
-	return v1alpha1.UnitHoldCause{
-		Cause: v1alpha1.HoldCauseInterlock, Interlock: trip.Name, At: trip.Since,
-		Message: fmt.Sprintf("interlock %s: %s", trip.Name, trip.Message),
+	message := trip.Name + ": " + trip.Message
+	if trip.Name != v1alpha1.ObjectCompleteWhen {
+		message = "interlock " + message
 	}
+	return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, At: trip.Since, Message: message}
+}
+
+// checkOf returns the ID of the command that needs the permissive of the runtime, or "".
+func checkOf(unit *v1alpha1.Unit) string {
+	c := unit.Status.LastCommand
+	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !effective.LogicOf(&unit.Spec).HasConditions() {
+		return ""
+	}
+	if c.Command != v1alpha1.CommandStart && c.Command != v1alpha1.CommandRestart {
+		return ""
+	}
+	return c.ID
+}
+
+// awaitsPermissive reports whether the runtime still has to read the tags of the conditions for the pending command.
+func (d *draft) awaitsPermissive() bool {
+	check := checkOf(d.unit)
+	result := d.runtime.report.Permissive
+	return check != "" && (result == nil || result.Check != check)
+}
+
+// permissiveBlockers returns why the runtime's readings forbid the pending command, or "". Call it after awaitsPermissive.
+func (d *draft) permissiveBlockers() string {
+	if checkOf(d.unit) == "" {
+		return ""
+	}
+	return notice.Printable(joinSome(d.runtime.report.Permissive.Blockers), notice.Max)
 }
 
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.

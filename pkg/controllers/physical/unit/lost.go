@@ -43,8 +43,10 @@ type connection struct {
 	// problem is why the Unit must not rely on the device although it may answer. detail explains it.
 	problem runtimeapi.DeviceProblem
 	detail  string
-	// unreadableTags names single tags whose reads keep failing. They hold nothing.
-	unreadableTags string
+	// unreadableTags names single tags whose reads keep failing. oldTags names those that are read too rarely. They hold nothing.
+	unreadableTags, oldTags string
+	// reportsMode: the runtime would notice that the device's program has stopped.
+	reportsMode bool
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
@@ -52,6 +54,9 @@ func (c connection) unreachable() bool { return c.lost && !c.answers }
 
 // exchanged reports whether another device answers. An override does not cover that: it may have been meant for the former device.
 func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExchanged }
+
+// halted reports whether the device reports a failure or a stopped program.
+func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }
 
 // failed reports whether a Unit may not start with the device.
 func (c connection) failed() bool { return c.unreachable() || c.problem != "" }
@@ -61,13 +66,20 @@ func (c connection) describe(module string) string {
 	switch {
 	case c.exchanged():
 		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane accept %[1]s", module, c.detail)
+	case c.halted():
+		return module + ": " + c.detail
 	case !c.unreachable():
 		return fmt.Sprintf("no tag of %s can be read (%s)", module, c.detail)
-	case c.reason == "":
-		return "the runtime cannot reach " + module
 	default:
-		return fmt.Sprintf("the runtime cannot reach %s (%s)", module, c.reason)
+		return c.describeLoss(module)
 	}
+}
+
+func (c connection) describeLoss(module string) string {
+	if c.reason == "" {
+		return "the runtime cannot reach " + module
+	}
+	return fmt.Sprintf("the runtime cannot reach %s (%s)", module, c.reason)
 }
 
 // connectionOf returns the connection that the runtime reported.
@@ -82,6 +94,8 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 		problem:        reported.Problem,
 		detail:         notice.Printable(reported.ProblemMessage, maxAlarmText),
 		unreadableTags: notice.Printable(reported.UnreadableTags, maxAlarmText),
+		oldTags:        notice.Printable(reported.OldTags, maxAlarmText),
+		reportsMode:    reported.ReportsMode,
 	}
 }
 
@@ -110,7 +124,7 @@ func (c *Controller) addConnections(f *facts) {
 	}
 }
 
-// lostDevices returns a cause for each device that is lost, unreadable or exchanged.
+// lostDevices returns a cause for each device that is lost, unreadable, halted or exchanged.
 // It skips devices that are out of service or overridden.
 func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
@@ -118,29 +132,13 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 		if !m.connection.failed() || d.outOfService(m) || d.holdsOn(m.state) || d.lossOverridden(m) && !m.connection.exchanged() {
 			continue
 		}
-		if cause := d.causeOfFailure(m); cause != "" {
+		if m.connection.problem.Holds() || (m.connection.unreachable() && d.elapsed(m.lostLimit(), m.connection.lostFor, nil)) {
 			causes = append(causes, v1alpha1.UnitHoldCause{
-				Cause: cause, Module: m.name, Message: notice.Bounded(m.connection.describe(m.name)),
+				Cause: v1alpha1.HoldCauseDevice, Object: m.name, Message: notice.Bounded(m.connection.describe(m.name)),
 			})
 		}
 	}
 	return causes
-}
-
-// causeOfFailure returns the cause for a device that has failed, or "" if it is too early or the hold already names the device.
-func (d *draft) causeOfFailure(m module) v1alpha1.HoldCause {
-	switch hold := d.status.Hold; {
-	case m.connection.exchanged():
-		return v1alpha1.HoldCauseDeviceExchanged
-	case hold != nil && !d.holdable() && slices.Contains(hold.Modules, m.name):
-		return ""
-	case m.connection.unreachable() && (m.connection.problem.Holds() || d.elapsed(m.lostLimit(), m.connection.lostFor, nil)):
-		return v1alpha1.HoldCauseDeviceLost
-	case m.connection.problem.Holds():
-		return v1alpha1.HoldCauseDeviceUnreadable
-	default:
-		return ""
-	}
 }
 
 // lossOverridden reports whether an override covers the loss of the device. An override of an Online module for another reason does not.

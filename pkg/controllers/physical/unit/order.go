@@ -18,7 +18,7 @@ func orderOf(unit *v1alpha1.Unit, r runtime) runtimeapi.Order {
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
 		Writer: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
 		Alarms: continuedAlarms(unit), Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
-		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, ArmedCompletion: armedCompletion(unit),
+		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 		Handover: r.handover,
 	}
 	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(order.State) {

@@ -98,6 +98,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
 		f.withoutHoldValue = config.WithoutHoldValue()
+		f.withoutHeartbeat = config.WithoutHeartbeat(specOf)
 		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
 		f.invalidLogic = effective.Messages(config.CheckReferences(config.Logic.References(), specOf))
 		if last.Command == v1alpha1.CommandStart {

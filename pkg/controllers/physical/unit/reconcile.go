@@ -162,7 +162,6 @@ func patchOf(unit *v1alpha1.Unit, status v1alpha1.UnitStatus) ([]byte, error) {
 		set("/status/sequence", status.Sequence),
 		set("/status/interlocks", status.Interlocks),
 		set("/status/overridden", status.Overridden),
-		set("/status/mode", status.Mode),
 		set("/status/conditions", status.Conditions),
 		set("/status/runtimePodName", status.RuntimePodName),
 		set("/status/runtimePodUID", status.RuntimePodUID),

@@ -5,8 +5,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -17,8 +15,8 @@ import (
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c v1alpha1.UnitCommandName) bool {
-	return c == v1alpha1.CommandStart || c == v1alpha1.CommandResume || c == v1alpha1.CommandRestart ||
-		c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting)
+	return c == v1alpha1.CommandStart || c == v1alpha1.CommandRestart ||
+		(c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting))
 }
 
 // holdable reports whether a fault holds the Unit now. In Completing and Resetting it only ends a sequence.
@@ -39,39 +37,23 @@ func awaitsSteps(unit *v1alpha1.Unit) bool {
 // stepPolicyOf returns the limits for the sequence of the stored state.
 func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	state := stateOf(unit)
-	switch hold := unit.Status.Hold; {
+	switch {
 	case unit.Status.State.Sequence() == "":
 		return ""
 	case stoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
 		return runtimeapi.StepsNone
-	case stuckAfterSteps(unit) && unit.Status.Sequence.Phase == v1alpha1.SequenceDone:
-		// Otherwise a successor would count the steps as missed, and stop the watchdogs.
-		return runtimeapi.StepsNone
-	case isa88.Holds(state) && stepsBegun(unit, r):
-		return runtimeapi.StepsBegun
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired
-	case state == isa88.Holding && effective.HasSteps(unit, state) && (hold == nil || hold.Cause != v1alpha1.HoldCauseOperator):
-		return runtimeapi.StepsAfterFault
 	default:
 		return ""
 	}
 }
 
-// stepsBegun reports whether a runtime has begun the sequence of the stored state, or a former writer may have.
-func stepsBegun(unit *v1alpha1.Unit, r runtime) bool {
-	if stateOf(unit) == isa88.Holding && r.formerHolds {
-		return true
-	}
-	return unit.Status.Sequence != nil && unit.Status.Sequence.Name == unit.Status.State.Sequence()
-}
-
-// stuckAfterSteps reports whether the sequence of the stored state has ended, and the hold values after it take too long.
-func stuckAfterSteps(unit *v1alpha1.Unit) bool {
+// stepsEnded reports whether the stored state has the result of its sequence, and only waits for the safe state.
+func stepsEnded(unit *v1alpha1.Unit) bool {
 	sequence := unit.Status.Sequence
 	ended := sequence != nil && sequence.Name == unit.Status.State.Sequence() && sequence.Phase != v1alpha1.SequenceRunning
-	overdue := meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionTransientStateTimeout)
-	return isa88.Holds(stateOf(unit)) && ended && overdue
+	return isa88.Holds(stateOf(unit)) && ended
 }
 
 // stepsExpired reports whether it is too late to begin the sequence of a command. inState is as in facts.
@@ -115,7 +97,7 @@ func (d *draft) setSequence() {
 	d.status.Sequence = next
 	known := stored != nil && stored.Name == next.Name && stored.Phase == next.Phase
 	if next.Phase == v1alpha1.SequenceFailed && next.Name.EndsWithHoldValues() && !known {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. The hold values follow at once", next.Describe())
+		d.event(corev1.EventTypeWarning, v1alpha1.ReasonSequenceFailed, "%s. Hold values and stop commands follow at once", next.Describe())
 	}
 }
 
@@ -138,37 +120,6 @@ func (d *draft) checkCompletion() {
 	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() && !d.stateChanged && isa88.Holdable(d.state()) {
 		d.changeState(isa88.Completing, latch.Completion)
 	}
-}
-
-// setCompletionArmed sets the condition during a run, and removes it otherwise. It lets a successor complete the run.
-func (d *draft) setCompletionArmed() {
-	when := d.unit.Spec.CompleteWhen
-	if when == nil || !isa88.InRun(d.state()) {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionCompletionArmed)
-		return
-	}
-	reported := d.runtime.reportsOn(d.unit) && d.runtime.report.ArmedCompletion == when.Describe()
-	wasFalse := reported || armedCompletion(d.unit) != ""
-	if before := stateOf(d.unit); before == isa88.Completing || isa88.InRun(before) && wasFalse {
-		d.setCondition(v1alpha1.ConditionCompletionArmed, metav1.ConditionTrue, v1alpha1.ReasonWasFalse, armedMessage(when))
-		return
-	}
-	d.setCondition(v1alpha1.ConditionCompletionArmed, metav1.ConditionFalse, v1alpha1.ReasonNotFalseYet,
-		armedMessage(when)+", but that must first be false")
-}
-
-func armedMessage(when *v1alpha1.TagCondition) string {
-	return notice.Bounded("the run ends when " + when.Describe())
-}
-
-// armedCompletion returns completeWhen in the format of runtimeapi.Order if the status shows that it was false.
-func armedCompletion(unit *v1alpha1.Unit) string {
-	when := unit.Spec.CompleteWhen
-	c := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionCompletionArmed)
-	if when == nil || c == nil || c.Status != metav1.ConditionTrue || c.Message != armedMessage(when) {
-		return ""
-	}
-	return when.Describe()
 }
 
 // logicObstacles returns why the runtime cannot check the Unit's interlocks or execute its steps. No override ignores that.

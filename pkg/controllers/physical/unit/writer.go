@@ -6,11 +6,9 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -58,7 +56,6 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 		if other.UID == unit.Status.RuntimePodUID {
 			r.handover = operates(other)
 		}
-		r.formerHolds = r.formerHolds || other.Report.Latch.Holds() && !other.Gone
 		mayHaveHeld := other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
 		r.doubtful = r.doubtful || mayHaveHeld && !wasChecked(other, contacts, writer, unit)
 		// A former writer that answers gets the new order and stands down.
@@ -129,7 +126,7 @@ func betweenSequences(unit *v1alpha1.Unit, writer, successor runtimeapi.Report) 
 	if !knowsState(writer) || !knowsState(successor) || writer.Latch != nil {
 		return false
 	}
-	return !effective.HasSteps(unit, state) || stoppedFromIdle(unit) || stuckAfterSteps(unit)
+	return !effective.HasSteps(unit, state) || stoppedFromIdle(unit) || stepsEnded(unit)
 }
 
 // mayWrite reports whether a runtime may still act as the writer.
@@ -183,12 +180,12 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 		d.recheckIn(d.runtime.contestedFor)
 	}
 	if formers := d.runtime.awaitedEnd(d.unit); len(formers) > 0 {
-		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseRuntimeLost, Message: notice.Bounded(formers[0].describe())}}
+		return systemCause(v1alpha1.ObjectRuntime, nil, formers[0].describe())
 	}
 	if d.runtime.inContact {
 		if over := d.runtime.report.Overwritten; len(over) > 0 && d.runtime.reportsOn(d.unit) {
-			return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOutputOverwritten, Message: notice.Bounded(fmt.Sprintf(
-				"outputs have hold values that no user wrote. A former runtime may have written them: %s", tagNames(over)))}}
+			return systemCause(v1alpha1.ObjectOutputs, nil,
+				"a former runtime may have stopped the equipment. These tags show the safe state: "+tagNames(over))
 		}
 		return nil
 	}
@@ -198,8 +195,8 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	}
 	limit := d.unknownHoldAfter()
 	since := d.status.LastTransitionTime
-	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDevicesConnected)
-	if c == nil || c.Status != metav1.ConditionUnknown {
+	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
+	if c == nil || c.Reason != v1alpha1.ReasonRuntimeUnreachable {
 		since = nil
 	} else if since == nil || since.Before(&c.LastTransitionTime) {
 		since = &c.LastTransitionTime
@@ -207,9 +204,7 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if limit <= 0 || !d.elapsed(limit, min(d.runtime.lostFor, d.inState), since) {
 		return nil
 	}
-	return []v1alpha1.UnitHoldCause{{
-		Cause: v1alpha1.HoldCauseRuntimeLost, At: storedTime(since), Message: fmt.Sprintf("no runtime of the Unit answered for %s", limit),
-	}}
+	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
 }
 
 func tagNames(keys []runtimeapi.TagKey) string { return joinSome(qualifiedNames(keys)) }

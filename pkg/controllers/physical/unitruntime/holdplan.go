@@ -53,8 +53,8 @@ type planNeeds struct {
 
 func planNeedsOf(unit *v1alpha1.Unit) planNeeds {
 	state := isa88.State(cmp.Or(unit.Status.State, v1alpha1.UnitIdle))
-	result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
-	tried := result != nil && result.Status != metav1.ConditionUnknown
+	result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	tried := result != nil && (result.Status != metav1.ConditionUnknown || result.Reason == v1alpha1.ReasonNotSupervised)
 	return planNeeds{allOutputs: isa88.Active(state) && !tried, completePlan: state != isa88.Idle}
 }
 

@@ -14,13 +14,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A pod is overdue if its Unit needs hold values and the pod is silent. It gets an early successor, which writes them.
+// A pod is overdue if it is silent while its Unit needs hold values, or has conditions to watch. It gets an early successor.
 
 const (
 	// overdueCheck is the interval of the search for overdue pods.
 	overdueCheck = 250 * time.Millisecond
 	// startGrace is the time in which a new leader connects to all runtimes.
 	startGrace = runtimeapi.Contact
+	// maxBlindTime is how long the runtime of an active Unit with interlocks or completeWhen may be silent.
+	maxBlindTime = 5 * time.Second
 	// stall is the gap between two searches that shows a pause of the server. It then gets this much time to read waiting reports.
 	stall = 1500 * time.Millisecond
 )
@@ -84,7 +86,7 @@ func (c *Controller) findOverdue(listening bool) {
 			w.since = c.Clock.Now()
 		}
 		silent := min(c.Silence(pod), c.Clock.Since(w.since))
-		if overdue := (listening || w.overdue) && silent > quiet && c.needsHoldValues(unit); overdue != w.overdue {
+		if overdue := (listening || w.overdue) && c.cannotWait(unit, silent); overdue != w.overdue {
 			w.overdue = overdue
 			changed = append(changed, unit)
 		}
@@ -94,6 +96,16 @@ func (c *Controller) findOverdue(listening bool) {
 	for _, unit := range changed {
 		c.queue.AddUrgent(unit)
 	}
+}
+
+// cannotWait reports whether a Unit needs another runtime after its own was silent for a time.
+func (c *Controller) cannotWait(key types.NamespacedName, silent time.Duration) bool {
+	if silent <= quiet {
+		return false
+	}
+	unit := c.Units.ByKey(key)
+	watches := unit != nil && isActive(unit) && (len(unit.Spec.Interlocks) > 0 || unit.Spec.CompleteWhen != nil)
+	return c.needsHoldValues(key) || (watches && silent > maxBlindTime)
 }
 
 func (c *Controller) needsHoldValues(key types.NamespacedName) bool {

@@ -73,7 +73,7 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 		hosted.KeepSpec(pods[0], want)
 	}
 	pods = pods[max(named, 0):]
-	// urgent is true while no pod so far can write the hold values that the Unit needs.
+	// urgent is true while no pod so far can do the work that the Unit needs at once.
 	urgent := true
 	for i, pod := range pods {
 		node, err := hosted.NodeOf(ctx, c.Host, c.Nodes, pod)

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // interlock decides whether an interlock is tripped.
@@ -23,7 +24,14 @@ type interlock struct {
 	reported bool
 }
 
-func (i *interlock) armed(running bool) bool { return running || !i.whileRunning }
+func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
+	i := &interlock{watch: newWatch(condition, now), name: name}
+	// A value that is the same after a gap may have changed twice.
+	i.countsGaps = name != v1alpha1.ObjectCompleteWhen && condition.UnchangedFor == nil
+	return i
+}
+
+func (i *interlock) armed(state isa88.State) bool { return state == isa88.Running || !i.whileRunning }
 
 // setTripped trips the interlock, unless it already is. So the message keeps the first value.
 func (i *interlock) setTripped(now time.Time, message string) {

@@ -1,10 +1,9 @@
-// Package conditions compares readings with a Unit's interlocks, its completeWhen, and the condition of the current step (E-01, E-03).
-// It writes nothing: package outputs acts on its verdicts.
+// Package conditions compares readings with a Unit's interlocks, completeWhen and safeWhen, and with the condition of the current step
+// (E-01, E-03, E-05, E-06). It writes nothing: package outputs acts on its verdicts.
 package conditions
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
@@ -26,11 +26,12 @@ import (
 
 // Verdict is the state of the conditions of a Unit at one moment.
 type Verdict struct {
-	// Tripped are the tripped interlocks, the first to trip first. Undecided are those that were not observed for long enough.
-	Tripped   []v1alpha1.TrippedInterlock
+	// Tripped are the tripped interlocks, the first to trip first. During a run, a completeWhen without a good value counts as one.
+	Tripped []v1alpha1.TrippedInterlock
+	// Undecided are the interlocks that were not observed for long enough.
 	Undecided []string
-	// ArmedCompletion describes completeWhen if it was false in this run. Completion describes it and its value if it ends the run.
-	ArmedCompletion, Completion string
+	// Completion describes completeWhen and its value if it ends the run.
+	Completion string
 	// Settled is true if all interlocks and completeWhen are decided.
 	Settled bool
 }
@@ -48,21 +49,24 @@ type Monitor struct {
 	set        *values.Set
 	state      isa88.State
 	interlocks []*interlock
-	// completion is nil without completeWhen.
-	completion *watch
-	// inheritedArming is true if a former runtime saw that completeWhen was false.
-	inheritedArming bool
+	// completion is nil without completeWhen. Only a tag without a good value trips it.
+	completion *interlock
+	safeWhen   []*watch
 	// completed is Verdict.Completion.
 	completed string
 	// step is nil until a step waits, and after its condition is met.
 	step *Step
 	// qualityDue is when a tag without a good value trips its interlock, or zero.
 	qualityDue time.Time
+	// reading has the devices with an extra reading on its way.
+	reading map[*values.Device]bool
+	// former has the delays of a former runtime by name, until the next verdict.
+	former map[string]formerDelay
 }
 
 // New returns a Monitor that observes a store.
 func New(store *values.Store, c clock.Clock) *Monitor {
-	m := &Monitor{store: store, clock: c, set: &values.Set{Config: &config.Config{}}}
+	m := &Monitor{store: store, clock: c, set: &values.Set{Config: &config.Config{}}, reading: map[*values.Device]bool{}}
 	store.AddObserver(m.observe)
 	return m
 }
@@ -79,28 +83,50 @@ func (m *Monitor) Apply(set *values.Set) {
 		return reflect.DeepEqual(w.condition, condition) && before != nil && after != nil && before.SameValue(after) &&
 			m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
 	}
+	renewed := func(name string, condition *v1alpha1.TagCondition) *interlock {
+		i := newInterlock(name, condition, now)
+		for _, former := range m.holding() {
+			if former.name != name {
+				continue
+			}
+			if unchanged(&former.watch, condition) {
+				return former
+			}
+			// Frequent edits must not hide that a tag has no value.
+			i.badSince = former.badSince
+		}
+		return i
+	}
 	logic := set.Config.Logic
 	interlocks := make([]*interlock, len(logic.Interlocks))
 	for n := range logic.Interlocks {
 		declared := &logic.Interlocks[n]
-		i := &interlock{watch: newWatch(&declared.TagCondition, now), name: declared.Name}
-		if at := slices.IndexFunc(m.interlocks, func(former *interlock) bool { return former.name == declared.Name }); at >= 0 {
-			// Frequent edits must not hide that a tag has no value.
-			i.badSince = m.interlocks[at].badSince
-			if unchanged(&m.interlocks[at].watch, &declared.TagCondition) {
-				i = m.interlocks[at]
-			}
+		interlocks[n] = renewed(declared.Name, &declared.TagCondition)
+		interlocks[n].whileRunning = declared.Armed == v1alpha1.ArmedRunning
+	}
+	var completion *interlock
+	if logic.CompleteWhen != nil {
+		completion = renewed(v1alpha1.ObjectCompleteWhen, logic.CompleteWhen)
+	}
+	safeWhen := make([]*watch, len(logic.SafeWhen))
+	for n := range logic.SafeWhen {
+		safeWhen[n] = new(newWatch(&logic.SafeWhen[n], now))
+		if n < len(m.safeWhen) && unchanged(m.safeWhen[n], &logic.SafeWhen[n]) {
+			safeWhen[n] = m.safeWhen[n]
 		}
-		i.whileRunning = declared.Armed == v1alpha1.ArmedRunning
-		interlocks[n] = i
 	}
-	if logic.CompleteWhen == nil {
-		m.completion = nil
-	} else if m.completion == nil || !unchanged(m.completion, logic.CompleteWhen) {
-		m.completion = new(newWatch(logic.CompleteWhen, now))
-	}
+	m.completion = completion
+	m.safeWhen = safeWhen
 	m.interlocks = interlocks
 	m.set = set
+}
+
+// holding returns the conditions that can hold the Unit: the interlocks and completeWhen.
+func (m *Monitor) holding() []*interlock {
+	if m.completion == nil {
+		return m.interlocks
+	}
+	return append(slices.Clip(m.interlocks), m.completion)
 }
 
 func (m *Monitor) observe(readings []values.Reading) {
@@ -111,29 +137,48 @@ func (m *Monitor) observe(readings []values.Reading) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range readings {
-		if !r.Tag.InCondition {
-			continue
-		}
-		for _, i := range m.interlocks {
-			if !i.record(r) {
-				continue
-			}
-			if _, d := m.source(i.key); !i.unusable && d != nil && d.ProbeAway() {
-				// The runtime's own connection has delivered the value, although the quality shows the lost probe.
-				i.badSince = time.Time{}
-			}
-			if i.met() && i.armed(isa88.Started(m.state)) && i.trip == nil {
-				i.setTripped(m.clock.Now(), m.describe(&i.watch))
-			}
-		}
-		if w := m.completion; w != nil && w.confirms(r) && m.state == isa88.Running && (w.wasFalse || m.inheritedArming) {
-			m.completed = cmp.Or(m.completed, m.describe(w))
-		}
-		if m.step != nil && m.step.watch.confirms(r) {
-			close(m.step.met)
-			m.step = nil
+		if r.Tag.InCondition {
+			m.record(r)
 		}
 	}
+}
+
+// record passes a reading to all conditions.
+func (m *Monitor) record(r values.Reading) {
+	_, d := m.source(r.Tag.TagKey)
+	if d != nil && d.Halted() != nil {
+		// A stopped program keeps its last values.
+		r.Good = false
+	}
+	for _, i := range m.interlocks {
+		if i.record(r) && i.met() && i.armed(m.state) && i.trip == nil {
+			i.setTripped(m.clock.Now(), m.describe(&i.watch))
+		}
+	}
+	if c := m.completion; c != nil && c.confirms(r) && m.mayComplete() {
+		m.completed = cmp.Or(m.completed, m.describe(&c.watch))
+	}
+	for _, w := range m.safeWhen {
+		w.confirms(r)
+	}
+	if m.step != nil && m.step.watch.confirms(r) {
+		close(m.step.met)
+		m.step = nil
+	}
+	if d == nil || !d.ProbeAway() {
+		return
+	}
+	// The runtime's own connection has delivered the value, although the quality shows the lost probe.
+	for _, i := range m.holding() {
+		if i.key == r.Tag.TagKey && !i.unusable {
+			i.badSince = time.Time{}
+		}
+	}
+}
+
+// mayComplete reports whether completeWhen ends the run in the present state. A delay begins in Running.
+func (m *Monitor) mayComplete() bool {
+	return m.state == isa88.Running || (isa88.Holdable(m.state) && m.completion.condition.Delay() == 0)
 }
 
 // describe returns a text such as "tank/level is 93 %, above 90 for 2s".
@@ -159,11 +204,14 @@ func (m *Monitor) display(w *watch) string {
 
 // problem returns why a watch has no usable value now, or "".
 func (m *Monitor) problem(w *watch) string {
+	_, d := m.source(w.key)
 	switch status := m.store.Current(w.key).Status; {
 	case !status.Good():
 		return status.String()
+	case d != nil && d.Halted() != nil:
+		return driver.CauseOf(d.Halted())
 	case w.unusable:
-		return "its type does not fit the condition"
+		return "its last value does not fit the condition"
 	case !w.value.Exists():
 		return "not read yet"
 	default:
@@ -171,40 +219,35 @@ func (m *Monitor) problem(w *watch) string {
 	}
 }
 
-// Judge returns the verdict for a state of the Unit. armedCompletion is from the order.
-func (m *Monitor) Judge(state isa88.State, armedCompletion string) Verdict {
+// Judge returns the verdict for a state of the Unit.
+func (m *Monitor) Judge(state isa88.State) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
 	m.enter(state, now)
+	m.continueDelays()
 	var verdict Verdict
-	var tripped []*interlock
 	m.qualityDue = time.Time{}
 	for _, i := range m.interlocks {
-		m.update(i, now)
-		if i.trip != nil {
-			i.reported = true
-			tripped = append(tripped, i)
-		}
+		m.update(i, i.armed(state), now)
 		if !i.known {
 			verdict.Undecided = append(verdict.Undecided, i.name)
 		}
 	}
+	verdict.Settled = len(verdict.Undecided) == 0
+	if c := m.completion; c != nil {
+		if _, d := m.source(c.key); d != nil && d.State().Failing && !d.ProbeAway() {
+			c.interrupt()
+		}
+		m.update(c, isa88.Holdable(state), now)
+		verdict.Completion = m.completed
+		verdict.Settled = verdict.Settled && c.decided(now)
+	}
+	tripped := slices.DeleteFunc(slices.Clone(m.holding()), func(i *interlock) bool { return i.trip == nil })
 	slices.SortStableFunc(tripped, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
 	for _, i := range tripped {
+		i.reported = true
 		verdict.Tripped = append(verdict.Tripped, *i.trip)
-	}
-	verdict.Settled = len(verdict.Undecided) == 0
-	if w := m.completion; w != nil && isa88.InRun(state) {
-		if _, d := m.source(w.key); d != nil && d.State().Failing && !d.ProbeAway() {
-			w.interrupt()
-		}
-		m.inheritedArming = armedCompletion == w.condition.Describe()
-		if w.wasFalse || m.inheritedArming {
-			verdict.ArmedCompletion = w.condition.Describe()
-		}
-		verdict.Completion = m.completed
-		verdict.Settled = verdict.Settled && (w.wasFalse || w.decided(now))
 	}
 	return verdict
 }
@@ -219,33 +262,31 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 	defer m.Changes.Notify()
 	m.completed = ""
 	for _, i := range m.interlocks {
-		if i.whileRunning && isa88.Started(state) != isa88.Started(former) {
+		if i.armed(state) != i.armed(former) {
 			i.restart(now)
 			i.badSince = time.Time{}
 			i.trip = nil
 		}
 	}
-	switch {
-	case m.completion == nil:
-	case !isa88.InRun(former) && former != isa88.Completing:
-		// A new run begins. A hold in Completing does not begin one.
-		*m.completion = newWatch(m.completion.condition, now)
-		m.inheritedArming = false
-	case state == isa88.Running:
-		// The time of a hold or a pause does not count.
+	if m.completion != nil && isa88.Holdable(state) {
+		// The time of a hold or a start does not count.
 		m.completion.restart(now)
+	}
+	if isa88.Holds(state) != isa88.Holds(former) {
+		for _, w := range m.safeWhen {
+			w.restart(now)
+		}
 	}
 }
 
-// update trips an interlock whose tag has no good value, and clears one whose condition is false.
-func (m *Monitor) update(i *interlock, now time.Time) {
+// update trips an armed interlock whose tag has no good value, and clears one whose condition is false.
+func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	problem := m.problem(&i.watch)
 	faultTime := effective.MaxFaultTime
 	if _, d := m.source(i.key); d != nil {
 		faultTime = effective.FaultTime(&d.Module().Spec, d.Pace())
 	}
 	remaining := i.recordQuality(now, problem == "", faultTime)
-	armed := i.armed(isa88.Started(m.state))
 	switch {
 	case !armed, problem == "" && i.reported && !i.met():
 		i.trip = nil
@@ -254,7 +295,7 @@ func (m *Monitor) update(i *interlock, now time.Time) {
 	case problem != "":
 		m.qualityDue = earliest(m.qualityDue, now.Add(remaining))
 	}
-	if remaining <= 0 || i.decided(now) || !armed && i.value.Exists() {
+	if remaining <= 0 || i.decided(now) || (!armed && i.value.Exists()) {
 		i.known = true
 	}
 }
@@ -266,100 +307,4 @@ func (m *Monitor) source(key runtimeapi.TagKey) (*config.Tag, *values.Device) {
 		return nil, nil
 	}
 	return t, m.set.Devices[t.IOModule]
-}
-
-// Wait requests the extra readings that are due. Then it waits until Judge may have another result, at most for limit. It returns false
-// after ctx has ended and all readings have returned. changed is a subscription of Changes.
-func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan struct{}) bool {
-	if next := m.requestReadings(ctx); !next.IsZero() {
-		limit = min(limit, next.Sub(m.clock.Now()))
-	}
-	if notify.Wait(ctx, m.clock, limit, changed) {
-		return true
-	}
-	m.reads.Wait()
-	return false
-}
-
-// requestReadings starts the extra readings that are due. It returns when the next reading or verdict is due, or zero.
-func (m *Monitor) requestReadings(ctx context.Context) time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var watches []*watch
-	for _, i := range m.interlocks {
-		if i.armed(isa88.Started(m.state)) || !i.value.Exists() {
-			watches = append(watches, &i.watch)
-		}
-	}
-	if m.completion != nil && isa88.InRun(m.state) {
-		watches = append(watches, m.completion)
-	}
-	now := m.clock.Now()
-	next := m.qualityDue
-	tags := map[*values.Device][]*config.Tag{}
-	for _, w := range watches {
-		t, d := m.source(w.key)
-		var retry time.Duration
-		if d != nil && t.Period > d.Interval() {
-			retry = d.Interval()
-		}
-		due := w.due(retry)
-		if due.IsZero() || due.After(now) {
-			next = earliest(next, due)
-			continue
-		}
-		w.requestedAt = now
-		// The reader finds out when a failing device is back.
-		if d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
-			tags[d] = append(tags[d], t)
-		}
-	}
-	for d, list := range tags {
-		// After an error, a later reading decides.
-		m.reads.Go(func() { _ = d.ReadNow(ctx, d.Driver, list) })
-	}
-	return next
-}
-
-// earliest returns the earlier of two times that are not zero.
-func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// Step is the condition of a step that waits.
-type Step struct {
-	monitor *Monitor
-	watch   watch
-	met     chan struct{}
-}
-
-// BeginStep follows a condition from now on, instead of that of the former step.
-func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.step = &Step{monitor: m, watch: newWatch(condition, m.clock.Now()), met: make(chan struct{})}
-	return m.step
-}
-
-// Met returns a channel that is closed when the condition is true.
-func (s *Step) Met() <-chan struct{} { return s.met }
-
-// Missed records that the tag could not be read.
-func (s *Step) Missed() {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	s.watch.interrupt()
-}
-
-// Observed describes the last value, such as "it is 3.5 l/min".
-func (s *Step) Observed() string {
-	s.monitor.mu.Lock()
-	defer s.monitor.mu.Unlock()
-	if problem := s.monitor.problem(&s.watch); problem != "" {
-		return fmt.Sprintf("it has no good value (%s)", problem)
-	}
-	return "it is " + s.monitor.display(&s.watch)
 }

@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -11,8 +12,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// settleLimit is how long a new watch may observe a comparison that has always been true before it counts as decided.
-const settleLimit = 5 * time.Second
+const (
+	// settleLimit is how long a new watch may observe a comparison that has always been true before it counts as decided.
+	settleLimit = 5 * time.Second
+	// Two readings leave a gap if they are more than gapPeriods apart, and more than minGap.
+	gapPeriods = 3
+	minGap     = 2 * time.Second
+
+	// A bit that toggles as fast as it is read looks constant. So the end of unchangedFor, at most sampleWindow, gets irregular readings.
+	sampleWindow    = 4 * time.Second
+	samplesInWindow = 32
+	minSamplePause  = 10 * time.Millisecond
+	// lateSamplePause is the mean time between such readings after the delay has ended.
+	lateSamplePause = time.Second
+)
 
 // watch follows one condition. Only a reading makes it true. The passing of time does not.
 //
@@ -23,27 +36,34 @@ const settleLimit = 5 * time.Second
 type watch struct {
 	condition *v1alpha1.TagCondition
 	key       runtimeapi.TagKey
+	// countsGaps is true if time without readings counts for the delay.
+	countsGaps bool
 	// began is the time before which readings do not count.
 	began time.Time
 	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
 	value    reading.Value
 	readAt   time.Time
 	unusable bool
-	// since is the first reading from which the comparison has been true, or zero. For unchangedFor it is the first one with this value.
+	// since is the begin of the delay, or zero: the first reading from which the comparison has been true, or the value has not changed.
+	// Gaps move it forward, and the delay of a former runtime moves it back.
 	since time.Time
 	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
 	wasFalse bool
-	// requestedAt is the time of the last extra reading.
+	// requestedAt is the time of the last extra reading. requests counts them.
 	requestedAt time.Time
+	requests    int
+	// former is the delay of a former runtime until the next usable reading, or nil. continued is true after that reading.
+	former    *formerDelay
+	continued bool
 }
 
 func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 	return watch{condition: condition, key: runtimeapi.ParseTagKey(condition.Tag), began: now}
 }
 
-// restart forgets all readings, but not whether the condition was false.
+// restart forgets all readings.
 func (w *watch) restart(now time.Time) {
-	*w = watch{condition: w.condition, key: w.key, began: now, wasFalse: w.wasFalse}
+	*w = watch{condition: w.condition, key: w.key, countsGaps: w.countsGaps, began: now}
 }
 
 // record records a reading. It returns false if the reading does not count.
@@ -57,15 +77,18 @@ func (w *watch) record(r values.Reading) bool {
 		return true
 	}
 	changed := w.condition.UnchangedFor != nil && w.value.Exists() && r.Value != w.value
-	switch {
+	switch gap := r.At.Sub(w.readAt); {
 	case !matches:
 		w.since = time.Time{}
 	case changed || w.since.IsZero():
 		w.since = r.At
+	case gap > max(gapPeriods*r.Tag.Period, minGap) && !w.countsGaps:
+		w.since = w.since.Add(gap - r.Tag.Period)
 	}
 	w.wasFalse = w.wasFalse || !matches || changed
 	w.value = r.Value
 	w.readAt = r.At
+	w.continueFormer()
 	return true
 }
 
@@ -81,7 +104,10 @@ func (w *watch) confirms(r values.Reading) bool {
 }
 
 // interrupt begins the delay again, because the value is not observed.
-func (w *watch) interrupt() { w.since = time.Time{} }
+func (w *watch) interrupt() {
+	w.since = time.Time{}
+	w.former = nil
+}
 
 // met reports whether the comparison has been true for its delay.
 func (w *watch) met() bool { return !w.since.IsZero() && w.readAt.Sub(w.since) >= w.condition.Delay() }
@@ -98,6 +124,10 @@ func (w *watch) due(retry time.Duration) time.Time {
 	switch {
 	case !w.value.Exists():
 		due = w.began
+	case w.former != nil:
+		due = w.former.receivedAt
+	case w.condition.UnchangedFor != nil && !w.since.IsZero() && !w.unusable:
+		return w.nextSample()
 	case !w.since.IsZero() && !w.met():
 		due = w.since.Add(w.condition.Delay())
 	}
@@ -111,6 +141,21 @@ func (w *watch) due(retry time.Duration) time.Time {
 	default:
 		return due
 	}
+}
+
+// nextSample returns the time of the next irregular reading for unchangedFor.
+func (w *watch) nextSample() time.Time {
+	window := min(w.condition.Delay()/2, sampleWindow)
+	end := w.since.Add(w.condition.Delay())
+	last := latest(w.requestedAt, w.readAt)
+	// Multiples of the golden ratio match no frequency.
+	_, fraction := math.Modf(float64(w.requests) * math.Phi)
+	after := func(mean time.Duration) time.Time { return last.Add(time.Duration(float64(mean) * (0.5 + fraction))) }
+	if !last.Before(end) {
+		return after(lateSamplePause)
+	}
+	next := after(max(window/samplesInWindow, minSamplePause))
+	return earliest(latest(next, end.Add(-window)), end)
 }
 
 // compare applies in, above or below to a value. typeFits is false if the value has the wrong type.

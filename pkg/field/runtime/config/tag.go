@@ -30,7 +30,7 @@ type Tag struct {
 	IOModule string
 	// Index is the place in Config.Tags.
 	Index int
-	// InCondition is true if an interlock, completeWhen or a step compares the value.
+	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
 	*settings
 }

@@ -62,6 +62,8 @@ type circumstances struct {
 	readPeriod, maxAge time.Duration
 	// lost is why no path reaches the device.
 	lost problem
+	// halted is why the readings of the device confirm nothing.
+	halted problem
 }
 
 // comparison is the result of compare.
@@ -89,6 +91,9 @@ func compare(h history, c circumstances) comparison {
 	case c.lost != problem{}:
 		result.state = unreachable
 		result.problem = c.lost
+	case c.halted != problem{} && h.response != notSent:
+		result.state = unreachable
+		result.problem = c.halted
 	case readback == holdValue && h.difference == "":
 		result.state = confirmed
 	case readback != holdValue && (h.response == refused || h.silences >= failureThreshold):
@@ -108,6 +113,17 @@ func compare(h history, c circumstances) comparison {
 	}
 	result.safe = result.state == sent || result.state != unreachable && readback == holdValue
 	return result
+}
+
+// withoutSupervision changes a comparison for a device that is out of service. It gets one attempt, and a difference is no fault.
+func withoutSupervision(c comparison, h history, attempted bool) comparison {
+	c.write = h.response == notSent && !attempted
+	awaitsResult := c.state == pending && (c.write || h.response == accepted)
+	if c.state != confirmed && c.state != sent && !awaitsResult {
+		c.state = unreachable
+		c.problem = problem{runtimeapi.ReasonOutOfService, "the device is out of service"}
+	}
+	return c
 }
 
 func (h history) writeDue(readback observation, c circumstances) bool {

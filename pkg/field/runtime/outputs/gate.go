@@ -66,6 +66,9 @@ func (m mandate) holds() bool { return m.permission == allowHoldValues }
 // names reports whether the order names a pod as the writer.
 func (m mandate) names(pod string) bool { return m.order != nil && m.order.Writer == pod }
 
+// isWriter reports whether a pod is in charge, as far as it knows.
+func (m mandate) isWriter(pod string) bool { return m.names(pod) && !m.stoodDown }
+
 // Gate decides what may be written, from the orders of the server and the runtime's own hold.
 type Gate struct {
 	options   *Options
@@ -102,12 +105,9 @@ func newGate(o *Options, s *setpoints) *Gate {
 		o.Log.Info("Loaded the previous order", "state", state.Order.State, "revision", state.Order.Revision, "latched", state.Latch != nil)
 	}
 	o.Store.SetBeforeHold(state.BeforeHold)
-	// The former program would have stored its latch before the first step, unless the disk fails.
-	neverLatched := state.Order != nil && state.Latch == nil && o.State.Save(state) == nil
 	g.update(func(m *mandate) {
 		m.order = state.Order
 		m.latch = state.Latch
-		m.soleWitness = neverLatched && m.names(o.PodUID)
 	})
 	return g
 }
@@ -226,17 +226,19 @@ type Standing struct {
 	// InContact is true while the order is recent.
 	InContact         bool
 	Writer, Contested bool
+	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
+	SafeState string
 }
 
-// Standing returns the present standing.
-func (g *Gate) Standing() Standing {
+// standing returns the present standing without SafeState.
+func (g *Gate) standing() Standing {
 	m := g.mandate()
 	if m.order == nil {
 		return Standing{}
 	}
 	s := Standing{
 		State: m.order.State, Latched: m.latch.Holds(), InContact: m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
-		Writer: m.names(g.options.PodUID) && !m.stoodDown, Contested: m.order.Contested,
+		Writer: m.isWriter(g.options.PodUID), Contested: m.order.Contested,
 	}
 	if m.latch != nil {
 		s.State = m.observedState()

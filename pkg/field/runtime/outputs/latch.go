@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -24,7 +22,7 @@ func (g *Gate) supervise(ctx context.Context) {
 	for g.options.Conditions.Wait(ctx, tick, changed) {
 		g.latchIfDue()
 		if m := g.mandate(); m.executes() && m.endsFor(g.options.Clock.Now()) > lastSteps {
-			g.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end")
+			g.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
 		}
 	}
 }
@@ -40,22 +38,25 @@ func (g *Gate) latchIfDue() {
 
 // nextLatch judges the conditions for a mandate, and returns its latch or a new one. The caller holds orderMu.
 func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
-	verdict := g.options.Conditions.Judge(m.observedState(), ptr.Deref(m.order, runtimeapi.Order{}).ArmedCompletion)
+	verdict := g.options.Conditions.Judge(m.observedState())
 	var latch *runtimeapi.Latch
 	// Only the writer has outputs to hold.
-	writer := m.names(g.options.PodUID) && !m.stoodDown
+	writer := m.isWriter(g.options.PodUID)
 	now := g.options.Clock.Now()
 	if writer && m.holdable() {
 		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
 	}
-	settled := verdict.Settled || m.handedOver
-	soleWitness := m.soleWitness || writer && latch == nil && m.latch == nil && (settled || !isa88.Holdable(m.order.State))
-	if soleWitness != m.soleWitness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
+	if writer && m.commandsEquipment() {
+		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
+	}
+	quiet := writer && latch == nil && m.latch == nil
+	witness := m.witness || (quiet && (verdict.Settled || !isa88.Holdable(m.order.State)))
+	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.
 		g.mu.Lock()
 		g.current.verdict = verdict
 		g.current.judged = m.config
-		g.current.soleWitness = soleWitness
+		g.current.witness = witness
 		g.mu.Unlock()
 		g.options.Changes.Notify()
 	}

@@ -3,6 +3,7 @@ package outputs
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -32,14 +33,14 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 		return refusal
 	}
 	g.recordContact(o.Heard)
-	if previous.isHandedOver(o, g.options.PodUID) {
-		g.update(func(m *mandate) { m.handedOver = true })
-		g.setpoints.recordHandover(g.options.Clock.Now())
+	if inCharge := previous.fresh && previous.names(g.options.PodUID); !inCharge && o.Writer == g.options.PodUID {
+		g.takeOver(o, previous)
 	}
 	// The order is only stored if it changes, and these fields change often.
 	o.Handover = false
 	o.Heard = 0
 	o.Alarms = ""
+	o.Delays = ""
 	if o.StandsDown(g.options.PodUID, previous.order) {
 		g.standDown(o.Writer)
 	}
@@ -65,6 +66,19 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 	g.schedule(current, &next)
 	g.commit(State{Order: &o, Latch: g.nextLatch(next)}, true)
 	return nil
+}
+
+// takeOver continues the work of the former writer, with the first order that names this pod.
+func (g *Gate) takeOver(o runtimeapi.Order, previous mandate) {
+	var former runtimeapi.FormerDelays
+	if json.Unmarshal([]byte(o.Delays), &former) == nil {
+		g.options.Conditions.Continue(former)
+	}
+	// A program without an earlier order may have restarted in the sequence.
+	if o.Handover && previous.fresh {
+		g.update(func(m *mandate) { m.handedOver = true })
+		g.setpoints.recordHandover(g.options.Clock.Now())
+	}
 }
 
 // stepsOf returns the steps of a sequence in the present config.
@@ -135,7 +149,7 @@ func (g *Gate) commit(s State, fresh bool) {
 		// The revision changes with every alarm. A hold must not wait until a slow disk has stored that.
 		return
 	}
-	if policyOf(s.Order, s.Latch, fresh, g.options.PodUID).permission != allowUserValues {
+	if permissionOf(s.Order, s.Latch, fresh, g.options.PodUID) != allowUserValues {
 		activate(false)
 		s.BeforeHold = g.options.Store.StoredBeforeHold()
 	}

@@ -1,10 +1,13 @@
-// Package outputs writes to the devices of a Unit: users' values, steps, watchdogs and hold values (P-16b, S-11, S-13, S-14, E-02).
+// Package outputs writes to the devices of a Unit: users' values, steps, watchdogs, hold values and stop commands (P-16b, S-11, S-13, S-14,
+// E-02, E-05).
 //
-// The Gate decides what may be written. While the Unit holds, each device has one loop:
+// The Gate decides what may be written. While the Unit holds, the runtime pursues the safe state:
 //
-//	hold plan, order ──────────────┐
-//	                               ├─▶ compare ─▶ writes and reads that are due, and the state of each output
+//	hold values, safeWhen, order ──┐
+//	                               ├─▶ compare ─▶ what is due: writes, reads, stop commands, alarms, the end of watchdogs
 //	readings, results of writes ───┘
+//
+// Each device has its own goroutine for hold values, so that none delays another. Stop commands have one, because their order spans devices.
 package outputs
 
 import (
@@ -53,7 +56,10 @@ type Metrics struct {
 // Outputs writes to the devices of a Unit. Apply and Stop must not run at the same time.
 type Outputs struct {
 	*Gate
-	plan atomic.Pointer[plan]
+	plan  atomic.Pointer[plan]
+	stops *stops
+	// permissive is the result of the last check for a command, or nil.
+	permissive atomic.Pointer[permissive]
 }
 
 // plan is a config, its devices, and a writer for each module with a tag that is written. It does not change.
@@ -61,11 +67,15 @@ type plan struct {
 	config  *config.Config
 	devices map[string]*values.Device
 	writers map[string]*writer
+	// held are the modules with hold values.
+	held []string
 }
 
 // New returns Outputs without a config.
 func New(options Options) *Outputs {
 	o := &Outputs{Gate: newGate(&options, &setpoints{})}
+	o.stops = &stops{options: o.options, pulses: map[string]*pulse{}}
+	o.loadDelays()
 	o.plan.Store(&plan{config: &config.Config{}})
 	options.Store.AddObserver(o.observe)
 	return o
@@ -76,12 +86,13 @@ func (o *Outputs) Apply(set *values.Set) {
 	former := o.plan.Load()
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
 	held := config.ByModule(set.Config.Outputs)
+	next.held = slices.Collect(maps.Keys(held))
 	written := slices.DeleteFunc(slices.Clone(set.Config.Tags), func(t *config.Tag) bool { return !t.Writable() && t.HoldValue == nil })
 	o.setpoints.apply(written, set.Devices)
 	for name, tags := range config.ByModule(written) {
 		w := former.writers[name]
 		if w == nil {
-			w = newWriter(o.Gate)
+			w = newWriter(o.Gate, o.stops)
 		}
 		w.apply(set, name, tags, held[name])
 		next.writers[name] = w
@@ -99,11 +110,14 @@ func (o *Outputs) Apply(set *values.Set) {
 	}
 }
 
-// Run checks the interlocks and executes sequences until ctx ends.
+// Run checks the conditions, and executes sequences and stop commands, until ctx ends.
 func (o *Outputs) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { o.runSequences(ctx) })
+	running.Go(func() { o.followFeedback(ctx) })
+	running.Go(func() { o.answerChecks(ctx) })
+	running.Go(func() { o.saveDelays(ctx) })
 	o.supervise(ctx)
 }
 
@@ -138,8 +152,12 @@ func (o *Outputs) Report() runtimeapi.Report {
 
 		Interlocks:          m.verdict.Tripped,
 		UndecidedInterlocks: m.verdict.Undecided,
-		ArmedCompletion:     m.verdict.ArmedCompletion,
+		Permissive:          o.permissive.Load().resultFor(m),
+		Delays:              o.options.Conditions.Delays(),
+		Equipment:           o.stops.assess(m, p).equipment,
 	}
+	writesHoldValues := m.holds() && !m.due && drained && p.config.Hash != ""
+	report.BeforeHoldValues = m.goal.EndsWithHoldValues() && !writesHoldValues
 	if m.execution != nil {
 		report.Sequence = &m.execution.SequenceStatus
 	}
@@ -156,15 +174,30 @@ func (o *Outputs) Report() runtimeapi.Report {
 	if m.fresh && m.stored && drained && !m.stoodDown {
 		ordered := isa88.Holds(m.order.State)
 		waits := slices.ContainsFunc(report.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
-		report.Applied = ordered == m.holds() && !waits && !m.unfinished()
+		stopping := report.Equipment != nil && report.Equipment.State == runtimeapi.EquipmentPending
+		report.Applied = ordered == m.holds() && !waits && !stopping && !m.unfinished()
 	}
 	return report
 }
 
-// Alarms returns an alarm for each output that shows another value than it should.
+// Standing returns what the runtime knows about its Unit now.
+func (o *Outputs) Standing() Standing {
+	s := o.standing()
+	if isa88.Holds(s.State) {
+		report := o.Report()
+		s.SafeState = string(report.SafeState())
+	}
+	return s
+}
+
+// Alarms returns an alarm for each output that shows another value than it should, and one if the equipment does not stop.
 func (o *Outputs) Alarms() []runtimeapi.Alarm {
 	all := o.setpoints.alarms()
-	if m := o.mandate(); m.holds() {
+	m := o.mandate()
+	if alarm := o.stops.assess(m, o.plan.Load()).alarm; alarm != nil {
+		all = append(all, *alarm)
+	}
+	if m.holds() {
 		for _, w := range o.plan.Load().writers {
 			all = append(all, w.alarms(m)...)
 		}
@@ -183,11 +216,12 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 	}
 }
 
-// mayEnd reports whether the Unit is at rest, another runtime is the writer, or every output has its hold value.
+// mayEnd reports whether the Unit is at rest, another runtime is the writer, or the equipment is in its safe state.
 func (o *Outputs) mayEnd() bool {
 	m := o.mandate()
-	if m.stoodDown || !m.names(o.options.PodUID) || !isa88.Active(m.order.State) {
+	if !m.isWriter(o.options.PodUID) || !isa88.Active(m.order.State) {
 		return true
 	}
-	return m.holds() && !m.due && m.stored && o.drained() && len(o.Report().Outstanding) == 0
+	report := o.Report()
+	return m.holds() && m.stored && report.AtGoal()
 }

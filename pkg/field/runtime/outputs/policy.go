@@ -13,7 +13,7 @@ const (
 	allowNothing permission = iota
 	// allowUserValues: only values of users.
 	allowUserValues
-	// allowHoldValues: only hold values.
+	// allowHoldValues: only hold values and stop commands.
 	allowHoldValues
 	// allowSteps: only the steps of a sequence.
 	allowSteps
@@ -23,23 +23,18 @@ const (
 type writePolicy struct {
 	permission permission
 	// id identifies the hold or the sequence. Each hold begins with a write of all hold values.
-	id string
+	id int
 }
 
-// policyOf derives the write policy without steps from the current order, the latch, whether the order came since the program started,
+// permissionOf derives the permission without steps from the current order, the latch, whether the order came since the program started,
 // and the runtime's own pod. After a restart, an old order still holds the Unit but does not allow users' values.
-func policyOf(order *runtimeapi.Order, latch *runtimeapi.Latch, fresh bool, pod string) writePolicy {
-	if order != nil {
-		if final := isa88.HoldOf(order.State); final != "" {
-			return writePolicy{allowHoldValues, string(final) + "/" + order.Episode}
-		}
-	}
+func permissionOf(order *runtimeapi.Order, latch *runtimeapi.Latch, fresh bool, pod string) permission {
 	switch {
-	case latch != nil:
-		return writePolicy{allowHoldValues, "latch/" + latch.ID}
+	case latch != nil, order != nil && isa88.Holds(order.State):
+		return allowHoldValues
 	case order != nil && order.LetsUsersWrite(pod, 0) && fresh:
-		return writePolicy{permission: allowUserValues}
+		return allowUserValues
 	default:
-		return writePolicy{permission: allowNothing}
+		return allowNothing
 	}
 }

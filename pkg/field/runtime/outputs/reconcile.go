@@ -61,6 +61,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 		defer w.options.Changes.Notify()
 	}
 	defer w.wake.Notify()
+	defer w.recordAttempt(ctx, m)
 	errs := map[route]error{}
 	for _, r := range due.paths.routes(d) {
 		errs[r] = w.onRoute(ctx, d, r, func(path driver.Device) error {
@@ -80,6 +81,15 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 		w.hold.paths.recordFailure(d, started, w.options.Clock.Now(), errs)
 	}
 	return tick
+}
+
+// recordAttempt records that the hold values were tried, unless that was interrupted.
+func (w *writer) recordAttempt(ctx context.Context, m mandate) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ctx.Err() == nil && w.hold.epoch == m.number && (m.order.Command == "" || m.order.Command == w.hold.command) {
+		w.hold.attempted = true
+	}
 }
 
 func (w *writer) recordReached(r route, started time.Time) {

@@ -1,24 +1,20 @@
 package outputs
 
 import (
-	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A sequence begins only if its goal changes while this pod is the writer, or with a handover to it. So no step is repeated.
-// In every other case the runtime writes only the hold values.
+// Only the runtime that sees a state begin executes its sequence. All others hold the Unit, or pursue the safe state without the steps.
 
 // Why a runtime does not execute a sequence.
 const (
-	refusalInherited = "a former runtime may have begun it, and no step is repeated"
-	refusalDoubled   = "the former runtime may still run and execute it, and no step is repeated"
+	refusalInherited = "a former runtime may have begun it"
 	refusalExpired   = "it did not begin within 10s of the command"
 )
 
@@ -26,16 +22,17 @@ const (
 type sequencing struct {
 	// goal is the sequence that the order or the latch asks for, or "". It also stays in the state after the sequence.
 	goal v1alpha1.SequenceName
+	// goalNumber increases with each goal, and with each new episode of a hold.
+	goalNumber int
 	// due is true until the sequence of goal begins or is not needed. refusal is why this runtime must not execute it, or "".
 	due     bool
 	refusal string
 	// afterHold is true while a stop sequence waits for the steps and the hold values of a hold. Only ABORT interrupts a hold.
 	afterHold bool
-	// execution is the current or last sequence for goal, or nil. executions counts them.
-	execution  *execution
-	executions int
-	// soleWitness is true if no former runtime can have held or completed the present run without the server knowing.
-	soleWitness bool
+	// execution is the current or last sequence for goal, or nil.
+	execution *execution
+	// witness is true once this program, as the writer, has seen that nothing holds or completes the Unit. So a later cause is new.
+	witness bool
 	// handedOver is true if this program became the writer by a planned move.
 	handedOver bool
 }
@@ -44,6 +41,10 @@ type sequencing struct {
 type execution struct {
 	v1alpha1.SequenceStatus
 	steps []v1alpha1.Step
+	// goalNumber is that of the goal for which it began.
+	goalNumber int
+	// failedWrite is the result of the step at which it failed, if that is a write.
+	failedWrite *writeResult
 }
 
 // advanced returns a copy with the given progress. step counts from 1.
@@ -69,35 +70,6 @@ func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Nam
 
 // unfinished reports whether steps keep the state from ending.
 func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
-
-// missedModules returns the modules that have missed a write of a failed sequence to a tag without a hold value.
-func (e *execution) missedModules(c *config.Config) []string {
-	if e == nil || e.Phase != v1alpha1.SequenceFailed || !e.Name.EndsWithHoldValues() {
-		return nil
-	}
-	var modules []string
-	for _, step := range e.steps[max(e.Step-1, 0):] {
-		if step.Write == nil {
-			continue
-		}
-		if t := c.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.HoldValue == nil {
-			modules = append(modules, t.IOModule)
-		}
-	}
-	return modules
-}
-
-// interrupted returns what remains of the execution when the goal changes. It is nil unless a device has missed a write.
-func (m *mandate) interrupted(goal v1alpha1.SequenceName, now time.Time) *execution {
-	e := m.execution
-	if m.executes() {
-		e = e.advanced(v1alpha1.SequenceFailed, e.Step, "it was interrupted, and the Unit has no "+string(goal)+" sequence", now)
-	}
-	if !goal.EndsWithHoldValues() || len(m.stepsOf(goal)) > 0 || len(e.missedModules(m.config)) == 0 {
-		return nil
-	}
-	return e
-}
 
 // goalOf returns the sequence that an order and a latch ask for, and whether the latch does. Both may be nil.
 func goalOf(order *runtimeapi.Order, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
@@ -128,11 +100,15 @@ func (m *mandate) schedule(before mandate, pod string, overwritten bool, now tim
 	if goal != m.goal {
 		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.order.State != isa88.Held
 		if !m.afterHold {
-			m.execution = m.interrupted(goal, now)
+			m.execution = nil
 		}
 		m.goal = goal
+		m.goalNumber++
 		m.due = goal != ""
 		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten, now)
+	} else if goal == v1alpha1.SequenceHold && before.order.Episode != "" && before.order.Episode != m.order.Episode {
+		// The equipment may have run in between.
+		m.goalNumber++
 	}
 	if !m.due || m.config == nil {
 		return
@@ -157,8 +133,7 @@ func (m *mandate) schedule(before mandate, pod string, overwritten bool, now tim
 // begin begins the sequence of the goal, or fails it if it is refused.
 func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 	m.due = false
-	m.executions++
-	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps}
+	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps, goalNumber: m.goalNumber}
 	if m.refusal != "" {
 		m.execution = e.advanced(v1alpha1.SequenceFailed, 0, m.refusal, now)
 		return
@@ -166,39 +141,35 @@ func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 	m.execution = e.advanced(v1alpha1.SequenceRunning, 1, steps[0].Describe(), now)
 }
 
-// isHandedOver reports whether an order makes this pod the writer, and the former one cannot have begun the order's sequence.
-func (m *mandate) isHandedOver(o runtimeapi.Order, pod string) bool {
-	// The former writer holds the Unit for an interlock without an order.
-	mayHaveHeld := o.Steps == runtimeapi.StepsAfterFault && len(m.verdict.Tripped) > 0
-	// A program without an earlier order may have restarted in the sequence.
-	return o.Handover && o.Writer == pod && m.fresh && !m.names(pod) && !mayHaveHeld
-}
-
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool, now time.Time) string {
+	wasWriter := m.handedOver || (before.fresh && before.names(pod))
+	// Only a runtime completes a run. So an order to complete is the work of another one.
+	sawBegin := wasWriter && m.goal != v1alpha1.SequenceComplete
+	if byLatch {
+		sawBegin = m.witness
+	}
 	switch {
 	case m.goal == "":
 		return ""
-	case !before.names(pod) && !m.handedOver:
+	case !sawBegin, overwritten && m.goal.EndsWithHoldValues():
 		return refusalInherited
-	case !byLatch && (m.goal == v1alpha1.SequenceComplete || m.order.Steps == runtimeapi.StepsBegun):
-		// StepsBegun is about the sequence of the order, not about a hold that interrupts it.
-		return refusalInherited
-	case !m.goal.EndsWithHoldValues() && !before.fresh:
-		return refusalInherited
-	case !m.goal.EndsWithHoldValues() && (m.order.Steps == runtimeapi.StepsExpired || now.Sub(m.lastContact) > runtimeapi.Contact):
+	case m.goal.EndsWithHoldValues():
+		return ""
+	case m.order.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Contact:
 		// An order that was delayed on its way cannot show that it has expired.
 		return refusalExpired
-	case !byLatch && m.order.Steps != runtimeapi.StepsAfterFault:
-		return ""
-	case !m.soleWitness || overwritten:
-		return refusalInherited
-	case m.order.Doubled && m.config != nil && len(m.config.Outputs) > 0:
-		// Without hold values, the steps are all that protects the equipment.
-		return refusalDoubled
 	default:
 		return ""
 	}
+}
+
+// inherited reports whether the state began before this runtime was in charge.
+func (m *mandate) inherited() bool { return m.refusal == refusalInherited }
+
+// arrivedLate reports whether the state has also ended before, such as Held for Holding.
+func (m *mandate) arrivedLate() bool {
+	return m.inherited() && isa88.Holds(m.order.State) && !isa88.Transient(m.order.State)
 }
 
 // policy returns what may be written.
@@ -207,12 +178,15 @@ func (m *mandate) policy(pod string) writePolicy {
 	case m.stoodDown:
 		return writePolicy{}
 	case m.executes():
-		return writePolicy{allowSteps, strconv.Itoa(m.executions)}
+		return writePolicy{allowSteps, m.execution.goalNumber}
 	case m.due && !m.afterHold:
 		return writePolicy{}
-	default:
-		return policyOf(m.order, m.latch, m.fresh, pod)
 	}
+	policy := writePolicy{permission: permissionOf(m.order, m.latch, m.fresh, pod)}
+	if policy.permission == allowHoldValues {
+		policy.id = m.goalNumber
+	}
+	return policy
 }
 
 // observedState returns the state as the runtime knows it, which can be ahead of the server.

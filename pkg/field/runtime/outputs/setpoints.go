@@ -9,9 +9,11 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 const (
@@ -39,6 +41,8 @@ type setpoints struct {
 	handedOverAt time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []runtimeapi.TagKey
+	// looked is true once this runtime has judged safeWhen as the writer. ran is true if it was then false in Running.
+	looked, ran bool
 }
 
 // setpoint is a tag that can be written.
@@ -167,6 +171,27 @@ func (s *setpoints) observe(readings []values.Reading) {
 		s.checkInherited(p)
 		p.updateAlarm(r.At)
 	}
+}
+
+// observeFeedback notices the stop commands of a former runtime: safeWhen becomes true in Running, or is true at the takeover.
+func (s *setpoints) observeFeedback(state isa88.State, feedback []conditions.Feedback, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch all := summarize(feedback); {
+	case state != isa88.Running:
+		s.ran = false
+	case len(feedback) == 0 || all.readAt.IsZero():
+		return
+	case !all.met:
+		s.ran = s.ran || slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return f.False })
+	default:
+		formerLives := s.doubled || now.Before(s.doubledUntil)
+		if (s.ran && formerLives) || (!s.looked && (formerLives || s.doubtful)) {
+			s.addOverwritten(feedback[0].Tag)
+		}
+		s.ran = false
+	}
+	s.looked = true
 }
 
 // showsForeignHoldValue reports whether a new reading is a hold value that this runtime did not write.

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -24,7 +27,9 @@ const (
 	firstAttempts = 3 * time.Second
 )
 
-// runSequences executes each sequence that the gate begins, until ctx ends.
+var errNoRecentOrder = errors.New("the runtime has no recent order of the server")
+
+// runSequences executes each sequence that the gate begins, and the stop commands after it, until ctx ends.
 func (o *Outputs) runSequences(ctx context.Context) {
 	ordered, cancel := o.mandates.Subscribe()
 	defer cancel()
@@ -37,7 +42,7 @@ func (o *Outputs) runSequences(ctx context.Context) {
 		case m.due && m.afterHold && m.holds():
 			o.awaitHoldValues(during, m)
 		default:
-			notify.Wait(ctx, o.options.Clock, idleWait, ordered)
+			notify.Wait(ctx, o.options.Clock, o.sendDueCommands(during, m), ordered)
 		}
 		end()
 	}
@@ -55,45 +60,49 @@ func (o *Outputs) awaitHoldValues(ctx context.Context, m mandate) {
 func (o *Outputs) execute(ctx context.Context, m mandate) {
 	// A user's value or a step of an interrupted sequence must not arrive after the first step.
 	o.await(ctx, DrainTime, o.drained)
+	o.endPulses(ctx, m)
 	e := m.execution
-	forHold := e.Name.EndsWithHoldValues()
-	if forHold {
-		ctx = driver.ForHold(ctx)
+	if e.Name == v1alpha1.SequenceStart || e.Name == v1alpha1.SequenceRestart {
+		blockers := o.checkPermissive(ctx, m)
+		// The readings may have completed the run.
+		o.latchIfDue()
+		if len(blockers) > 0 && ctx.Err() == nil {
+			o.advance(m.epoch, v1alpha1.SequenceFailed, 0, strings.Join(blockers, "; "), nil)
+			return
+		}
 	}
 	for i := range e.steps {
 		step := &e.steps[i]
 		number := int32(i + 1)
-		if ctx.Err() != nil || !o.advance(m.epoch, v1alpha1.SequenceRunning, number, step.Describe()) {
+		if ctx.Err() != nil || !o.advance(m.epoch, v1alpha1.SequenceRunning, number, step.Describe(), nil) {
 			return
 		}
 		var err error
-		switch {
-		case step.Write != nil:
-			err = o.writeStep(ctx, m.epoch, step.Write, forHold)
-		case step.Wait != nil:
-			notify.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
-		case step.Until != nil && step.Until.Timeout != nil:
-			err = o.untilStep(ctx, step.Until, forHold)
-		default:
-			err = errors.New("set write, wait, or until with a timeout")
+		var written *writeResult
+		if step.Write != nil {
+			written = new(o.writeStep(ctx, m, e.Name, e.steps[i:]))
+			err = written.stepError()
+		} else {
+			err = o.waitStep(ctx, step, e.Name.EndsWithHoldValues())
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			o.advance(m.epoch, v1alpha1.SequenceFailed, number, step.Describe()+": "+err.Error())
+			o.advance(m.epoch, v1alpha1.SequenceFailed, number, step.Describe()+": "+err.Error(), written)
 			return
 		}
 	}
-	o.advance(m.epoch, v1alpha1.SequenceDone, e.Steps, "")
+	o.advance(m.epoch, v1alpha1.SequenceDone, e.Steps, "", nil)
 }
 
-// advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before.
-func (g *Gate) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string) (current bool) {
+// advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before. failedWrite may be nil.
+func (g *Gate) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
 	var status v1alpha1.SequenceStatus
 	g.update(func(m *mandate) {
 		if current = m.epoch == e; current {
 			m.execution = m.execution.advanced(phase, step, message, g.options.Clock.Now())
+			m.execution.failedWrite = failedWrite
 			status = m.execution.SequenceStatus
 		}
 	})
@@ -128,31 +137,36 @@ func stepRoutes(d *values.Device, forHold bool) []route {
 	return []route{usualRoute}
 }
 
-// writeStep writes the value of a step. It tries another path only if the value has certainly not been sent.
-func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteStep, forHold bool) error {
+// writeStep executes the first of the remaining steps of a sequence, which is a write. It tries another path only if the value has
+// certainly not been sent.
+func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.SequenceName, remaining []v1alpha1.Step) writeResult {
+	step := remaining[0].Write
 	p := o.plan.Load()
 	t, d, err := p.source(step.Tag)
 	if err != nil {
-		return err
+		return writeResult{notSent, err}
 	}
 	if !t.Writable() || t.Watchdog || t.Parameter {
-		return errors.New("the tag is read-only, a watchdog or a parameter")
+		return invalid(reasonNotWritable, "the tag is read-only, a watchdog or a parameter")
 	}
+	forHold := sequence.EndsWithHoldValues()
 	limits, _ := d.KnownRange(t)
 	if forHold {
 		// A silent device must not keep the others from their hold values for long.
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, 2*d.HoldCallTime(0))
+		ctx, cancel = context.WithTimeout(driver.ForHold(ctx), 2*d.HoldCallTime(0))
 		defer cancel()
 	} else {
 		limits = d.Range(ctx, t)
 		// A server that has just started contests its first order.
-		if !o.await(ctx, runtimeapi.KeepAlive, o.mayStart) {
-			return errors.New("the runtime has no recent order of the server")
-		}
+		o.await(ctx, runtimeapi.KeepAlive, o.isSoleWriter)
+	}
+	mayMove := !p.onlyStops(sequence, t, step)
+	if mayMove && !o.isSoleWriter() {
+		return writeResult{notSent, errNoRecentOrder}
 	}
 	if err := checkRange(t, step.Value, slices.Concat(t.Limits, limits)); err != nil {
-		return err
+		return invalid(reasonOutOfRange, "%w", err)
 	}
 	w := p.writers[t.IOModule]
 	var result writeResult
@@ -162,20 +176,51 @@ func (o *Outputs) writeStep(ctx context.Context, e *epoch, step *v1alpha1.WriteS
 			if err := verify(ctx, d, r, path); err != nil {
 				return err
 			}
-			result = w.write(ctx, target{device: d, path: path, epoch: e, needsContact: !forHold}, kindStep, t, step.Value)
+			result = w.write(ctx, target{device: d, path: path, epoch: m.epoch, needsContact: mayMove}, kindStep, t, step.Value)
 			return result.err
 		})
 		if result.response != notSent || ctx.Err() != nil {
 			break
 		}
 	}
+	if t.HoldValue == nil {
+		o.stops.recordPulse(remaining, result)
+	}
+	return result
+}
+
+// onlyStops reports whether a step writes a hold value, a stop command or the end of a pulse. Any runtime may send these twice.
+func (p *plan) onlyStops(sequence v1alpha1.SequenceName, t *config.Tag, step *v1alpha1.WriteStep) bool {
 	switch {
-	case result.response == accepted:
-		return nil
-	case result.uncertain():
-		return fmt.Errorf("the device may or may not have the value (%s)", result.problem().reason)
+	case !sequence.EndsWithHoldValues():
+		return false
+	case t.HoldValue != nil:
+		return sameText(step.Value, *t.HoldValue)
+	case sequence != v1alpha1.SequenceComplete:
+		return true
 	default:
-		return errors.New(result.problem().message)
+		return slices.ContainsFunc(p.config.Logic.Sequences.Steps(v1alpha1.SequenceStop), func(stop v1alpha1.Step) bool {
+			return stop.Write != nil && stop.Write.Tag == step.Tag && sameText(stop.Write.Value, step.Value)
+		})
+	}
+}
+
+// sameText reports whether two texts are the same value, such as "0" and "0.0".
+func sameText(a, b string) bool {
+	x, errX := strconv.ParseFloat(a, 64)
+	y, errY := strconv.ParseFloat(b, 64)
+	return a == b || (errX == nil && errY == nil && x == y) || (effective.EndsPulse(a) && effective.EndsPulse(b))
+}
+
+// stepError returns why a step has failed, or nil.
+func (r writeResult) stepError() error {
+	switch {
+	case r.response == accepted:
+		return nil
+	case r.uncertain():
+		return fmt.Errorf("the device may or may not have the value (%s)", r.problem().reason)
+	default:
+		return errors.New(r.problem().message)
 	}
 }
 
@@ -187,15 +232,29 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 	return d.Verify(ctx, path)
 }
 
-// mayStart reports whether the order allows the writes of a start, restart or reset sequence.
-func (g *Gate) mayStart() bool {
+// isSoleWriter reports whether the order allows steps that may set equipment in motion.
+func (g *Gate) isSoleWriter() bool {
 	m := g.mandate()
-	return m.order != nil && m.order.IsSoleWriter(g.options.PodUID, g.options.Clock.Since(m.lastContact))
+	return m.fresh && m.order.IsSoleWriter(g.options.PodUID, g.options.Clock.Since(m.lastContact))
+}
+
+// waitStep executes a step that is no write.
+func (o *Outputs) waitStep(ctx context.Context, step *v1alpha1.Step, forHold bool) error {
+	switch {
+	case step.Wait != nil:
+		notify.Wait(ctx, o.options.Clock, step.Wait.Duration, nil)
+		return nil
+	case step.Until != nil && step.Until.Timeout != nil:
+		return o.untilStep(ctx, step.Until, forHold)
+	default:
+		return errors.New("set write, wait, or until with a timeout")
+	}
 }
 
 // untilStep waits until the condition of a step is true. It reads the tag more often than its period.
 func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHold bool) error {
 	condition := o.options.Conditions.BeginStep(&step.TagCondition)
+	defer condition.End()
 	began := o.options.Clock.Now()
 	ctx, cancel := context.WithTimeout(ctx, step.Timeout.Duration)
 	defer cancel()
@@ -205,7 +264,7 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 			return err
 		}
 		asked := o.options.Clock.Now()
-		if !readForStep(ctx, d, t, forHold) {
+		if !readNow(ctx, d, []*config.Tag{t}, forHold) {
 			condition.Missed()
 		}
 		// Other requests need the line too.
@@ -222,9 +281,12 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 	}
 }
 
-// readForStep reads a tag on the first path that works. The store passes the reading on. It returns false if no path works.
-func readForStep(ctx context.Context, d *values.Device, t *config.Tag, forHold bool) bool {
-	read := func(path driver.Device) error { return d.ReadNow(ctx, path, []*config.Tag{t}) }
+// readNow reads tags on the first path that works. The store passes the readings on. It returns false if no path works.
+func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold bool) bool {
+	if forHold {
+		ctx = driver.ForHold(ctx)
+	}
+	read := func(path driver.Device) error { return d.ReadNow(ctx, path, tags) }
 	for _, r := range stepRoutes(d, forHold) {
 		if d.Exchanged() != nil || ctx.Err() != nil {
 			return false

@@ -91,19 +91,23 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 //   - An order since the start of the program names this pod as the writer. A replaced runtime must not vouch for its successor.
 //   - The device answers, and was not exchanged.
 //   - While the Unit holds, each output that would be rewritten has its hold value. Otherwise the device must use its own safe state.
-//   - The device has not missed a command of a failed sequence, for the same reason.
+//   - The equipment has not failed to stop, for the same reason.
 //
+// The last two do not apply to a device that is out of service.
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit. The caller holds the lock.
 func (w *writer) supervises(m mandate) bool {
 	s := w.device.State()
-	if !m.fresh || m.stoodDown || !m.names(w.options.PodUID) || s.Lost() && s.Failing || w.device.Exchanged() != nil {
+	if !m.fresh || !m.isWriter(w.options.PodUID) || (s.Lost() && s.Failing) || w.device.Exchanged() != nil {
 		return false
 	}
-	if slices.Contains(m.execution.missedModules(w.config), w.device.Module().Name) && !w.outOfService() {
+	if w.outOfService() {
+		return true
+	}
+	if w.stops.hasFailed(w.device.Module().Name, len(w.outputs) > 0) {
 		return false
 	}
 	for o, c := range w.compareAll(m) {
-		exempt := w.writeOnce(o) && o.response == accepted || w.outOfService() && o.response != notSent
+		exempt := o.writeOnce() && o.response == accepted
 		if !c.safe && !exempt {
 			return false
 		}

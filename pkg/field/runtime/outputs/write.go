@@ -25,7 +25,7 @@ const (
 	reasonInvalid = "InvalidValue"
 	// reasonOutOfRange: the value is outside the range of the tag, its channel or its device.
 	reasonOutOfRange = "OutOfRange"
-	// reasonSuperseded: the Unit was held, stopped or paused before the value was sent.
+	// reasonSuperseded: the Unit was held or stopped before the value was sent.
 	reasonSuperseded = "Superseded"
 )
 

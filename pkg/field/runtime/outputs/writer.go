@@ -45,6 +45,7 @@ type output struct {
 // writer has the outputs and watchdogs of one module. It outlives the module's connections.
 type writer struct {
 	gate    *Gate
+	stops   *stops
 	options *Options
 	turn    turn
 	// wake notifies the loops of a new config and of written hold values.
@@ -73,11 +74,15 @@ type hold struct {
 	revision int64
 	// reconnected is the end of the last failure of the device that the outputs have recorded.
 	reconnected time.Time
-	paths       paths
+	// resumed is the end of the last halt of the device that the outputs have recorded.
+	resumed time.Time
+	// attempted is true once the hold values were tried. A device that is out of service gets no further attempt.
+	attempted bool
+	paths     paths
 }
 
-func newWriter(g *Gate) *writer {
-	return &writer{gate: g, options: g.options, turn: turn{token: make(chan struct{}, 1)}}
+func newWriter(g *Gate, s *stops) *writer {
+	return &writer{gate: g, stops: s, options: g.options, turn: turn{token: make(chan struct{}, 1)}}
 }
 
 // apply sets the tags of a new config. held are those with a hold value. An output keeps its history if it is the same on the same device.
@@ -198,6 +203,9 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 		}
 		c := circumstances{now: w.options.Clock.Now(), lost: w.lost()}
 		if w.device != nil {
+			if err := w.device.Halted(); err != nil {
+				c.halted = problemOf(err)
+			}
 			c.readPeriod = readPeriod
 			// A line asks a silent device less often. That must not make its last reading count for longer.
 			if !w.device.State().Failing {
@@ -207,8 +215,11 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 		}
 		for _, o := range w.outputs {
 			c.readable = o.tag.Readable()
-			c.writeOnce = w.writeOnce(o)
+			c.writeOnce = o.writeOnce()
 			result := compare(o.history, c)
+			if w.outOfService() {
+				result = withoutSupervision(result, o.history, w.hold.attempted)
+			}
 			if o.tag.Problem != "" {
 				result = comparison{state: unreachable, problem: problem{reasonNotWritable, o.tag.Problem}}
 			}
@@ -224,7 +235,8 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 	}
 }
 
-// catchUp records a new hold, a repeated command, and a device that has reconnected or was exchanged. The caller holds the lock.
+// catchUp records a new hold, a repeated command, and a device that has reconnected, runs again or was exchanged.
+// The caller holds the lock.
 func (w *writer) catchUp(m mandate) {
 	order := ptr.Deref(m.order, runtimeapi.Order{})
 	// The caller's mandate may be older than one that the writer has seen.
@@ -232,11 +244,15 @@ func (w *writer) catchUp(m mandate) {
 	begins := m.number > w.hold.epoch || repeated
 	if begins {
 		w.hold = hold{epoch: m.number, command: order.Command, revision: order.Revision}
+		// A new runtime must not surprise people who work on a device.
+		w.hold.attempted = !repeated && m.arrivedLate()
 	}
 	if w.device == nil {
 		return
 	}
-	if begins || w.device.Exchanged() != nil {
+	resumed := w.device.ResumedAt()
+	if begins || resumed.After(w.hold.resumed) || w.device.Exchanged() != nil {
+		w.hold.resumed = resumed
 		for _, o := range w.outputs {
 			*o = output{tag: o.tag}
 		}
@@ -249,7 +265,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 	if failedAt.After(w.hold.reconnected) {
 		w.hold.reconnected = failedAt
 		for _, o := range w.outputs {
-			o.recordReconnect(failedAt, w.writeOnce(o))
+			o.recordReconnect(failedAt, o.writeOnce())
 		}
 	}
 }
@@ -267,9 +283,7 @@ func (w *writer) lost() problem {
 
 func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
 
-func (w *writer) writeOnce(o *output) bool {
-	return o.tag.OnDifference != v1alpha1.DifferenceRewrite || w.outOfService()
-}
+func (o *output) writeOnce() bool { return o.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
 // report adds the module's outputs and watchdogs to a report.
 func (w *writer) report(m mandate, report *runtimeapi.Report) {
@@ -283,7 +297,7 @@ func (w *writer) report(m mandate, report *runtimeapi.Report) {
 			report.Sent = append(report.Sent, o.tag.TagKey)
 		default:
 			entry := entryOf(o.tag, c.problem)
-			entry.Unreachable = c.state == unreachable || c.state == differs && w.outOfService()
+			entry.Unreachable = c.state == unreachable
 			if len(report.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
 				entry.Message = ""
 			}

@@ -39,6 +39,8 @@ type Unit struct {
 	InContact bool
 	// Writer is true if this runtime is the writer. Contested is true while the former writer may still be active.
 	Writer, Contested bool
+	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
+	SafeState string
 }
 
 // Network is how a publisher reaches brokers.

@@ -175,6 +175,8 @@ type Report struct {
 	Equipment *Equipment `json:"equipment,omitempty"`
 	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
 	HoldPlan string `json:"holdPlan,omitempty"`
+	// BeforeHoldValues is true while a Unit that holds still executes its sequence, or waits for earlier writes to end.
+	BeforeHoldValues bool `json:"beforeHoldValues,omitempty"`
 	// Confirmed is the number of outputs that show their hold value now.
 	Confirmed int `json:"confirmed,omitempty"`
 	// Sent are the outputs that cannot be read, and whose devices have accepted their hold value.

@@ -1,0 +1,65 @@
+package runtimelink
+
+import (
+	"encoding/json"
+	"maps"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// maxDelayBytes limits runtimeapi.Order.Delays. A compromised runtime must not make the orders for its successor too large.
+const maxDelayBytes = 32 << 10
+
+// delays has the last delays that the writer of each Unit has reported. They outlive its pod and its program.
+type delays struct {
+	clock clock.PassiveClock
+
+	mu     sync.Mutex
+	byUnit map[types.NamespacedName]reportedDelays
+}
+
+type reportedDelays struct {
+	at     time.Time
+	delays []runtimeapi.Delay
+}
+
+// record stores the delays of a report, if it is that of the writer.
+func (d *delays) record(unit types.NamespacedName, report *runtimeapi.Report) {
+	if !report.IsWriter || report.StoodDown {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(report.Delays) == 0 {
+		delete(d.byUnit, unit)
+		return
+	}
+	d.byUnit[unit] = reportedDelays{d.clock.Now(), report.Delays}
+}
+
+// encode returns the delays of a Unit in the format of runtimeapi.Order.
+func (d *delays) encode(unit types.NamespacedName) string {
+	d.mu.Lock()
+	last, known := d.byUnit[unit]
+	d.mu.Unlock()
+	if !known {
+		return ""
+	}
+	text, err := json.Marshal(runtimeapi.FormerDelays{Age: d.clock.Since(last.at), Delays: last.delays})
+	if err != nil || len(text) > maxDelayBytes {
+		return ""
+	}
+	return string(text)
+}
+
+// forgetOld removes the delays of Units that have had no runtime for goneFor.
+func (d *delays) forgetOld() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.byUnit, func(_ types.NamespacedName, last reportedDelays) bool { return d.clock.Since(last.at) > goneFor })
+}

@@ -1,0 +1,194 @@
+package unit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// setSafeState sets the condition to what the runtime observes now, or removes it if the Unit does not hold.
+func (d *draft) setSafeState() {
+	if !isa88.Holds(d.state()) {
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionSafeState)
+		return
+	}
+	known := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
+	if known && d.runtime.awaited && !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status) {
+		// Keep the condition until the runtime has had time to report to the new controllers.
+		d.recheckIn(awaitLimit)
+		return
+	}
+	status, reason, message := d.safeState()
+	_, changed := d.setCondition(v1alpha1.ConditionSafeState, status, reason, message)
+	if changed && status == metav1.ConditionFalse {
+		d.event(corev1.EventTypeWarning, reason, "%s; the Unit is %s", message, d.state())
+	}
+}
+
+func (d *draft) safeState() (status metav1.ConditionStatus, reason, message string) {
+	report := &d.runtime.report
+	texts := map[string][]string{}
+	for _, output := range report.Outstanding {
+		reason, text := describeOutstanding(output)
+		texts[reason] = append(texts[reason], text)
+	}
+	equipment := notice.Printable(ptr.Deref(report.Equipment, runtimeapi.Equipment{}).Message, notice.Max)
+	// Wait until each output was tried, so that the first result names all failures.
+	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
+	switch observed := report.SafeState(); {
+	case !d.runtime.inContact:
+		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
+	case !d.reportsOnHold():
+		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
+	case report.Sequence != nil && report.Sequence.Phase == v1alpha1.SequenceRunning:
+		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
+	case observed == metav1.ConditionFalse && !trying:
+		reason, message = describeNotSafe(report, texts, equipment)
+		return metav1.ConditionFalse, reason, message
+	case !report.Applied || report.BeforeHoldValues:
+		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment, "the runtime is stopping the equipment")
+	case report.HoldPlan != d.holdPlan:
+		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
+			"the runtime holds with a former configuration: " + cmp.Or(d.planObstacle(), "it is loading the new one")
+	case observed != metav1.ConditionTrue:
+		unknown := slices.DeleteFunc(append(texts[v1alpha1.ReasonNotSupervised], equipment), func(text string) bool { return text == "" })
+		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, "equipment is not supervised: " + joinSome(unknown)
+	}
+	reason, message = describeSafe(report)
+	for _, m := range d.modules {
+		if d.outOfService(m) {
+			message += fmt.Sprintf("; %s is out of service and not supervised", m.name)
+		}
+	}
+	return metav1.ConditionTrue, reason, message
+}
+
+// describeNotSafe names all that is missing. outputs has the texts of describeOutstanding by reason.
+func describeNotSafe(report *runtimeapi.Report, outputs map[string][]string, equipment string) (reason, message string) {
+	var parts []string
+	reason, failed := mostSevere(outputs, v1alpha1.ReasonHoldValuesRefused, v1alpha1.ReasonHoldValuesNotKept,
+		v1alpha1.ReasonHoldValuesUnreachable, v1alpha1.ReasonHoldValuesSkipped)
+	if report.Equipment != nil && report.Equipment.State == runtimeapi.EquipmentNotSafe {
+		reason = v1alpha1.ReasonNotReached
+		parts = append(parts, "the equipment does not show its safe state: "+equipment)
+	}
+	if len(failed) > 0 {
+		parts = append(parts, "hold values are missing: "+joinSome(failed))
+	}
+	return reason, strings.Join(parts, "; ")
+}
+
+func describeSafe(report *runtimeapi.Report) (reason, message string) {
+	switch {
+	case len(report.Sent) > 0:
+		return v1alpha1.ReasonHoldValuesSent,
+			"every device has accepted its hold values. These cannot be read back: " + tagNames(report.Sent)
+	case report.Equipment != nil:
+		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
+	case report.Confirmed > 0:
+		return v1alpha1.ReasonConfirmed, "every device has its hold values"
+	default:
+		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither hold values nor safeWhen"
+	}
+}
+
+// mayLeaveSafeState reports whether a command may be executed now. RESET ends the pursuit of the safe state, so it needs that state or
+// an override. While the state is unknown, the command waits for some seconds.
+func (d *draft) mayLeaveSafeState(c *v1alpha1.UnitCommandRecord) bool {
+	if c.Command != v1alpha1.CommandReset || c.Override || d.holdPlan == "" {
+		return true
+	}
+	if d.runtime.inContact && d.reportsOnHold() && d.runtime.report.AtGoal() {
+		return true
+	}
+	if status, _, message := d.safeState(); status == metav1.ConditionFalse || d.expired(c) {
+		d.refuseCommand(c, "%s. Make the equipment safe, or send RESET with override", notice.Cut(message, notice.Max/2))
+	} else {
+		d.recheckIn(confirmationPause)
+	}
+	return false
+}
+
+func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
+	name := fmt.Sprintf("%s/%s of %s", output.ControlModule, output.Name, output.IOModule)
+	switch {
+	case output.Reason == runtimeapi.ReasonSkipped:
+		return v1alpha1.ReasonHoldValuesSkipped, fmt.Sprintf("%s (skipped: %s)", name, v1alpha1.ConditionOutputTaken)
+	case output.Reason == runtimeapi.ReasonOutOfService:
+		return v1alpha1.ReasonNotSupervised, name + " (out of service)"
+	case output.Reason == runtimeapi.ReasonNotKept:
+		return v1alpha1.ReasonHoldValuesNotKept, fmt.Sprintf("%s (%s)", name, output.Message)
+	case output.Unreachable:
+		return v1alpha1.ReasonHoldValuesUnreachable, fmt.Sprintf("%s (unreachable: %s)", name, output.Reason)
+	case output.Reason != "":
+		return v1alpha1.ReasonHoldValuesRefused, fmt.Sprintf("%s (not accepted: %s)", name, output.Reason)
+	default:
+		return v1alpha1.ReasonPending, name
+	}
+}
+
+// reportsOnHold reports whether the runtime's report is about the present hold and its last command.
+func (d *draft) reportsOnHold() bool {
+	order := d.runtime.report.Order
+	if order == nil || order.UID != string(d.unit.UID) {
+		return false
+	}
+	wanted := isa88.HoldOf(d.state())
+	reported := isa88.HoldOf(order.State)
+	command := holdCommand(&d.status)
+	sameEpisode := wanted != isa88.Held || d.status.Hold == nil || order.Episode == d.status.Hold.Episode
+	return reported == wanted && sameEpisode && (command == "" || order.Command == command)
+}
+
+// holdCommand returns the ID of the last executed command if it is HOLD, STOP or ABORT, and otherwise "".
+func holdCommand(status *v1alpha1.UnitStatus) string {
+	if status.LastCommand == nil {
+		return ""
+	}
+	for _, c := range append([]v1alpha1.UnitCommandRecord{*status.LastCommand}, status.RecentCommands...) {
+		switch {
+		case c.Outcome != v1alpha1.CommandDone:
+		case c.Command == v1alpha1.CommandHold, c.Command == v1alpha1.CommandStop, c.Command == v1alpha1.CommandAbort:
+			return c.ID
+		default:
+			return ""
+		}
+	}
+	return ""
+}
+
+// planObstacle returns why the runtime will not get the expected hold plan without a user, or "".
+func (d *draft) planObstacle() string {
+	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+	if c != nil &&
+		slices.Contains([]string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonRuntimeNameTaken},
+			c.Reason) {
+		return c.Message
+	}
+	return d.runtime.report.Runtime.ConfigError
+}
+
+// awaitsPlan reports whether the runtime has another hold plan than expected, and is about to get the right one.
+func (d *draft) awaitsPlan() bool {
+	return d.runtime.report.HoldPlan != d.holdPlan && d.planObstacle() == ""
+}
+
+// removedOutputs returns a cause if an edit takes outputs away. The controller unitruntime keeps them until the Unit is held.
+func (d *draft) removedOutputs() []v1alpha1.UnitHoldCause {
+	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+	if c == nil || c.Reason != v1alpha1.ReasonOutputsLeaving {
+		return nil
+	}
+	return systemCause(v1alpha1.ObjectHoldPlan, nil, c.Message)
+}

@@ -1,0 +1,108 @@
+package conditions
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Wait requests the extra readings that are due. Then it waits until Judge may have another result, at most for limit. It returns false
+// after ctx has ended and all readings have returned. changed is a subscription of Changes.
+func (m *Monitor) Wait(ctx context.Context, limit time.Duration, changed <-chan struct{}) bool {
+	if next := m.requestReadings(ctx); !next.IsZero() {
+		limit = min(limit, next.Sub(m.clock.Now()))
+	}
+	if notify.Wait(ctx, m.clock, limit, changed) {
+		return true
+	}
+	m.reads.Wait()
+	return false
+}
+
+// requestReadings starts the extra readings that are due. It returns when the next reading or verdict is due, or zero.
+func (m *Monitor) requestReadings(ctx context.Context) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.clock.Now()
+	next := m.qualityDue
+	tags := map[*values.Device][]*config.Tag{}
+	for _, w := range m.followed() {
+		t, d := m.source(w.key)
+		if m.reading[d] {
+			continue
+		}
+		var retry time.Duration
+		if d != nil && t.Period > d.Interval() {
+			retry = d.Interval()
+		}
+		due := w.due(retry)
+		if due.IsZero() || due.After(now) {
+			next = earliest(next, due)
+			continue
+		}
+		w.requestedAt = now
+		w.requests++
+		// The reader finds out when a failing device is back.
+		if d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
+			tags[d] = append(tags[d], t)
+		}
+	}
+	for d, list := range tags {
+		m.reading[d] = true
+		m.reads.Go(func() { m.read(ctx, d, list) })
+	}
+	return next
+}
+
+// read makes an extra reading. After an error, a later reading decides.
+func (m *Monitor) read(ctx context.Context, d *values.Device, tags []*config.Tag) {
+	_ = d.ReadNow(ctx, d.Driver, tags)
+	defer m.Changes.Notify()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.reading, d)
+}
+
+// followed returns the watches that get extra readings now.
+func (m *Monitor) followed() []*watch {
+	var watches []*watch
+	for _, i := range m.interlocks {
+		if i.armed(m.state) || !i.value.Exists() {
+			watches = append(watches, &i.watch)
+		}
+	}
+	if m.completion != nil && isa88.Holdable(m.state) {
+		watches = append(watches, &m.completion.watch)
+	}
+	// Package outputs reads for safeWhen and for steps, but at regular times.
+	for _, w := range m.safeWhen {
+		if w.condition.UnchangedFor != nil && isa88.Holds(m.state) {
+			watches = append(watches, w)
+		}
+	}
+	if m.step != nil && m.step.watch.condition.UnchangedFor != nil {
+		watches = append(watches, &m.step.watch)
+	}
+	return watches
+}
+
+// latest returns the later of two times.
+func latest(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// earliest returns the earlier of two times that are not zero.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,102 @@
+package outputs
+
+import (
+	"time"
+)
+
+// delivery is the history of the stop commands of one device, or of the end of one pulse.
+type delivery struct {
+	// next is the index of the step at which the commands go on. It is 0 unless one has failed.
+	next int
+	// owed is true until the first attempt has ended. needed is true until the device has answered; then only safeWhen makes them due.
+	owed, needed bool
+	// triedAt is the end of the last attempt. failure is set if that one failed.
+	triedAt time.Time
+	failure problem
+	// answers counts the attempts that the device has accepted or refused, and silences the unanswered ones since then.
+	answers, silences int
+	// wasSafe is true if the equipment was safe after the last attempt.
+	wasSafe bool
+	// recovered is the end of the last failure or halt of the device that was recorded.
+	recovered time.Time
+}
+
+// situation has the inputs of due that do not come from the attempts.
+type situation struct {
+	now time.Time
+	// safe is true if safeWhen is true. unsafe is true if it is known to be false, or its time is over.
+	safe, unsafe bool
+	timeToStop   time.Duration
+	// lost is true if the reader has lost the device. It notices when the device is back.
+	lost, outOfService bool
+}
+
+// due reports whether to send the commands now. It decides everything about their repetition.
+func (d *delivery) due(s situation) bool {
+	waited := s.now.Sub(d.triedAt)
+	switch {
+	case d.owed:
+		return true
+	case s.outOfService, s.safe && !d.needed:
+		return false
+	case d.silences > 0 && s.lost:
+		return waited >= lostRetry
+	case d.silences > 0:
+		return waited >= min(time.Duration(d.silences-1)*retryDelay, maxRetryDelay)
+	case d.answers > maxRewrites:
+		return false
+	case d.refused():
+		return waited >= rewriteDelay(d.answers)
+	case d.answers == 0:
+		return d.needed || s.unsafe
+	default:
+		return d.wasSafe || waited >= s.timeToStop
+	}
+}
+
+func (d *delivery) refused() bool { return d.failure != problem{} && d.silences == 0 }
+
+// undeliverable reports whether the device refuses the commands, or keeps silent.
+func (d *delivery) undeliverable() bool { return d.refused() || d.silences >= failureThreshold }
+
+// record records the end of an attempt. result is that of the step with an index: the last command, or the one that failed.
+func (d *delivery) record(at time.Time, index int, result writeResult) {
+	d.owed = false
+	d.triedAt = at
+	d.wasSafe = false
+	d.failure = result.problem()
+	d.next = index
+	if result.response == accepted {
+		d.next = 0
+	}
+	if result.response == notSent || result.response == unanswered {
+		d.silences++
+		return
+	}
+	d.needed = false
+	d.silences = 0
+	d.answers++
+}
+
+// recordSafe records that the equipment has been safe for a time.
+func (d *delivery) recordSafe(duration time.Duration) {
+	if d.needed {
+		return
+	}
+	d.wasSafe = true
+	d.next = 0
+	d.silences = 0
+	d.failure = problem{}
+	if duration >= quietTime {
+		d.answers = min(d.answers, 1)
+	}
+}
+
+// recordRecovery records that the device works again after a failure or a halt that ended at a time. It may have lost the commands.
+func (d *delivery) recordRecovery(at time.Time) {
+	if at.After(d.recovered) {
+		d.recovered = at
+		d.next = 0
+		d.answers = min(d.answers, 1)
+	}
+}

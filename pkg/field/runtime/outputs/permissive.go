@@ -1,0 +1,63 @@
+package outputs
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// recheckPeriod is how often the permissive is checked again while its command waits for something else.
+const recheckPeriod = 500 * time.Millisecond
+
+// permissive is the result of a check with one config.
+type permissive struct {
+	runtimeapi.Permissive
+	config *config.Config
+}
+
+// resultFor returns the result if it answers the order of a mandate, or nil. p may be nil.
+func (p *permissive) resultFor(m mandate) *runtimeapi.Permissive {
+	if p == nil || m.order == nil || p.Check != m.order.Check || p.config != m.config {
+		return nil
+	}
+	return &p.Permissive
+}
+
+// answerChecks checks the permissive while the order asks for that, until ctx ends.
+func (o *Outputs) answerChecks(ctx context.Context) {
+	ordered, cancel := o.mandates.Subscribe()
+	defer cancel()
+	for ctx.Err() == nil {
+		wait := idleWait
+		if m := o.mandate(); m.fresh && m.order.Check != "" && m.isWriter(o.options.PodUID) {
+			result := runtimeapi.Permissive{Check: m.order.Check, Blockers: o.checkPermissive(ctx, m)}
+			o.permissive.Store(&permissive{result, m.config})
+			o.options.Changes.Notify()
+			wait = recheckPeriod
+		} else {
+			o.permissive.Store(nil)
+		}
+		notify.Wait(ctx, o.options.Clock, wait, ordered)
+	}
+}
+
+// checkPermissive reads the tags of all conditions, and returns why the Unit must not start.
+func (o *Outputs) checkPermissive(ctx context.Context, m mandate) []string {
+	began := o.options.Clock.Now()
+	bypassed := func(interlock string) bool { return m.order.Bypassed(interlock, began) }
+	var reads sync.WaitGroup
+	for d, tags := range o.plan.Load().byDevice(o.options.Conditions.PermissiveTags(bypassed)) {
+		reads.Go(func() {
+			// One lost packet must not refuse a start.
+			if !readNow(ctx, d, tags, false) && !isLost(d) {
+				readNow(ctx, d, tags, false)
+			}
+		})
+	}
+	reads.Wait()
+	return o.options.Conditions.Blockers(began, bypassed)
+}

@@ -1,0 +1,36 @@
+package runtimeapi
+
+import (
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
+func (r *Report) SafeState() metav1.ConditionStatus {
+	equipment := r.equipmentState()
+	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return w.Reason != "" && w.Reason != ReasonOutOfService })
+	switch {
+	case missing, equipment == EquipmentNotSafe:
+		return metav1.ConditionFalse
+	case len(r.Outstanding) > 0, equipment != EquipmentSafe, r.BeforeHoldValues:
+		return metav1.ConditionUnknown
+	default:
+		return metav1.ConditionTrue
+	}
+}
+
+// AtGoal reports whether the runtime of a Unit that holds has nothing left to do: all equipment that it supervises is safe.
+func (r *Report) AtGoal() bool {
+	supervised := func(w HoldWrite) bool { return w.Reason != ReasonOutOfService && w.Reason != ReasonSkipped }
+	equipment := r.equipmentState()
+	stopped := equipment == EquipmentSafe || equipment == EquipmentUnsupervised
+	return !r.BeforeHoldValues && stopped && !slices.ContainsFunc(r.Outstanding, supervised)
+}
+
+func (r *Report) equipmentState() EquipmentState {
+	if r.Equipment == nil {
+		return EquipmentSafe
+	}
+	return r.Equipment.State
+}

@@ -28,12 +28,15 @@ const (
 	checkSecurity
 	checkIdentity
 	checkNamespaces
+	checkState
 	checkValue
 	checkTiming
 )
 
 func (c check) String() string {
-	return [...]string{"probe", "address", "port", "protocol", "unit id", "security", "identity", "namespaces", "first value", "timing"}[c]
+	return [...]string{
+		"probe", "address", "port", "protocol", "unit id", "security", "identity", "namespaces", "state", "first value", "timing",
+	}[c]
 }
 
 // checkResult is the result of one check.
@@ -85,6 +88,10 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 		case c == checkIdentity:
 			f.result = resultFailed
 			f.advice = "Check that this is the right device. Then: kubectl fieldplane accept MODULE"
+		case c == checkState:
+			f.result = resultFailed
+			f.detail = reason + ": " + status.Message
+			f.advice = advice
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
 			if f.result == resultFailed && known && problem.check == checkValue {
@@ -119,7 +126,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	return append(checks, checkValue, checkTiming)
 }
 
-// withDifferences adds the checks that are shown only if the device differs from its baseline.
+// withDifferences adds the checks that are shown only if the device differs from its baseline, or is halted.
 func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
 	if Exchanged(module) != nil && module.Status.Identity != nil {
 		checks = append(checks, checkIdentity)
@@ -127,8 +134,20 @@ func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
 	if meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionNamespacesChanged) {
 		checks = append(checks, checkNamespaces)
 	}
+	if halted(module) {
+		checks = append(checks, checkState)
+	}
 	slices.Sort(checks)
 	return checks
+}
+
+// halted reports whether a device answers, and reports a failure or a stopped program.
+func halted(module *v1alpha1.IOModule) bool {
+	status := &module.Status
+	reason := driver.Reason(status.Reason)
+	reported := reason == driver.ReasonProgramStopped || status.Health == v1alpha1.HealthFailure ||
+		reason == driver.ReasonServerNotRunning && status.Health != v1alpha1.HealthNormal
+	return reported && status.State == v1alpha1.ModuleOnline
 }
 
 // describe returns what a check has found.

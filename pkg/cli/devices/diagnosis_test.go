@@ -64,6 +64,19 @@ func TestDiagnosisOfOnlineDevices(t *testing.T) {
 		want string
 	}{
 		{name: "works", module: meter(), values: valuesOf(v1alpha1.QualityGood)},
+		{
+			name: "stopped program", module: meter(inState(v1alpha1.ModuleOnline, "ProgramStopped")), values: valuesOf(v1alpha1.QualityGood),
+			want: "state: ProgramStopped: what happened",
+		},
+		{
+			name: "major fault",
+			module: meter(inState(v1alpha1.ModuleOnline, "DeviceFailure"), func(m *v1alpha1.IOModule) {
+				m.Status.Health = v1alpha1.HealthFailure
+			}),
+			values: valuesOf(v1alpha1.QualityGood),
+			want:   "state: DeviceFailure: what happened",
+		},
+		{name: "refused check", module: meter(inState(v1alpha1.ModuleOnline, "DeviceFailure")), values: valuesOf(v1alpha1.QualityGood)},
 		{name: "uncertain value", module: meter(), values: valuesOf(v1alpha1.QualityUncertain)},
 		{
 			name:   "no usable value",

@@ -18,6 +18,8 @@ import (
 const doctorLong = `Check the connection to a field device step by step: probe, address, port, protocol, unit id, security, first value and
 timing.
 
+It also reports a device that has failed or whose program is stopped.
+
 For the first check that fails, the command shows the cause and what to do. It skips later checks. It only reads the status of the
 IOModule and some values. It also shows the habits that the probe has observed, such as a needed pause, with the setting to add.`
 

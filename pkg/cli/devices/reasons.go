@@ -97,7 +97,7 @@ var explanations = map[string]Explanation{
 	string(driver.ReasonNotSupported): {check: checkProtocol, What: "is not measured: its probe is too old",
 		Todo:   "Update the image of the probe.",
 		advice: "See the message. The device or the probe does not support the function."},
-	string(driver.ReasonServerNotRunning): {check: checkProtocol, What: "reports that its server is shut down",
+	string(driver.ReasonServerNotRunning): {check: checkProtocol, What: "reports that its server does not run",
 		Todo: "Start the server of HOST."},
 	string(driver.ReasonUnitNotResponding): {check: checkUnit, What: "does not answer behind its gateway",
 		Todo:   "Check the wiring behind HOST, and the unit id.",

@@ -14,7 +14,6 @@ import (
 	"github.com/danomagnum/gologix"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
@@ -48,8 +47,8 @@ func checkChannel(channel driver.Channel) error {
 	return nil
 }
 
-// Check implements driver.Device. It reads the first declared channel and then the status of the Identity object, within one request
-// timeout. With identityOnly, it only reads the identity.
+// Check implements driver.Device. It reads the first declared channel and then the status of the Identity object. With identityOnly,
+// it only reads the identity.
 func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
 
 // otherCheck implements silence.Device.
@@ -66,12 +65,11 @@ func (d *device) check(ctx context.Context) (driver.Answer, error) {
 		if err != nil {
 			return driver.Answer{}, err
 		}
-		return health(id.status), nil
+		return answerOf(id.status, id.kind()), nil
 	}
 	if len(d.declared) == 0 {
 		return d.checkStatus(ctx)
 	}
-	started := time.Now()
 	channel := d.declared[0]
 	// The first element of an array is sufficient.
 	channel.Count = 0
@@ -83,9 +81,7 @@ func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	if err != nil && (!ok || !refused.Answered) {
 		return driver.Answer{}, err
 	}
-	// The device has responded. The status is additional information.
-	ctx, cancel := context.WithDeadline(ctx, started.Add(call.Timeout(ctx, d.timeout)))
-	defer cancel()
+	// The device has responded, so the check succeeds also without its status.
 	answer, statusErr := d.checkStatus(ctx)
 	if statusErr != nil {
 		answer = driver.Answer{Health: driver.HealthNormal}
@@ -97,18 +93,19 @@ func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	return answer, nil
 }
 
-// checkStatus reads the Identity object's status.
+// checkStatus reads the Identity object's status at the end of the route.
 func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
-	path := append(object(gologix.CipObject_Identity, 1), attributeStatus.Bytes()...)
-	var answer driver.Answer
+	var status uint16
+	var k deviceKind
 	err := d.endpoint.request(ctx, d, request{
 		service: gologix.CIPService_GetAttributeSingle,
-		path:    path,
+		path:    append(object(gologix.CipObject_Identity, 1), attributeStatus.Bytes()...),
 		parse: func(data []byte, _ bool) error {
 			if len(data) != 2 {
 				return fmt.Errorf("%w: an identity status of %d bytes", errMalformedReply, len(data))
 			}
-			answer = health(binary.LittleEndian.Uint16(data))
+			status = binary.LittleEndian.Uint16(data)
+			k = d.endpoint.kind
 			return nil
 		},
 	})
@@ -116,21 +113,46 @@ func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
 		// Any response proves that the device is there.
 		return driver.Answer{Health: driver.HealthNormal}, nil
 	}
-	return answer, err
+	if err != nil {
+		return driver.Answer{}, err
+	}
+	if k == unknownKind {
+		k = d.readKind(ctx, status)
+	}
+	return answerOf(status, k), nil
+}
+
+// readKind asks the device for its kind, if the status could have a mode.
+func (d *device) readKind(ctx context.Context, status uint16) deviceKind {
+	if modeOf(status, logixKind) == driver.ModeOther {
+		return otherKind
+	}
+	id, err := d.readIdentity(ctx)
+	if err != nil {
+		return unknownKind
+	}
+	return id.kind()
+}
+
+// readIdentity reads the Identity object at the end of the route. The connection remembers the kind of the device.
+func (d *device) readIdentity(ctx context.Context) (id identity, err error) {
+	err = d.endpoint.request(ctx, d, request{
+		service: gologix.CIPService_GetAttributeAll,
+		path:    object(gologix.CipObject_Identity, 1),
+		parse: func(data []byte, _ bool) (err error) {
+			if id, err = parseIdentity(data); err == nil {
+				d.endpoint.kind = id.kind()
+			}
+			return err
+		},
+	})
+	return id, err
 }
 
 // Identify implements driver.Device. It reads the Identity object at the end of the route, or uses ListIdentity.
 func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 	if !d.identityOnly {
-		var id identity
-		err := d.endpoint.request(ctx, d, request{
-			service: gologix.CIPService_GetAttributeAll,
-			path:    object(gologix.CipObject_Identity, 1),
-			parse: func(data []byte, _ bool) (err error) {
-				id, err = parseIdentity(data)
-				return err
-			},
-		})
+		id, err := d.readIdentity(ctx)
 		if err == nil {
 			return id.nameplate(), nil
 		}

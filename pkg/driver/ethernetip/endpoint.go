@@ -58,6 +58,8 @@ type transport struct {
 	conn    net.Conn
 	session uint32
 	cip     *connection
+	// kind is that of the device at the end of the CIP connection.
+	kind deviceKind
 	// silentSince is when the first unanswered request since the last reply was sent.
 	silentSince time.Time
 }
@@ -79,6 +81,8 @@ type linkFailure struct {
 	device *device
 	at     time.Time
 	err    *driver.Error
+	// forCondition is true if the context of the exchange came from driver.ForCondition.
+	forCondition bool
 }
 
 func newEndpoint(address, path string, route []byte, d *Driver) *endpoint {
@@ -218,7 +222,7 @@ func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 	err := e.send(ctx, d, q)
 	d.responsive.Store(err == nil || err.Answered)
 	if ctx.Err() == nil && (err == nil || !silence.IsTrial(ctx)) {
-		e.recordResult(d, err)
+		e.recordResult(ctx, d, err)
 	}
 	if err == nil {
 		// A nil *driver.Error would be a non-nil error.
@@ -242,11 +246,15 @@ func (e *endpoint) recentFailure(ctx context.Context, d *device, waitingSince ti
 	if f.err == nil || f.device == d || f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10 {
 		return nil
 	}
+	if driver.IsForCondition(ctx) && !f.forCondition && silence.Is(f.err) {
+		// The device may ignore only that request.
+		return nil
+	}
 	return f.err
 }
 
 // recordResult records the result of an exchange.
-func (e *endpoint) recordResult(d *device, err *driver.Error) {
+func (e *endpoint) recordResult(ctx context.Context, d *device, err *driver.Error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err == nil || err.Answered {
@@ -257,7 +265,7 @@ func (e *endpoint) recordResult(d *device, err *driver.Error) {
 	if err.Reason == driver.ReasonNotMeasured {
 		return
 	}
-	e.failure = linkFailure{device: d, at: time.Now(), err: err}
+	e.failure = linkFailure{device: d, at: time.Now(), err: err, forCondition: driver.IsForCondition(ctx)}
 }
 
 // send connects if necessary and runs an exchange. The device may have closed an unused connection. Only then does send try once more.
@@ -366,6 +374,8 @@ func (e *endpoint) establish(ctx context.Context, deadline func() time.Time) err
 		}
 		e.cip = nil
 	}
+	// The device behind a bridge may have been exchanged.
+	e.kind = unknownKind
 	return e.openConnection(ctx, deadline())
 }
 

@@ -12,6 +12,7 @@ import (
 // identity is the Identity object (CIP volume 1, 5A-2), as returned by ListIdentity and Get Attributes All.
 type identity struct {
 	vendor       uint16
+	deviceType   uint16
 	major, minor byte
 	status       uint16
 	serial       uint32
@@ -27,12 +28,13 @@ func parseIdentity(data []byte) (identity, error) {
 		return identity{}, fmt.Errorf("%w: it ends within the identity", errMalformedReply)
 	}
 	return identity{
-		vendor:  binary.LittleEndian.Uint16(data),
-		major:   data[6],
-		minor:   data[7],
-		status:  binary.LittleEndian.Uint16(data[8:]),
-		serial:  binary.LittleEndian.Uint32(data[10:]),
-		product: printable(data[15:15+int(data[14])], maxNameplate),
+		vendor:     binary.LittleEndian.Uint16(data),
+		deviceType: binary.LittleEndian.Uint16(data[2:]),
+		major:      data[6],
+		minor:      data[7],
+		status:     binary.LittleEndian.Uint16(data[8:]),
+		serial:     binary.LittleEndian.Uint32(data[10:]),
+		product:    printable(data[15:15+int(data[14])], maxNameplate),
 	}, nil
 }
 
@@ -76,23 +78,64 @@ const (
 	majorUnrecoverable = 1 << 11
 )
 
-// health converts a status to an NE 107 status with its reason. It ignores the extended status in bits 4 to 7, because its meaning depends
-// on the vendor.
-func health(status uint16) driver.Answer {
-	switch {
-	case status&(majorRecoverable|majorUnrecoverable) != 0:
-		return driver.Answer{
-			Health:  driver.HealthFailure,
-			Reason:  driver.ReasonDeviceFailure,
-			Message: fmt.Sprintf("the device responds, but reports a major fault (identity status 0x%04x)", status),
-		}
-	case status&(minorRecoverable|minorUnrecoverable) != 0:
-		return driver.Answer{
-			Health:  driver.HealthMaintenanceRequired,
-			Reason:  driver.ReasonDeviceFailure,
-			Message: fmt.Sprintf("the device responds, but reports a minor fault (identity status 0x%04x)", status),
-		}
-	default:
-		return driver.Answer{Health: driver.HealthNormal}
+// Rockwell's controllers have their mode in bits 4 to 7 of the status. On other devices these bits describe I/O connections.
+const (
+	vendorRockwell = 1
+	typeController = 0x0E
+
+	modeMask    = 0xF0
+	modeFaulted = 0x50
+	modeRun     = 0x60
+	modeProgram = 0x70
+)
+
+// deviceKind is what the status of a device means.
+type deviceKind int
+
+const (
+	unknownKind deviceKind = iota
+	logixKind
+	otherKind
+)
+
+func (i identity) kind() deviceKind {
+	if i.vendor == vendorRockwell && i.deviceType == typeController {
+		return logixKind
 	}
+	return otherKind
+}
+
+// modeOf returns the mode in the status of a device, or "" if its kind is unknown.
+func modeOf(status uint16, k deviceKind) driver.Mode {
+	switch bits := status & modeMask; {
+	case k == unknownKind:
+		return ""
+	case k == logixKind && bits == modeRun:
+		return driver.ModeRun
+	case k == logixKind && (bits == modeProgram || bits == modeFaulted):
+		return driver.ModeStop
+	default:
+		return driver.ModeOther
+	}
+}
+
+// answerOf converts the status of a device to an NE 107 status with its reason.
+func answerOf(status uint16, k deviceKind) driver.Answer {
+	answer := driver.Answer{Health: driver.HealthNormal, Readiness: driver.Ready, Mode: modeOf(status, k)}
+	switch {
+	case status&(majorRecoverable|majorUnrecoverable) != 0 || k == logixKind && status&modeMask == modeFaulted:
+		answer.Readiness = driver.NotReady
+		answer.Health = driver.HealthFailure
+		answer.Reason = driver.ReasonDeviceFailure
+		answer.Message = fmt.Sprintf("the device reports a major fault (identity status 0x%04x)", status)
+	case answer.Mode == driver.ModeStop:
+		answer.Health = driver.HealthFunctionCheck
+		answer.Reason = driver.ReasonProgramStopped
+		answer.Message = "the program is stopped (program mode)"
+	case status&(minorRecoverable|minorUnrecoverable) != 0:
+		answer.Health = driver.HealthMaintenanceRequired
+		answer.Reason = driver.ReasonDeviceFailure
+		answer.Message = fmt.Sprintf("the device responds, but reports a minor fault (identity status 0x%04x)", status)
+	}
+	return answer
 }

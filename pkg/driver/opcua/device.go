@@ -29,22 +29,6 @@ const (
 // expiringWithin is how long before its end a certificate is reported as expiring.
 const expiringWithin = 30 * 24 * time.Hour
 
-// states maps each ServerState to its name, whether it is a fault, and the NE 107 status otherwise.
-var states = [...]struct {
-	name   string
-	fault  bool
-	health driver.Health
-}{
-	0: {"Running", false, driver.HealthNormal},
-	1: {"Failed", true, driver.HealthFailure},
-	2: {"NoConfiguration", false, driver.HealthFailure},
-	3: {"Suspended", false, driver.HealthFunctionCheck},
-	4: {"Shutdown", true, driver.HealthFailure},
-	5: {"Test", false, driver.HealthFunctionCheck},
-	6: {"CommunicationFault", false, driver.HealthFailure},
-	7: {"Unknown", false, driver.HealthNormal},
-}
-
 // device is one module's share of a session.
 type device struct {
 	indexes
@@ -62,18 +46,19 @@ var (
 	_ Namespaced       = &device{}
 )
 
-// Check implements driver.Device. It reads the server's state.
+// Check implements driver.Device. It reads the server's state, and the mode of a Siemens CPU.
 func (d *device) Check(ctx context.Context) (driver.Answer, error) { return d.tracker.Check(ctx) }
 
 func (d *device) check(ctx context.Context) (driver.Answer, error) {
 	answer := driver.Answer{Health: driver.HealthNormal}
 	err := d.connection.do(ctx, d.timeout, true, func(ctx context.Context, s *session) error {
-		samples, err := s.read(ctx, []attribute{{node: numeric(nodeServerState), id: ua.AttributeIDValue}}, d.timeout)
+		samples, err := s.readState(ctx, d.timeout)
 		if err != nil {
 			return err
 		}
 		d.observe(s)
 		answer, err = d.answer(s, samples[0])
+		answer = withMode(answer, samples[1:])
 		return err
 	})
 	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
@@ -105,9 +90,11 @@ func (d *device) answer(s *session, state sample) (driver.Answer, error) {
 		return answer, s.malformed("unknown server state")
 	case states[n].fault:
 		return answer, &driver.Error{Reason: driver.ReasonServerNotRunning, Err: fmt.Errorf("the server's state is %s", states[n].name)}
-	case n != 0:
+	}
+	answer.Readiness = states[n].readiness
+	if n != 0 {
 		answer.Reason = driver.ReasonServerNotRunning
-		answer.Message = "the server responds, but its state is " + states[n].name
+		answer.Message = "the server's state is " + states[n].name
 		answer.Health = states[n].health
 		return answer, nil
 	}

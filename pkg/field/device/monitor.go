@@ -66,6 +66,8 @@ type Monitor struct {
 	pace driver.Pace
 	// lastCallStalled is true if the last call returned later than stalledAfter.
 	lastCallStalled bool
+	// besideTimeout is the end of the last call beside the exchanges that got no response.
+	besideTimeout time.Time
 
 	// finish stops the polling after the current exchange. cancel stops everything at once.
 	finish, cancel context.CancelFunc
@@ -211,6 +213,9 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	defer m.mu.Unlock()
 	now := m.options.Clock.Now()
 	limit := m.unmeasuredLimit()
+	// Calls that wait at the same time are one failure.
+	apart := m.settings.Timeout.Duration * 9 / 10
+	delayed := m.besideTimeout.Sub(m.lastMeasurement) >= apart && now.Sub(m.besideTimeout) >= apart
 	switch {
 	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		m.lastMeasurement = now
@@ -221,6 +226,9 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	}
 	change := Change{Measured: true, Returned: err == nil && (m.failing || m.lastCallStalled)}
 	before := m.debounce.connectivity
+	if err != nil && delayed {
+		m.debounce.observe(now, false)
+	}
 	// Exchanges may come faster than checks. They must not change the connectivity sooner.
 	if err != nil || m.failing || started.Sub(m.lastObservation) >= m.interval()*9/10 {
 		m.debounce.observe(now, err == nil)
@@ -244,6 +252,30 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	return change
 }
 
+// RecordBeside records the result of a call beside the exchanges. Its timeout counts only if the next exchange fails too. That exchange
+// has waited for the line, and the device must not be lost later because of it.
+func (m *Monitor) RecordBeside(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if driver.ReasonOf(err) == driver.ReasonTimeout {
+		m.besideTimeout = m.options.Clock.Now()
+	}
+}
+
+// CallBeside is Call for another goroutine. The device is not lost if this call hangs.
+func (m *Monitor) CallBeside(ctx context.Context, channels int, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, m.CallTime(channels))
+	defer cancel()
+	started := m.options.Clock.Now()
+	return m.excusePause(started, m.protected(ctx, call))
+}
+
+// protected returns a panic of the driver as an error.
+func (m *Monitor) protected(ctx context.Context, call func(context.Context) error) (err error) {
+	defer m.Recover(&err)
+	return call(ctx)
+}
+
 // Call makes one call of the driver, within CallTime. It returns a panic of the driver as an error.
 func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Context) error) error {
 	bound := m.CallTime(channels)
@@ -255,10 +287,7 @@ func (m *Monitor) Call(ctx context.Context, channels int, call func(context.Cont
 		m.callDeadline = until
 	}
 	m.mu.Unlock()
-	err := func() (err error) {
-		defer m.Recover(&err)
-		return call(ctx)
-	}()
+	err := m.protected(ctx, call)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.lastCallStalled = m.stalled()

@@ -27,6 +27,11 @@ func (m *Monitor) CallTime(channels int) time.Duration {
 	return m.callTime(channels)
 }
 
+// Slow reports whether a read of channels took so long that the next one may need more than its CallTime.
+func (m *Monitor) Slow(channels int, took time.Duration) bool {
+	return took > max(m.CallTime(channels)/2, 2*m.settings.Timeout.Duration)
+}
+
 // HoldCallTime is CallTime for a context of driver.ForHold.
 func (m *Monitor) HoldCallTime(channels int) time.Duration {
 	m.mu.Lock()

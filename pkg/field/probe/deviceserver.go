@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxRequests limits the concurrent requests of each kind: reads and writes, for holds and for others.
+	// maxRequests limits the concurrent requests of each kind: reads and writes, for holds, for conditions and for others.
 	maxRequests = 64
 	// bodyTimeout is how long the body of a request may take.
 	bodyTimeout = 5 * time.Second
@@ -27,11 +27,11 @@ const (
 	usedFor = time.Minute
 )
 
-// slots have one element for each current request. Holds have their own, so that other requests cannot keep them out.
-type slots struct{ ordinary, hold chan struct{} }
+// slots have one element for each current request. Holds and conditions have their own, so that others cannot keep them out.
+type slots struct{ ordinary, condition, hold chan struct{} }
 
 func newSlots() slots {
-	return slots{make(chan struct{}, maxRequests), make(chan struct{}, maxRequests)}
+	return slots{make(chan struct{}, maxRequests), make(chan struct{}, maxRequests), make(chan struct{}, maxRequests)}
 }
 
 // handleDevices adds the handlers that use devices. The Units' runtimes need them for devices that accept fewer connections than they have
@@ -105,6 +105,9 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 		} else if verb == "write" {
 			// An unknown field could be a condition of the write.
 			decode = device.Decode
+		} else if r.Header.Get(probeapi.ConditionHeader) == "true" {
+			ctx = driver.ForCondition(ctx)
+			slots = limit.condition
 		}
 		response, err := func() (any, error) {
 			request, err := readRequest[R](w, r, decode)
@@ -219,7 +222,12 @@ func callInTurn[A any](
 		if err := s.turns.beginRead(ctx); err != nil {
 			return result, err
 		}
-		defer func() { s.turns.endRead(err) }()
+		defer func() {
+			if driver.IsForCondition(ctx) {
+				s.RecordBeside(err)
+			}
+			s.turns.endRead(ctx, err)
+		}()
 	}
 	defer s.Recover(&err)
 	return do(s.device, ctx)

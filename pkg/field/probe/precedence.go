@@ -15,6 +15,7 @@ import (
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
 // its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
 //   - readers take turns, and none starts while a check waits or runs;
+//   - readers of conditions take their own turns, beside the others. They also start while a check waits, because that may be long;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - while checks get no response, readers fail at once without asking the device.
 //
@@ -23,64 +24,81 @@ type precedence struct {
 	// checkNow has one element if the next check should start at once.
 	checkNow chan struct{}
 
-	mu sync.Mutex
-	// reading: a reader uses the device. checking: a check waits or runs. suspect: a reader got no response, and no check has ended since.
-	reading, checking, suspect bool
+	mu                   sync.Mutex
+	ordinary, conditions readers
+	// suspect is true if a reader got no response, and no check has ended since.
+	suspect bool
 	// silence is the error of the last check if the device did not respond.
 	silence error
-	// readers are the waiting readers, oldest first. Each receives nil when its turn comes, or an error.
-	readers []chan error
-	// readDone is closed when the current reader has finished.
-	readDone chan struct{}
+}
+
+// readers are readers that take turns.
+type readers struct {
+	// waiting is sorted by age. Each receives nil when its turn comes, or an error.
+	waiting []chan error
+	// done is closed when the current reader has finished. It is nil without one.
+	done chan struct{}
+	// blocked is true while a check keeps the readers waiting.
+	blocked bool
 }
 
 func newPrecedence() *precedence { return &precedence{checkNow: make(chan struct{}, 1)} }
 
-// update calls change, then starts the next reader if it may start, or all readers if the device is silent.
+func (p *precedence) readersOf(ctx context.Context) *readers {
+	if driver.IsForCondition(ctx) {
+		return &p.conditions
+	}
+	return &p.ordinary
+}
+
+// update calls change, then starts the next readers if they may start, or all readers if the device is silent.
 func (p *precedence) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
-	for len(p.readers) > 0 && (p.silence != nil || !p.reading && !p.checking && !p.suspect) {
-		if p.silence == nil {
-			p.reading = true
-			p.readDone = make(chan struct{})
+	for _, r := range []*readers{&p.conditions, &p.ordinary} {
+		for len(r.waiting) > 0 && (p.silence != nil || r.done == nil && !r.blocked && !p.suspect) {
+			if p.silence == nil {
+				r.done = make(chan struct{})
+			}
+			r.waiting[0] <- p.silence
+			r.waiting = slices.Delete(r.waiting, 0, 1)
 		}
-		p.readers[0] <- p.silence
-		p.readers = slices.Delete(p.readers, 0, 1)
 	}
 }
 
-// beginCheck keeps new readers waiting and waits for the current one, but not longer than maxWait. A reader may request much data from a
+// beginCheck keeps new readers waiting and waits for the current ones, but not longer than maxWait. A reader may request much data from a
 // healthy device, and the driver lets checks in between.
 func (p *precedence) beginCheck(ctx context.Context, c clock.Clock, maxWait time.Duration) {
 	select {
 	case <-p.checkNow:
 	default:
 	}
-	var readDone chan struct{}
-	p.update(func() {
-		p.checking = true
-		if p.reading {
-			readDone = p.readDone
+	deadline := c.Now().Add(maxWait)
+	for _, r := range []*readers{&p.ordinary, &p.conditions} {
+		var done chan struct{}
+		p.update(func() {
+			r.blocked = true
+			done = r.done
+		})
+		if done == nil {
+			continue
 		}
-	})
-	if readDone == nil {
-		return
-	}
-	timer := c.NewTimer(maxWait)
-	defer timer.Stop()
-	select {
-	case <-readDone:
-	case <-timer.C():
-	case <-ctx.Done():
+		timer := c.NewTimer(deadline.Sub(c.Now()))
+		select {
+		case <-done:
+		case <-timer.C():
+		case <-ctx.Done():
+		}
+		timer.Stop()
 	}
 }
 
 // endCheck starts the next reader, or returns the device's silence to all of them.
 func (p *precedence) endCheck(err error) {
 	p.update(func() {
-		p.checking = false
+		p.ordinary.blocked = false
+		p.conditions.blocked = false
 		p.suspect = false
 		if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			p.silence = nil
@@ -93,8 +111,9 @@ func (p *precedence) endCheck(err error) {
 
 // beginRead waits for a reader's turn. It returns the device's error if the device is known to be silent.
 func (p *precedence) beginRead(ctx context.Context) error {
+	r := p.readersOf(ctx)
 	turn := make(chan error, 1)
-	p.update(func() { p.readers = append(p.readers, turn) })
+	p.update(func() { r.waiting = append(r.waiting, turn) })
 	select {
 	case err := <-turn:
 		return err
@@ -102,24 +121,25 @@ func (p *precedence) beginRead(ctx context.Context) error {
 	}
 	waits := false
 	p.update(func() {
-		i := slices.Index(p.readers, turn)
+		i := slices.Index(r.waiting, turn)
 		if waits = i >= 0; waits {
-			p.readers = slices.Delete(p.readers, i, i+1)
+			r.waiting = slices.Delete(r.waiting, i, i+1)
 		}
 	})
 	if !waits && <-turn == nil {
 		// The turn came at the same moment: pass it on.
-		p.endRead(nil)
+		p.endRead(ctx, nil)
 	}
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not read: other readers took all the time")}
 }
 
 // endRead starts the next reader. If this one got no response, a check comes first.
-func (p *precedence) endRead(err error) {
+func (p *precedence) endRead(ctx context.Context, err error) {
+	r := p.readersOf(ctx)
 	silent := isSilence(err)
 	p.update(func() {
-		p.reading = false
-		close(p.readDone)
+		close(r.done)
+		r.done = nil
 		p.suspect = p.suspect || silent
 	})
 	if silent {

@@ -108,7 +108,8 @@ func (c Client) Do(request *http.Request) (io.ReadCloser, error) {
 }
 
 // HTTPClient returns a client that connects only to peers of the namespace. It reads the credentials again for every connection. With keep,
-// it keeps one connection to each peer between requests. timeout is how long a peer may take to respond; the default is 5 s.
+// it keeps two connections to each peer between requests, because a runtime reads conditions beside other tags. timeout is how long a peer
+// may take to respond; the default is 5 s.
 func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool, timeout time.Duration) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
@@ -123,7 +124,7 @@ func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool,
 			ExpectContinueTimeout:  cmp.Or(timeout, connectTimeout),
 			MaxResponseHeaderBytes: 16 << 10,
 			DisableKeepAlives:      !keep,
-			MaxIdleConnsPerHost:    1,
+			MaxIdleConnsPerHost:    2,
 			IdleConnTimeout:        idleTimeout,
 			DisableCompression:     true,
 		},

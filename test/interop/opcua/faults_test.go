@@ -258,10 +258,12 @@ func TestServerStateIsReported(t *testing.T) {
 	answer := check(t, device)
 	assert.Equal(t, driver.ReasonServerNotRunning, answer.Reason)
 	assert.Equal(t, driver.HealthFunctionCheck, answer.Health)
+	assert.True(t, answer.Halted())
 	s.ask(t, "fail", &done)
 	_, err := device.Check(t.Context())
 	assert.Equal(t, driver.ReasonServerNotRunning, driver.ReasonOf(err))
 	s.ask(t, "run", &done)
+	assert.Equal(t, driver.Ready, check(t, device).Readiness)
 	assert.Empty(t, check(t, device).Reason)
 }
 

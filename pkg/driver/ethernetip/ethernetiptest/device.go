@@ -50,6 +50,13 @@ type Identity struct {
 	Name                            string
 }
 
+// Values of Identity.Status of a Logix controller with its key in the remote position.
+const (
+	StatusRun        = 0x3060
+	StatusProgram    = 0x3070
+	StatusMajorFault = 0x3450
+)
+
 // Device is an EtherNet/IP device. Its methods may be called concurrently.
 type Device struct {
 	*devicetest.Port
@@ -114,7 +121,7 @@ type connection struct {
 func New(address string) *Device {
 	d := &Device{
 		identity: Identity{
-			Vendor: 1, DeviceType: 0x0E, ProductCode: 166, Major: 33, Minor: 11, Status: 0x3060, Serial: 0x00C0FFEE,
+			Vendor: 1, DeviceType: 0x0E, ProductCode: 166, Major: 33, Minor: 11, Status: StatusRun, Serial: 0x00C0FFEE,
 			Name: "1756-L83E/B",
 		},
 		templates:   map[uint16]*template{},
@@ -159,6 +166,11 @@ func (d *Device) set(change func()) *Device {
 
 // SetIdentity sets the Identity object.
 func (d *Device) SetIdentity(id Identity) *Device { return d.set(func() { d.identity = id }) }
+
+// SetStatus sets the status of the Identity object. Like a real controller, the device reads and writes its tags in every mode.
+func (d *Device) SetStatus(status uint16) *Device {
+	return d.set(func() { d.identity.Status = status })
+}
 
 // Route sets the required route of a Forward Open as port segments. For example, 1, 0 is slot 0 of the backplane.
 func (d *Device) Route(segments ...byte) *Device { return d.set(func() { d.route = segments }) }

@@ -18,9 +18,10 @@ type Class int
 const (
 	HoldWrite Class = iota
 	HoldRead
-	// delayed is a Healthy request that has waited for a HoldSuspect. So holds of dead devices cannot take all the time.
+	// delayed is a Condition or Healthy request that has waited for a HoldSuspect. So holds of dead devices cannot take all the time.
 	delayed
 	HoldSuspect
+	Condition
 	Healthy
 	Suspect
 )
@@ -36,6 +37,8 @@ func ClassOf(ctx context.Context, writes, suspect bool) Class {
 		return HoldRead
 	case suspect:
 		return Suspect
+	case driver.IsForCondition(ctx):
+		return Condition
 	default:
 		return Healthy
 	}
@@ -106,7 +109,7 @@ type Line struct {
 	waiting       []*waiter
 	overtakes     int
 	reservedUntil time.Time
-	// previous is the class that had the line last. Reads of holds give way only after many of their own.
+	// previous is the class that had the line last. Reads of holds and conditions give way only after many of their own.
 	previous Class
 }
 
@@ -182,7 +185,7 @@ func (l *Line) Release() {
 		l.reservedUntil = time.Now().Add(reservedFor)
 	}
 	for _, w := range l.waiting {
-		if l.current.Class == HoldSuspect && w.Class == Healthy && !w.Risky {
+		if l.current.Class == HoldSuspect && (w.Class == Condition || w.Class == Healthy) && !w.Risky {
 			w.Class = delayed
 		}
 	}
@@ -214,6 +217,8 @@ func (l *Line) grant() {
 	switch {
 	case class == Suspect || class == HoldWrite || class == HoldRead && l.previous != HoldRead:
 		l.overtakes = 0
+	case class == Condition && l.previous != Condition:
+		// The count stays, so that suspect devices still get their turn.
 	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
 		next = overtaken
 		l.overtakes = 0

@@ -54,6 +54,8 @@ type Options struct {
 	// EncryptPasswords requires encrypted passwords on unencrypted channels too. Clients only get the certificate for that if they have
 	// sent their own.
 	EncryptPasswords bool
+	// Simatic adds the operating mode of a Siemens CPU. It is ModeRun at first.
+	Simatic bool
 }
 
 // Server is an OPC UA server with the policies None and Basic256Sha256 (Sign, SignAndEncrypt). Its methods may be called concurrently.
@@ -108,8 +110,10 @@ func New(o Options) (*Server, error) {
 	if s.key, err = x509.ParsePKCS1PrivateKey(block.Bytes); err != nil {
 		return nil, err
 	}
-	s.nodes, err = addressSpace(o.Name, o.Variables)
-	return s, err
+	if s.nodes, err = addressSpace(o.Name, o.Variables); err != nil || !o.Simatic {
+		return s, err
+	}
+	return s, s.addOperatingMode()
 }
 
 // Stop refuses new connections, resets the open ones and ends all sessions, like a device whose program has crashed.

@@ -95,6 +95,7 @@ func post[R any](ctx context.Context, c *Client, path, device string, request fu
 	httpRequest.Header.Set("Content-Type", "application/json")
 	httpRequest.Header.Set(probeapi.DeviceHeader, device)
 	httpRequest.Header.Set(probeapi.HoldHeader, strconv.FormatBool(driver.IsForHold(ctx)))
+	httpRequest.Header.Set(probeapi.ConditionHeader, strconv.FormatBool(driver.IsForCondition(ctx)))
 	_, writes := message.(probeapi.WriteRequest)
 	if writes {
 		// Otherwise the write could wait in the buffers of a hanging probe, which would execute it much later.

@@ -40,8 +40,8 @@ type Device struct {
 	settings atomic.Pointer[settings]
 	// wake notifies of new tags, and that the device is back.
 	wake notify.Broadcaster
-	// unreadableTags is the text for the report, or nil before the first read.
-	unreadableTags atomic.Pointer[string]
+	// unreadableTags and oldTags are the texts for the report, or nil before the first read.
+	unreadableTags, oldTags atomic.Pointer[string]
 
 	mu       sync.Mutex
 	health   health
@@ -63,6 +63,8 @@ type settings struct {
 type tagList struct {
 	tags    []*config.Tag
 	batches *reading.Batches
+	// inConditions is true if a tag is in a condition.
+	inConditions bool
 }
 
 func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.Rand) *Device {
@@ -88,12 +90,14 @@ func (d *Device) inherit(former *Device) {
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
 	device.SetBaseline(d.Driver, m.Baseline)
 	list := d.settings.Load().tagList
-	if !slices.EqualFunc(list.tags, tags, config.SameTag) {
-		list = &tagList{tags, batches}
+	if !slices.EqualFunc(list.tags, tags, readAlike) {
+		list = &tagList{tags, batches, slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition })}
 		defer d.wake.Notify()
 	}
 	d.settings.Store(&settings{m, list, tags})
 }
+
+func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondition == b.InCondition }
 
 // Module returns the device's entry in the current config. The caller must not change it.
 func (d *Device) Module() *config.Module { return &d.settings.Load().module }
@@ -155,13 +159,24 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 	}
 }
 
-// CheckNow returns an error if the device does not answer on a path. It also updates Halted.
-func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
-	return d.Try(ctx, 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
+// forSupervision returns the context for a check or an identification. It has priority if conditions or a halt would wait for the call.
+func (d *Device) forSupervision(ctx context.Context) context.Context {
+	if d.settings.Load().inConditions || d.reportsState() {
+		return driver.ForCondition(ctx)
+	}
+	return ctx
 }
 
-// ReadNow reads tags on a path, and stores their values.
+// CheckNow returns an error if the device does not answer on a path. It also updates Halted.
+func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
+	return d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
+}
+
+// ReadNow reads tags on a path, and stores their values. If all are in conditions, they go before other reads.
 func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config.Tag) error {
+	if !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !t.InCondition }) {
+		ctx = driver.ForCondition(ctx)
+	}
 	started := d.options.Clock.Now()
 	batch := reading.NewBatch(pointsOf(tags))
 	samples, err := d.tryRead(ctx, path, batch.Channels)
@@ -228,6 +243,9 @@ func (d *Device) report() runtimeapi.ModuleConnection {
 	}
 	if tags := d.unreadableTags.Load(); tags != nil {
 		m.UnreadableTags = *tags
+	}
+	if tags := d.oldTags.Load(); tags != nil {
+		m.OldTags = *tags
 	}
 	m.Problem, m.ProblemMessage = d.problem()
 	return m

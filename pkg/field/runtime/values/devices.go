@@ -103,7 +103,8 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	former.closeExcept(next)
 	for name, d := range next.Devices {
 		if former.Devices[name] != d {
-			d.Start((&reader{Device: d}).run, d.followProperties)
+			r := newReader(d)
+			d.Start(r.run, r.readBeside, d.followProperties)
 		}
 	}
 }

@@ -6,11 +6,17 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 )
 
-// reader reads the tags of one device by their schedule, in one goroutine.
+// ignoredStateRest multiplies the duration of a check that did not show the state of the device. The result is the time until the next one.
+const ignoredStateRest = 10
+
+// reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
+//
+// Tags of conditions and checks of the device's state must not wait for a long read. If a device has either, readBeside reads its other
+// tags.
 type reader struct {
 	*Device
 	schedule schedule
@@ -18,6 +24,33 @@ type reader struct {
 	scheduled *tagList
 	// followed are the settings that the schedule is for.
 	followed *settings
+	// stateDue is the time of the next check of a device that can report a halt.
+	stateDue time.Time
+	// unused is true if the device delivered no values at the last judgeGroups.
+	unused bool
+	beside beside
+}
+
+// groupRead is one read of a group. It has the group's tags, because an edit may replace them meanwhile.
+type groupRead struct {
+	group *group
+	tags  []*config.Tag
+	batch reading.Batch
+	// long is true if the read gets the longest time of a call. Each of its requests still has its own timeout.
+	long bool
+
+	started, ended time.Time
+	// samples has one sample for each channel and ofTags one for each tag, unless err is set.
+	samples, ofTags []driver.Sample
+	err             error
+}
+
+func newGroupRead(g *group) *groupRead {
+	return &groupRead{group: g, tags: g.tags, batch: g.batch, long: g.slow}
+}
+
+func newReader(d *Device) *reader {
+	return &reader{Device: d, beside: beside{todo: make(chan *groupRead, 1), done: make(chan *groupRead, 1)}}
 }
 
 // run reads tags until polling ends; ctx is the context of the exchanges.
@@ -25,26 +58,92 @@ func (r *reader) run(ctx, polling context.Context) {
 	woken, cancel := r.wake.Subscribe()
 	defer cancel()
 	r.schedule.phase = min(max(0, r.Due().Sub(r.now())), time.Second)
+	r.stateDue = r.Due()
+	reported := r.report()
 	for polling.Err() == nil {
 		r.followSettings()
-		next := r.Due()
-		if due, ok := r.schedule.next(); ok && due.Before(next) && !r.State().Failing {
-			next = due
+		r.wait(polling, woken)
+		if polling.Err() == nil && !r.nextRound().After(r.now()) {
+			r.followSettings()
+			r.round(ctx)
+			if r.State().Failing && r.ProbeAway() && ctx.Err() == nil {
+				r.readWithoutProbe(ctx)
+			}
 		}
-		if wait := next.Sub(r.now()); wait > 0 {
-			notify.Wait(polling, r.options.Clock, wait, woken)
-			continue
+		if polling.Err() == nil {
+			r.startBeside()
 		}
-		before := r.report()
-		r.round(ctx)
-		r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
-		if r.State().Failing && r.ProbeAway() && ctx.Err() == nil {
-			r.readWithoutProbe(ctx)
-		}
-		if r.report() != before {
+		r.judgeGroups()
+		if report := r.report(); report != reported {
+			reported = report
 			r.options.Changed()
 		}
 	}
+}
+
+// lanes returns the groups that run reads itself, and those that it leaves to readBeside.
+func (r *reader) lanes() (own, others []*group) {
+	conditions, others := r.schedule.split()
+	if len(conditions) == 0 && !r.reportsState() {
+		return others, nil
+	}
+	return conditions, others
+}
+
+// nextRound returns when the next read or check is due.
+func (r *reader) nextRound() time.Time {
+	next := r.Due()
+	if r.State().Failing {
+		return next
+	}
+	if r.beside.failed {
+		return r.now()
+	}
+	if r.reportsState() {
+		next = earlier(next, r.stateDue)
+	}
+	own, _ := r.lanes()
+	if g := firstDue(own); g != nil {
+		next = earlier(next, g.due)
+	}
+	return next
+}
+
+// wait waits until something is due or has changed. It records a read of readBeside that has ended.
+func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
+	next := r.nextRound()
+	if g := r.nextBeside(); g != nil {
+		next = earlier(next, g.due)
+	}
+	if wait := next.Sub(r.now()); wait > 0 {
+		timer := r.options.Clock.NewTimer(wait)
+		defer timer.Stop()
+		select {
+		case <-polling.Done():
+		case <-woken:
+		case <-timer.C():
+		case read := <-r.beside.done:
+			r.endBeside(read)
+		}
+	} else if len(r.beside.done) > 0 {
+		r.endBeside(<-r.beside.done)
+	}
+}
+
+// judgeGroups updates the tags that the report names as unreadable or too old.
+func (r *reader) judgeGroups() {
+	now := r.now()
+	unused := r.State().Failing || r.beside.failed || r.Exchanged() != nil
+	for _, g := range r.schedule.groups {
+		if unused || r.unused {
+			// The line is not the cause.
+			g.ageing.readAt = now
+		}
+		g.ageing.observe(g.period, now)
+	}
+	r.unused = unused
+	r.unreadableTags.Store(new(unreadableTags(r.schedule.groups)))
+	r.oldTags.Store(new(oldTags(r.schedule.groups)))
 }
 
 // followSettings updates the schedule after a new config.
@@ -61,17 +160,21 @@ func (r *reader) followSettings() {
 
 func (r *reader) now() time.Time { return r.options.Clock.Now() }
 
-// round reads the tags that are due. It first checks a device that failed, and then reads all its tags. It also checks a device if no tag
-// was due for a probe period.
+// round reads the tags that are due. It first checks a device that failed, and then reads all its tags. It also checks a device if its
+// state is due, if a read beside has failed, or if no tag was due for a probe period.
 func (r *reader) round(ctx context.Context) {
-	if r.State().Failing {
-		if !r.check(ctx) {
+	failing := r.State().Failing
+	if failing || r.beside.failed || r.reportsState() && !r.now().Before(r.stateDue) {
+		if !r.check(ctx) && (r.State().Failing || ctx.Err() != nil) {
 			return
 		}
+	}
+	if failing {
 		r.identify(ctx, r.Driver)
 		r.schedule.retry(r.schedule.groups, r.now())
 	}
-	due := r.schedule.takeDue(r.now())
+	own, _ := r.lanes()
+	due := takeDue(own, r.now())
 	for i, g := range due {
 		// The values of an exchanged device mean something else.
 		if r.Exchanged() != nil || !r.readGroup(ctx, g) {
@@ -91,7 +194,9 @@ func (r *reader) round(ctx context.Context) {
 // check reports whether the device answers.
 func (r *reader) check(ctx context.Context) bool {
 	started := r.now()
-	err := r.call(ctx, 0, func(ctx context.Context) error { return r.checkState(ctx, r.Driver) })
+	err := r.Call(r.forSupervision(ctx), 0, func(ctx context.Context) error { return r.checkState(ctx, r.Driver) })
+	took := r.now().Sub(started)
+	r.options.Measured(err, took)
 	if ctx.Err() != nil {
 		return false
 	}
@@ -100,37 +205,71 @@ func (r *reader) check(ctx context.Context) bool {
 	}
 	r.recordExchange(started, err)
 	r.CheckAfter(started)
+	r.beside.failed = false
+	r.stateDue = r.Due()
+	if err == nil && r.currentHalt().last == (driver.Answer{}) {
+		// A device that ignores the question for its state blocks its line for a timeout each time.
+		r.stateDue = started.Add(max(r.Interval(), ignoredStateRest*took))
+	}
 	return err == nil
 }
 
 // readGroup reads a group of tags. It returns whether to continue.
 func (r *reader) readGroup(ctx context.Context, g *group) bool {
-	started := r.now()
-	var samples []driver.Sample
-	err := r.call(ctx, len(g.batch.Channels), func(ctx context.Context) (err error) {
-		samples, err = readAll(ctx, r.Driver, g.batch.Channels)
-		return err
-	})
+	if g.inCondition {
+		ctx = driver.ForCondition(ctx)
+	}
+	read := newGroupRead(g)
+	r.read(ctx, read, r.Call)
 	if ctx.Err() != nil {
 		return false
 	}
-	failure := readError(samples, err)
+	r.recordRead(read)
+	if read.err != nil || deviceAnswered(read.samples) {
+		r.recordExchange(read.started, read.err)
+	}
+	return read.err == nil
+}
+
+// read executes a read with Monitor.Call or Monitor.CallBeside, and stores the values.
+func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Context, int, func(context.Context) error) error) {
+	channels := len(read.batch.Channels)
+	if read.long {
+		channels = max(channels, driver.MaxChannels)
+	}
+	read.started = d.options.Clock.Now()
+	read.err = call(ctx, channels, func(ctx context.Context) (err error) {
+		read.samples, err = readAll(ctx, d.Driver, read.batch.Channels)
+		return err
+	})
+	read.ended = d.options.Clock.Now()
+	d.options.Measured(read.err, read.ended.Sub(read.started))
+	if read.err == nil && ctx.Err() == nil {
+		read.ofTags = read.batch.SamplesOf(read.samples)
+		d.options.Store.record(d.source, read.tags, read.ofTags, read.started)
+	}
+}
+
+// recordRead records the result of a read in its group, and in the health of the device.
+func (r *reader) recordRead(read *groupRead) {
+	g := read.group
+	err := read.err
+	g.slow = r.Slow(len(read.batch.Channels), read.ended.Sub(read.started)) || g.slow && err != nil
+	failure := readError(read.samples, err)
 	g.failedAt = time.Time{}
 	if failure != nil {
-		g.failedAt = started
-		r.repeatFailed(g, started)
+		g.failedAt = read.started
+		r.repeatFailed(g, read.started)
 	}
 	disconnected := err != nil && !slices.Contains([]driver.Reason{driver.ReasonTimeout, driver.ReasonProtocolError}, driver.ReasonOf(err))
-	r.recordHealth(started, failure, disconnected || r.schedule.allFailed())
+	r.recordHealth(read.started, failure, disconnected || r.schedule.allFailed())
+	if read.ofTags != nil {
+		g.failedTags.record(read.tags, read.ofTags, read.started)
+	}
 	if err == nil {
-		ofTags := g.batch.SamplesOf(samples)
-		r.options.Store.record(r.source, g.tags, ofTags, started)
-		g.failedTags.record(g.tags, ofTags, started)
+		g.ageing.observe(g.period, read.ended)
+		g.ageing.readAt = read.started
 	}
-	if err != nil || deviceAnswered(samples) {
-		r.recordExchange(started, err)
-	}
-	return err == nil
 }
 
 // repeatFailed repeats a failed read at the probe's pace. If no read has succeeded since an earlier failure, it also reads the other
@@ -148,8 +287,10 @@ func (r *reader) repeatFailed(g *group, started time.Time) {
 func (r *reader) readWithoutProbe(ctx context.Context) {
 	started := r.now()
 	err := r.OnOtherPath(func(path driver.Device) (err error) {
-		if len(r.schedule.groups) == 0 {
-			err = r.CheckNow(ctx, path)
+		if len(r.schedule.groups) == 0 || r.reportsState() {
+			if err = r.CheckNow(ctx, path); err != nil {
+				return err
+			}
 		}
 		for _, g := range r.schedule.groups {
 			if err = readError(r.tryRead(ctx, path, g.batch.Channels)); err == nil || !Answered(err) {
@@ -184,14 +325,6 @@ func deviceAnswered(samples []driver.Sample) bool {
 		}
 	}
 	return false
-}
-
-// call makes one call of the driver and counts it.
-func (r *reader) call(ctx context.Context, channels int, f func(context.Context) error) error {
-	started := r.now()
-	err := r.Call(ctx, channels, f)
-	r.options.Measured(err, r.now().Sub(started))
-	return err
 }
 
 // recordHealth records the result of a read, unless the device was not asked. whole is true if a failure concerns all tags.

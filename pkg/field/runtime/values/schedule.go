@@ -1,6 +1,7 @@
 package values
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,87 +9,115 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
-// group has the tags of one device with the same period. They are read together.
+// groupKey is what the tags of a group have in common.
+type groupKey struct {
+	period      time.Duration
+	inCondition bool
+}
+
+func groupKeyOf(t *config.Tag) groupKey { return groupKey{t.Period, t.InCondition} }
+
+// group has tags of one device that are read together.
 type group struct {
-	period time.Duration
-	tags   []*config.Tag
-	batch  reading.Batch
+	groupKey
+	tags  []*config.Tag
+	batch reading.Batch
 	// due is the time of the next read.
 	due time.Time
+	// slow is true if the line is so slow or busy that the next read gets the longest time of a call.
+	slow bool
 	// failedAt is the time of the last read if it had no usable value, or zero.
 	failedAt   time.Time
 	failedTags failedTags
+	ageing     ageing
 }
 
 // schedule plans the reads of a device's groups. It is not safe for concurrent use.
 type schedule struct {
+	// groups has those of conditions first, and then the shortest period first.
 	groups []*group
 	// phase spreads the reads of different devices over the period.
 	phase time.Duration
 }
 
-// set sets the device's tags. Groups with a known period keep their time. New groups are due after the phase.
+// set sets the device's tags. Known groups keep their times. New groups are due after the phase.
 func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Time) {
-	previous := map[time.Duration]time.Time{}
+	previous := map[groupKey]*group{}
 	for _, g := range s.groups {
-		previous[g.period] = g.due
+		previous[g.groupKey] = g
 	}
-	byPeriod := map[time.Duration]*group{}
 	s.groups = nil
-	for _, t := range tags {
-		if !t.Readable() {
-			continue
-		}
-		g := byPeriod[t.Period]
+	for key, tags := range grouped(tags) {
+		g := previous[key]
 		if g == nil {
-			g = &group{period: t.Period, due: now.Add(min(s.phase, t.Period))}
-			if due, ok := previous[t.Period]; ok {
-				g.due = due
-			}
-			byPeriod[t.Period] = g
-			s.groups = append(s.groups, g)
+			due := now.Add(min(s.phase, key.period))
+			g = &group{groupKey: key, due: due, ageing: ageing{readAt: due}}
 		}
-		g.tags = append(g.tags, t)
+		g.tags = tags
+		g.batch = batches.Of(pointsOf(tags))
+		g.failedAt = time.Time{}
+		g.failedTags = failedTags{}
+		s.groups = append(s.groups, g)
 	}
-	for _, g := range s.groups {
-		g.batch = batches.Of(pointsOf(g.tags))
+	slices.SortFunc(s.groups, func(a, b *group) int {
+		switch {
+		case a.inCondition == b.inCondition:
+			return cmp.Compare(a.period, b.period)
+		case a.inCondition:
+			return -1
+		default:
+			return 1
+		}
+	})
+}
+
+// grouped returns the readable tags by their group.
+func grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
+	groups := map[groupKey][]*config.Tag{}
+	for _, t := range tags {
+		if t.Readable() {
+			groups[groupKeyOf(t)] = append(groups[groupKeyOf(t)], t)
+		}
 	}
-	slices.SortFunc(s.groups, func(a, b *group) int { return int(a.period - b.period) })
+	return groups
 }
 
 // renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.
 func (s *schedule) renew(tags []*config.Tag) {
-	byPeriod := map[time.Duration][]*config.Tag{}
-	for _, t := range tags {
-		if t.Readable() {
-			byPeriod[t.Period] = append(byPeriod[t.Period], t)
-		}
-	}
+	groups := grouped(tags)
 	for _, g := range s.groups {
-		g.tags = byPeriod[g.period]
+		g.tags = groups[g.groupKey]
 	}
 }
 
-// next returns when the first group is due, or false without groups.
-func (s *schedule) next() (time.Time, bool) {
-	var first time.Time
-	for _, g := range s.groups {
-		if first.IsZero() || g.due.Before(first) {
-			first = g.due
-		}
+// split returns the groups of conditions, and the others.
+func (s *schedule) split() (conditions, others []*group) {
+	n := slices.IndexFunc(s.groups, func(g *group) bool { return !g.inCondition })
+	if n < 0 {
+		return s.groups, nil
 	}
-	return first, !first.IsZero()
+	return s.groups[:n], s.groups[n:]
 }
 
-// takeDue returns the groups that are due, shortest period first, and schedules their next read. It skips missed reads.
-func (s *schedule) takeDue(now time.Time) []*group {
+// firstDue returns the group that is due first, or nil.
+func firstDue(groups []*group) *group {
+	if len(groups) == 0 {
+		return nil
+	}
+	return slices.MinFunc(groups, func(a, b *group) int { return a.due.Compare(b.due) })
+}
+
+// take schedules the next read of a group that is due. It skips missed reads.
+func (g *group) take(now time.Time) { g.due = g.due.Add(g.period * (1 + now.Sub(g.due)/g.period)) }
+
+// takeDue returns the groups that are due, shortest period first, and schedules their next read.
+func takeDue(groups []*group, now time.Time) []*group {
 	var due []*group
-	for _, g := range s.groups {
-		if g.due.After(now) {
-			continue
+	for _, g := range groups {
+		if !g.due.After(now) {
+			due = append(due, g)
+			g.take(now)
 		}
-		due = append(due, g)
-		g.due = g.due.Add(g.period * (1 + now.Sub(g.due)/g.period))
 	}
 	// A group that always fails must not keep the others from being read.
 	slices.SortStableFunc(due, func(a, b *group) int { return a.failedAt.Compare(b.failedAt) })

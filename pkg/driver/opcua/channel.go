@@ -448,6 +448,10 @@ func (c *channel) exchange(
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
+	if !time.Now().Before(deadline) {
+		// Sending would fail, and close the channel for all other calls.
+		return nil, context.DeadlineExceeded
+	}
 
 	id := c.requestID.Add(1)
 	body, err := encode(request, authentication, id, timeout)
@@ -496,10 +500,16 @@ func (c *channel) exchange(
 	}
 }
 
+// minSendTime is the time for sending a request whose call is about to end.
+const minSendTime = 100 * time.Millisecond
+
 // send sends a message in one or more chunks.
 func (c *channel) send(kind string, id uint32, body []byte, deadline time.Time) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
+	if time.Until(deadline) < minSendTime {
+		deadline = time.Now().Add(minSendTime)
+	}
 	if err := c.conn.SetWriteDeadline(deadline); err != nil {
 		return err
 	}

@@ -160,6 +160,9 @@ var integers = map[DataType]struct {
 // Integer reports whether t is an integer type.
 func (t DataType) Integer() bool { return integers[t].size > 0 }
 
+// Limits returns the lowest and the highest value of an integer type.
+func (t DataType) Limits() (low int64, high uint64) { return integers[t].low, integers[t].high }
+
 // size returns the number of bits of a value, or 64 if it is unknown.
 func (t DataType) size() int {
 	if t == Float32 {

@@ -27,14 +27,9 @@ func UnitCommands() []physical.UnitCommandName {
 	return all
 }
 
-// CanOverride reports whether a command can override modules that are not Online. These are the commands that lead to Running.
+// CanOverride reports whether a command has checks that a user can override: those of a start, or the safe state for RESET.
 func CanOverride(command physical.UnitCommandName) bool {
-	switch command {
-	case physical.CommandStart, physical.CommandRestart:
-		return true
-	default:
-		return false
-	}
+	return command == physical.CommandStart || command == physical.CommandRestart || command == physical.CommandReset
 }
 
 // ValidateUnitCommand checks a command to a Unit, but not whether the Unit's state allows it.
@@ -51,10 +46,10 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.NotSupported(name, Cut(string(spec.Command)), UnitCommands()))
 	case spec.Override && !CanOverride(spec.Command):
 		errs = append(errs, field.Forbidden(path.Child("override"),
-			"must be absent: "+string(spec.Command)+" does not check the modules, so there is nothing to override"))
+			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}
 	if spec.Override && spec.Reason == "" {
-		errs = append(errs, field.Required(path.Child("reason"), "say why you override modules that are not Online"))
+		errs = append(errs, field.Required(path.Child("reason"), "say why you override the checks of the command"))
 	}
 	return errs
 }

@@ -22,9 +22,8 @@ func TestValidateUnitCommandReturnsShortErrors(t *testing.T) {
 		"all fields": {
 			spec: physical.UnitCommandSpec{Command: physical.CommandRestart, ID: long(128), Reason: long(1024), Override: true},
 		},
-		"override of START":  {spec: physical.UnitCommandSpec{Command: physical.CommandStart, Reason: "r", Override: true}},
-		"override of RESUME": {spec: physical.UnitCommandSpec{Command: physical.CommandResume, Reason: "r", Override: true}},
-		"change of mode":     {spec: physical.UnitCommandSpec{Command: physical.CommandManual}},
+		"override of START": {spec: physical.UnitCommandSpec{Command: physical.CommandStart, Reason: "r", Override: true}},
+		"override of RESET": {spec: physical.UnitCommandSpec{Command: physical.CommandReset, Reason: "r", Override: true}},
 		"letters of any script": {
 			spec: physical.UnitCommandSpec{Command: physical.CommandHold, Reason: "Störung an Мешалка 3 — 泵"},
 		},
@@ -55,6 +54,10 @@ func TestValidateUnitCommandReturnsShortErrors(t *testing.T) {
 		"override without a reason": {
 			physical.UnitCommandSpec{Command: physical.CommandStart, Override: true}, "spec.reason", "say why",
 		},
+		"override of RESET without a reason": {
+			physical.UnitCommandSpec{Command: physical.CommandReset, Override: true}, "spec.reason", "say why",
+		},
+		"PAUSE": {physical.UnitCommandSpec{Command: "PAUSE"}, "spec.command", `"START", "HOLD", "RESTART", "STOP", "ABORT", "RESET"`},
 		"override of HOLD": {
 			physical.UnitCommandSpec{Command: physical.CommandHold, Override: true, Reason: "r"}, "spec.override", "nothing to override",
 		},

@@ -20,6 +20,9 @@ const (
 	maxStepWait       = time.Hour
 	// maxHoldWaits lets a hold, stop or abort sequence end before the runtime's pod is killed.
 	maxHoldWaits = 10 * time.Second
+
+	minSafeWithin = time.Second
+	maxSafeWithin = 10 * time.Minute
 )
 
 // ValidateBypasses checks the end of each bypass that is set or changed. An unchanged bypass stays valid as time passes. stored is nil for
@@ -41,7 +44,7 @@ func ValidateBypasses(unit, stored *physical.Unit, now time.Time) field.ErrorLis
 	return errs
 }
 
-// validateLogic checks interlocks, completeWhen and sequences. Admission checks whether their tags exist and fit.
+// validateLogic checks conditions and sequences. Admission checks whether their tags exist and fit.
 func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i := range spec.Interlocks {
@@ -55,6 +58,7 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	if spec.CompleteWhen != nil {
 		errs = append(errs, validateCondition(spec.CompleteWhen, path.Child("completeWhen"))...)
 	}
+	errs = append(errs, validateSafeState(spec, path)...)
 	if spec.Sequences == nil {
 		return errs
 	}
@@ -73,6 +77,27 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 		errs = append(errs, validateSequence(sequence.name, sequence.steps, path.Child("sequences", string(sequence.name)))...)
 	}
 	return errs
+}
+
+func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
+	if spec.SafeWithin != nil && len(spec.SafeWhen) == 0 {
+		return field.ErrorList{field.Forbidden(path.Child("safeWithin"), "must be absent without safeWhen: add safeWhen, or remove it")}
+	}
+	errs := validateDuration(path.Child("safeWithin"), spec.SafeWithin, minSafeWithin, maxSafeWithin)
+	for i := range spec.SafeWhen {
+		errs = append(errs, validateCondition(&spec.SafeWhen[i], path.Child("safeWhen").Index(i))...)
+	}
+	return errs
+}
+
+func lacksRestart(sequences *physical.Sequences) bool {
+	return sequences != nil && len(sequences.Start) > 0 && len(sequences.Restart) == 0
+}
+
+// MissingRestart returns the error of a Unit that has a start sequence and no restart sequence.
+func MissingRestart() *field.Error {
+	return field.Required(field.NewPath("spec", "sequences", "restart"),
+		"RESTART does not run the start sequence. Add the steps that continue a run; often they are the same")
 }
 
 func validateSequence(name physical.SequenceName, steps []physical.Step, path *field.Path) field.ErrorList {
@@ -135,7 +160,7 @@ func validateUntil(until *physical.UntilStep, path *field.Path) field.ErrorList 
 
 func validateCondition(c *physical.TagCondition, path *field.Path) field.ErrorList {
 	errs := validateRequiredTag(path.Child("tag"), c.Tag)
-	errs = append(errs, validateOneOf(path, "use one interlock or step for each",
+	errs = append(errs, validateOneOf(path, "use one condition for each",
 		choice{"in", len(c.In) > 0}, choice{"above", c.Above != nil}, choice{"below", c.Below != nil},
 		choice{"unchangedFor", c.UnchangedFor != nil})...)
 	for i, value := range c.In {

@@ -53,6 +53,7 @@ func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 		steps := []physical.Step{{Until: &physical.UntilStep{TagCondition: tc.condition, Timeout: lasting(time.Hour)}}}
 		for place, spec := range map[string]physical.UnitSpec{
 			"spec.interlocks[0]":            {Interlocks: []physical.Interlock{{Name: "a", TagCondition: tc.condition}}},
+			"spec.safeWhen[0]":              {SafeWhen: []condition{tc.condition}},
 			"spec.completeWhen":             {CompleteWhen: &tc.condition},
 			"spec.sequences.reset[0].until": {Sequences: &physical.Sequences{ResetSteps: steps}},
 		} {
@@ -130,4 +131,48 @@ func TestParameterIsWritableAndNothingElse(t *testing.T) {
 		tag.Parameter = true
 		assertOnlyError(t, want, validateTags([]physical.Tag{tag}))
 	}
+}
+
+// Req: E-05
+func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
+	safeWhen := []physical.TagCondition{{Tag: "a/b", In: []string{"1"}}}
+	for _, tc := range []struct {
+		spec physical.UnitSpec
+		want string
+	}{
+		{physical.UnitSpec{SafeWhen: safeWhen}, ""},
+		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(time.Second)}, ""},
+		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(10 * time.Minute)}, ""},
+		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(time.Second - 1)}, "spec.safeWithin: Invalid"},
+		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(10*time.Minute + 1)}, "spec.safeWithin: Invalid"},
+		{physical.UnitSpec{SafeWithin: lasting(time.Second)}, "spec.safeWithin: Forbidden: must be absent without safeWhen"},
+	} {
+		assertOnlyError(t, tc.want, validateLogic(&tc.spec, field.NewPath("spec")))
+	}
+}
+
+// Req: E-07
+func TestStartNeedsRestartUnlessStoredWithout(t *testing.T) {
+	steps := []physical.Step{{Wait: lasting(time.Second)}}
+	unit := func(sequences *physical.Sequences) *physical.Unit {
+		spec := physical.UnitSpec{HoldOn: []physical.ModuleState{physical.ModuleFault}, Sequences: sequences}
+		return &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: spec}
+	}
+	const required = "spec.sequences.restart: Required"
+	onlyStart := unit(&physical.Sequences{Start: steps})
+	both := unit(&physical.Sequences{Start: steps, Restart: steps})
+	assertOnlyError(t, required, ValidateUnit(onlyStart))
+	assertOnlyError(t, "", ValidateUnit(both))
+	assertOnlyError(t, "", ValidateUnit(unit(&physical.Sequences{Restart: steps})))
+	assertOnlyError(t, required, ValidateUnitUpdate(onlyStart, both))
+	assertOnlyError(t, required, ValidateUnitUpdate(onlyStart, unit(nil)))
+	assertOnlyError(t, "", ValidateUnitUpdate(onlyStart, onlyStart))
+}
+
+// Req: E-07
+func TestWriteWithOverrideNeedsReason(t *testing.T) {
+	tags := &physical.UnitTags{Override: true, Writes: []physical.TagWrite{{ControlModule: "a", Name: "b"}}}
+	assertOnlyError(t, "reason: Required", ValidateUnitTags(tags))
+	tags.Reason = "test of the valve"
+	assertOnlyError(t, "", ValidateUnitTags(tags))
 }

@@ -28,12 +28,16 @@ const maxWildcards = 4
 
 // ValidateUnit checks a new Unit.
 func ValidateUnit(unit *physical.Unit) field.ErrorList {
-	return append(validateName(&unit.ObjectMeta), validateUnitSpec(&unit.Spec, field.NewPath("spec"))...)
+	return append(validateName(&unit.ObjectMeta), ValidateUnitUpdate(unit, &physical.Unit{})...)
 }
 
-// ValidateUnitUpdate checks a changed Unit.
-func ValidateUnitUpdate(unit, _ *physical.Unit) field.ErrorList {
-	return validateUnitSpec(&unit.Spec, field.NewPath("spec"))
+// ValidateUnitUpdate checks a changed Unit. A stored Unit may keep lacking its restart sequence, so that users can still delete it.
+func ValidateUnitUpdate(unit, stored *physical.Unit) field.ErrorList {
+	errs := validateUnitSpec(&unit.Spec, field.NewPath("spec"))
+	if lacksRestart(unit.Spec.Sequences) && !lacksRestart(stored.Spec.Sequences) {
+		errs = append(errs, MissingRestart())
+	}
+	return errs
 }
 
 // ValidateUnitStatusUpdate checks a changed status.

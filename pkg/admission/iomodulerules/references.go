@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/warning"
@@ -39,17 +39,14 @@ func (r *Rules) validateReferences(ctx context.Context, a admission.Attributes) 
 	if sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
 		return nil
 	}
-	references := effective.ReferencesOf(&after.Spec)
-	controlModules, err := r.controlModules(ctx, a.GetNamespace(), references)
+	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), after.Name)
 	if err != nil {
 		return err
 	}
 	modules := r.newModuleReader(a.GetNamespace())
-	config := effective.Of(effective.Objects{Unit: &after, ControlModules: controlModules})
-	errs := config.CheckReferences(references, modules.lookup(ctx))
-	errs = slices.DeleteFunc(errs, mayComeLater)
+	errs := slices.DeleteFunc(checkReferences(&after, controlModules, modules.lookup(ctx)), mayComeLater)
 	if len(errs) > 0 {
-		errs = newErrors(config.CheckReferences(effective.ReferencesOf(&before.Spec), modules.lookup(ctx)), errs)
+		errs = newErrors(checkReferences(&before, controlModules, modules.lookup(ctx)), errs)
 	}
 	switch {
 	case modules.err != nil:
@@ -60,22 +57,22 @@ func (r *Rules) validateReferences(ctx context.Context, a admission.Attributes) 
 	return nil
 }
 
-// controlModules reads the ControlModules of references. It leaves out those that are being deleted, because new ones may follow.
-func (r *Rules) controlModules(ctx context.Context, namespace string, references []effective.Reference) ([]*v1alpha1.ControlModule, error) {
+func checkReferences(unit *v1alpha1.Unit, controlModules []*v1alpha1.ControlModule, specOf effective.SpecLookup) field.ErrorList {
+	config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
+	return config.CheckReferences(effective.ReferencesOf(&unit.Spec), specOf)
+}
+
+// controlModulesOf reads the ControlModules of a Unit. It leaves out those that are being deleted, because new ones may follow.
+func (r *Rules) controlModulesOf(ctx context.Context, namespace, unit string) ([]*v1alpha1.ControlModule, error) {
+	options := metav1.ListOptions{FieldSelector: fields.OneTermEqualSelector(v1alpha1.ControlModuleUnitRef, unit).String()}
+	list, err := r.client.PhysicalV1alpha1().ControlModules(namespace).List(ctx, options)
+	if err != nil {
+		return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("could not read the ControlModules of Unit %s, try again: %v", unit, err))
+	}
 	var found []*v1alpha1.ControlModule
-	seen := map[string]bool{}
-	for _, reference := range references {
-		name := reference.Tag.ControlModule
-		if seen[name] || len(validation.IsDNS1123Subdomain(name)) > 0 {
-			continue // The client refuses names such as "..".
-		}
-		seen[name] = true
-		module, err := r.client.PhysicalV1alpha1().ControlModules(namespace).Get(ctx, name, metav1.GetOptions{})
-		if err != nil && !apierrors.IsNotFound(err) {
-			return nil, apierrors.NewServiceUnavailable(fmt.Sprintf("could not read ControlModule %s, try again: %v", name, err))
-		}
-		if err == nil && module.DeletionTimestamp == nil {
-			found = append(found, module)
+	for i := range list.Items {
+		if list.Items[i].DeletionTimestamp == nil {
+			found = append(found, &list.Items[i])
 		}
 	}
 	return found, nil
@@ -95,11 +92,20 @@ func (r *Rules) warnAboutReferences(ctx context.Context, modules *moduleReader, 
 		if err != nil {
 			continue
 		}
-		references := slices.DeleteFunc(effective.ReferencesOf(&unit.Spec), func(reference effective.Reference) bool {
-			return reference.Tag.ControlModule != updated.Name
-		})
-		check := func(controlModules ...*v1alpha1.ControlModule) field.ErrorList {
-			config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
+		references := effective.ReferencesOf(&unit.Spec)
+		var others []*v1alpha1.ControlModule
+		// Only the rules for sequences concern several ControlModules.
+		if unit.Spec.Sequences != nil {
+			if others, err = r.controlModulesOf(ctx, modules.namespace, name); err != nil {
+				continue
+			}
+			others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == updated.Name })
+		} else {
+			ofOthers := func(reference effective.Reference) bool { return reference.Tag.ControlModule != updated.Name }
+			references = slices.DeleteFunc(references, ofOthers)
+		}
+		check := func(versions ...*v1alpha1.ControlModule) field.ErrorList {
+			config := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.Concat(others, versions)})
 			return config.CheckReferences(references, modules.lookup(ctx))
 		}
 		errs := newErrors(check(former...), check(updated))

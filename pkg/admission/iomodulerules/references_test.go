@@ -44,7 +44,9 @@ func newLine(t *testing.T) *line {
 	require.NoError(t, v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(tank("mixer", "level"), &controlModule, nil))
 	plc := &v1alpha1.IOModule{ObjectMeta: inSite("plc"), Spec: v1alpha1.IOModuleSpec{
 		Protocol: v1alpha1.ProtocolModbus,
-		Channels: []v1alpha1.Channel{{Name: "level", Address: "holding:1", Range: &v1alpha1.ValueRange{High: ptr.To(100.)}}},
+		Channels: []v1alpha1.Channel{
+			{Name: "level", Address: "holding:1", DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: ptr.To(100.)}},
+		},
 	}}
 	unit := &v1alpha1.Unit{ObjectMeta: inSite("mixer"), Spec: v1alpha1.UnitSpec{KeyValues: []string{"tank/level"}}}
 	return &line{client: fake.NewSimpleClientset(&controlModule, plc, unit)}
@@ -62,9 +64,13 @@ func showing(tags ...string) *physical.Unit {
 	return &physical.Unit{ObjectMeta: inSite("mixer"), Spec: physical.UnitSpec{KeyValues: tags}}
 }
 
+func steps(value string) []physical.Step {
+	return []physical.Step{{Write: &physical.WriteStep{Tag: "tank/level", Value: value}}}
+}
+
 func writing(value string) *physical.Unit {
 	unit := showing()
-	unit.Spec.Sequences = &physical.Sequences{Start: []physical.Step{{Write: &physical.WriteStep{Tag: "tank/level", Value: value}}}}
+	unit.Spec.Sequences = &physical.Sequences{Complete: steps(value)}
 	return unit
 }
 
@@ -75,12 +81,12 @@ func TestOnlyNewInvalidReferencesAreRefused(t *testing.T) {
 		want            string
 	}{
 		"valid":               {nil, writing("100"), ""},
-		"outside the range":   {nil, writing("101"), "spec.sequences.start[0].write.value"},
+		"outside the range":   {nil, writing("101"), "spec.sequences.complete[0].write.value"},
 		"unknown tag":         {nil, showing("tank/levl"), "must be a tag of ControlModule tank: level"},
 		"later ControlModule": {nil, showing("pump/speed", "../x"), ""},
 		"former error, moved": {showing("tank/levl"), showing("tank/level", "tank/levl"), ""},
 		"former error, twice": {showing("tank/levl"), showing("tank/levl", "tank/levl"), "spec.keyValues[1]"},
-		"another error":       {writing("101"), writing("102"), "spec.sequences.start[0].write.value"},
+		"another error":       {writing("101"), writing("102"), "spec.sequences.complete[0].write.value"},
 	} {
 		l := newLine(t)
 		err := l.write(t, "units", tc.stored, tc.updated)
@@ -97,7 +103,7 @@ func TestOnlyNewInvalidReferencesAreRefused(t *testing.T) {
 func TestUnreadableObjectsDelayOnlyChangedReferences(t *testing.T) {
 	for _, resource := range []string{"controlmodules", "iomodules"} {
 		l := newLine(t)
-		l.client.PrependReactor("get", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
+		l.client.PrependReactor("*", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, errors.New("the store is away")
 		})
 		assert.True(t, apierrors.IsServiceUnavailable(l.write(t, "units", nil, writing("1"))), resource)
@@ -125,4 +131,54 @@ func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
 			assert.Contains(t, l.warnings[0], `Unit "mixer" cannot start until its references are corrected: spec.keyValues[0]`, name)
 		}
 	}
+}
+
+// Req: E-05, E-07
+func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
+	broken := showing()
+	broken.Spec.Sequences = &physical.Sequences{Start: steps("1"), Hold: steps("0"), ResetSteps: steps("0")}
+	broken.Spec.Interlocks = []physical.Interlock{{Name: "a", TagCondition: physical.TagCondition{Tag: "tank/level", Below: ptr.To(0.)}}}
+	broken.Spec.Sequences.ResetSteps[0].Write.Tag = "tank/gone"
+	broken.Finalizers = []string{"a/b"}
+	err := newLine(t).write(t, "units", nil, broken)
+	for _, field := range []string{"sequences.restart", "sequences.stop", "sequences.abort", "safeWhen", "interlocks[0].below"} {
+		assert.ErrorContains(t, err, "spec."+field+": ")
+	}
+	for name, edit := range map[string]func(*physical.Unit){
+		"label":         func(u *physical.Unit) { u.Labels = map[string]string{"a": "b"} },
+		"finalizer":     func(u *physical.Unit) { u.Finalizers = nil },
+		"bypass":        func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass = &physical.InterlockBypass{Reason: "sensor"} },
+		"key value":     func(u *physical.Unit) { u.Spec.KeyValues = []string{"tank/level"} },
+		"reset removed": func(u *physical.Unit) { u.Spec.Sequences.ResetSteps = nil },
+		"partly mended": func(u *physical.Unit) { u.Spec.Sequences.Stop = steps("0") },
+	} {
+		updated := broken.DeepCopy()
+		edit(updated)
+		assert.NoError(t, newLine(t).write(t, "units", broken, updated), name)
+	}
+}
+
+// Req: E-05
+func TestHoldValueOfAnotherControlModuleStopsTheDevice(t *testing.T) {
+	unit := showing()
+	unit.Spec.Sequences = &physical.Sequences{Start: steps("1"), Restart: steps("1")}
+	l := newLine(t)
+	assert.ErrorContains(t, l.write(t, "units", nil, unit), "nothing stops IOModule plc")
+
+	relay := tank("mixer", "relay")
+	relay.Name = "relay"
+	relay.Spec.Tags[0].HoldValue = ptr.To("0")
+	var servedRelay v1alpha1.ControlModule
+	var servedUnit v1alpha1.Unit
+	require.NoError(t, v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(relay, &servedRelay, nil))
+	require.NoError(t, v1alpha1.Convert_physical_Unit_To_v1alpha1_Unit(unit, &servedUnit, nil))
+	require.NoError(t, l.client.Tracker().Add(&servedRelay))
+	require.NoError(t, l.write(t, "units", nil, unit))
+
+	require.NoError(t, l.client.Tracker().Update(v1alpha1.SchemeGroupVersion.WithResource("units"), &servedUnit, "site-a"))
+	edited := relay.DeepCopy()
+	edited.Spec.Tags[0].HoldValue = nil
+	require.NoError(t, l.write(t, "controlmodules", relay, edited))
+	require.Len(t, l.warnings, 1)
+	assert.Contains(t, l.warnings[0], "nothing stops IOModule plc")
 }

@@ -49,9 +49,11 @@ type Reference struct {
 	// Condition or Write is the use. A key value has neither.
 	Condition *v1alpha1.TagCondition
 	Write     *v1alpha1.WriteStep
-	// Sequence is set for a step. parent is the field of Condition or Write.
+	// Sequence is set for a step.
 	Sequence v1alpha1.SequenceName
-	parent   *field.Path
+	// parent is the field of Condition or Write.
+	parent     *field.Path
+	inSafeWhen bool
 }
 
 // References returns all uses of tags, in the order of the spec.
@@ -72,7 +74,7 @@ func (l Logic) References() []Reference {
 		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: l.CompleteWhen})
 	}
 	for i := range l.SafeWhen {
-		add(spec.Child("safeWhen").Index(i), l.SafeWhen[i].Tag, Reference{Condition: &l.SafeWhen[i]})
+		add(spec.Child("safeWhen").Index(i), l.SafeWhen[i].Tag, Reference{Condition: &l.SafeWhen[i], inSafeWhen: true})
 	}
 	for _, name := range v1alpha1.SequenceNames() {
 		for i, step := range l.Sequences.Steps(name) {
@@ -204,6 +206,7 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 
 // CheckReferences returns an error for each reference whose tag does not exist or does not fit its use. The type is
 // field.ErrorTypeNotFound if the tag may come later, because its ControlModule or the IOModule of a tagsFrom does not exist yet.
+// If the references have steps, they must be all those of the Unit's logic: it then also checks that the sequences fit together.
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.channels()
 	tags := c.findTags(references, channelsOf)
@@ -217,7 +220,11 @@ func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field
 			errs = append(errs, channelsOf(tag.IOModule).checkRead(r, tag)...)
 		}
 	}
-	return errs
+	inStart := func(r Reference) bool { return r.Sequence == v1alpha1.SequenceStart }
+	if slices.ContainsFunc(references, inStart) && len(c.Logic.Sequences.Steps(v1alpha1.SequenceRestart)) == 0 {
+		errs = append(errs, validation.MissingRestart())
+	}
+	return append(errs, c.checkCommands(references, tags, channelsOf, specOf)...)
 }
 
 // Messages returns the text of each error.
@@ -297,6 +304,10 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 	if !tag.reads() {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is write-only: set its access to ReadWrite, or use another tag")}
 	}
+	if r.inSafeWhen && (tag.Watchdog || tag.Parameter) {
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
+			"is a watchdog or a parameter, which is also written during a hold: use a tag that shows the state of the equipment")}
+	}
 	resolved, problem := c.Resolve(tag)
 	if r.Condition == nil || problem != nil {
 		return nil
@@ -313,8 +324,11 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 	case (condition.Above != nil || condition.Below != nil) && !hasOrder:
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
 			fmt.Sprintf("has dataType %s, but above and below need a number: use in", resolved.DataType))}
+	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && accepts(condition, "0") && accepts(condition, "1") &&
+		condition.UnchangedFor == nil:
+		return field.ErrorList{field.Invalid(r.parent.Child("in"), condition.In, "is always true: list only the value that is safe")}
 	}
-	return c.checkIn(r, resolved)
+	return append(c.checkLimit(r, &resolved), c.checkIn(r, resolved)...)
 }
 
 // checkIn checks that the tag of a condition can have each value of in.

@@ -11,13 +11,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// TakenOutputs returns all tags of a Unit that have a hold value for an output of another tag. An output belongs to its oldest tag,
-// and to each other Unit for which inUse returns true.
+// TakenOutputs returns all tags of a Unit that can write a hold value or a command to an output of another tag. An output belongs to its
+// oldest tag, and to each other Unit for which inUse returns true.
 func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []runtimeapi.TagKey {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
-		if o.controlModule.Spec.Tags[o.tag].HoldValue == nil {
+		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Watchdog || tag.Parameter {
 			return false
 		}
 		return slices.ContainsFunc(x.writers[o.location], func(other *output) bool {

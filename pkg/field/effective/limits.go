@@ -1,0 +1,95 @@
+package effective
+
+import (
+	"fmt"
+	"math"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// checkLimit refuses a limit of above or below that the tag can never pass. In safeWhen it also refuses one that every value passes.
+func (c Channels) checkLimit(r Reference, resolved *Resolved) field.ErrorList {
+	low, high, known := c.readableRange(resolved)
+	var (
+		name          string
+		limit         float64
+		never, always bool
+	)
+	switch condition := r.Condition; {
+	case known && condition.Above != nil:
+		name = "above"
+		limit = *condition.Above
+		never = high <= limit
+		always = low > limit
+	case known && condition.Below != nil:
+		name = "below"
+		limit = *condition.Below
+		never = low >= limit
+		always = high < limit
+	}
+	result := "never"
+	if always && r.inSafeWhen {
+		result = "always"
+	} else if !never {
+		return nil
+	}
+	return field.ErrorList{field.Invalid(r.parent.Child(name), limit, fmt.Sprintf(
+		"is %s true: tag %s has values from %.15g to %.15g. Correct the limit, or the tag's dataType or scaling",
+		result, r.Tag.Path(), low, high))}
+}
+
+// readableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices
+// report values outside them. Without the module nothing is known: its channel may add a scaling.
+func (c Channels) readableRange(r *Resolved) (low, high float64, known bool) {
+	scaling := ScalingOf(r.Scaling)
+	dataType := driver.DataType(r.DataType)
+	switch {
+	case c.module == nil:
+		return 0, 0, false
+	case dataType == driver.Float32 && r.ScaleFrom == "":
+		low = scaling.ScaleFloat(-math.MaxFloat32, 32, 0)
+		high = scaling.ScaleFloat(math.MaxFloat32, 32, 0)
+	case dataType.Integer():
+		rawLow, rawHigh := c.rawRange(r)
+		low, _ = scaling.ScaleInt(rawLow, 0)
+		high, _ = scaling.ScaleUint(rawHigh, 0)
+		if r.ScaleFrom != "" {
+			// The device chooses the power of ten, so only the sign is known.
+			low, _ = scaling.ScaleInt(0, 0)
+			high = scaling.ScaleFloat(math.Inf(1), 64, 0)
+			return min(low, high), max(low, high), rawLow >= 0
+		}
+	default:
+		return 0, 0, false
+	}
+	// A negative factor swaps the ends.
+	return min(low, high), max(low, high), true
+}
+
+// rawRange returns the lowest and the highest raw value of an integer that is not one of its noValue.
+func (c Channels) rawRange(r *Resolved) (low int64, high uint64) {
+	dataType := driver.DataType(r.DataType)
+	low, high = dataType.Limits()
+	if c.registers != nil {
+		if fieldMax := c.registers.FieldMax(protocol.DriverChannel(&r.Channel)); fieldMax > 0 {
+			low = 0
+			high = uint64(fieldMax)
+		}
+	}
+	isNoValue := func(bits uint64) bool {
+		raw, _ := driver.FromBits(dataType, bits)
+		return driver.IsNoValue(raw, r.NoValue)
+	}
+	for range r.NoValue {
+		if isNoValue(uint64(low)) {
+			low++
+		}
+		if high > 0 && isNoValue(high) {
+			high--
+		}
+	}
+	return low, high
+}

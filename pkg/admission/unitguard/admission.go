@@ -1,6 +1,6 @@
-// Package unitguard requires the verb override on units/command for commands that override the checks of a Unit's modules, for bypasses of
-// interlocks, and for edits of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an
-// output of an active Unit a second writer, or any Unit too many tags.
+// Package unitguard requires the verb override on units/command for commands and writes with override, for bypasses of interlocks, and for
+// edits of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit
+// a second writer, or any Unit too many tags.
 package unitguard
 
 import (
@@ -150,9 +150,12 @@ func (g *Guard) ValidateInitialization() error {
 // deletecollection, it is called for each object, and the request has no name.
 func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	if a.GetSubresource() != "" {
-		if a.GetResource().GroupResource() == physical.Resource(Resource) && a.GetSubresource() == Subresource &&
-			a.GetOperation() == admission.Create {
+		ofUnit := a.GetResource().GroupResource() == physical.Resource(Resource)
+		if ofUnit && a.GetSubresource() == Subresource && a.GetOperation() == admission.Create {
 			return g.validateCommand(ctx, a)
+		}
+		if ofUnit && a.GetSubresource() == "tags" && a.GetOperation() == admission.Update {
+			return g.validateWrite(ctx, a)
 		}
 		// The other subresources do not write the spec.
 		return nil
@@ -173,13 +176,15 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 	if err := g.validateBypasses(ctx, a, e, time.Now()); err != nil {
 		return err
 	}
-	if err := g.validateOutputs(ctx, a, e); err != nil {
+	conflicts := e.conflicts(g.index)
+	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
 		return err
 	}
 	if e.after == nil && g.IsTerminatingCached(a.GetNamespace()) {
 		return nil
 	}
 	effects := g.index.EffectsOf(e.before, e.after)
+	effective.AddConflicts(effects, conflicts)
 	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
 	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
 		err = g.validateEffects(ctx, a, e, effects)
@@ -212,10 +217,24 @@ func (g *Guard) validateCommand(ctx context.Context, a admission.Attributes) err
 	})
 }
 
+// validateWrite requires the verb for a write of tags with override.
+func (g *Guard) validateWrite(ctx context.Context, a admission.Attributes) error {
+	tags, ok := a.GetObject().(*physical.UnitTags)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected UnitTags, have %T", PluginName, a.GetObject()))
+	}
+	if !tags.Override {
+		return nil
+	}
+	return permission.Require(ctx, g.authorizer, a, permission.Permission{
+		Verb: Verb, Resource: Resource, Subresource: Subresource, Name: a.GetName(),
+		To: fmt.Sprintf("write tags of Unit %q with override", a.GetName()),
+	})
+}
+
 // validateOutputs refuses an edit after which two tags write the same output of an active Unit. No permission allows it, because the hold
 // value of the output would be random.
-func (g *Guard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit) error {
-	conflicts := e.conflicts(g.index)
+func (g *Guard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []effective.Conflict) error {
 	if len(conflicts) == 0 {
 		return nil
 	}
@@ -238,9 +257,7 @@ func (g *Guard) validateOutputs(ctx context.Context, a admission.Attributes, e *
 
 // validateEffects requires the verb on each Unit that the edit affects in its current state.
 func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
-	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool {
-		return len(unitEffects.Active) == 0 && len(unitEffects.NewInputs) == 0
-	})
+	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
 	if len(effects) == 0 {
 		return nil
 	}
@@ -258,7 +275,7 @@ func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *
 	}
 	var units []unit
 	for _, u := range affected {
-		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, effects[u.Name])}
+		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, e, effects[u.Name])}
 		if len(current.effects) > 0 {
 			units = append(units, current)
 			e.warn("%s: %s", current, effective.ShortList(current.effects, "; "))

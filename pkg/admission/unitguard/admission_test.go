@@ -325,16 +325,13 @@ func writes() []write {
 		{"ControlModule: hold value added", c, twoOutputs, "tag drive/level: holdValue none → 1"},
 		{"ControlModule: outputs reordered", twoOutputs, changed(twoOutputs, reverse), "another order"},
 		module("inputs reordered", "", reverse),
-		newTag("that only reads", "", func(*physical.Tag) {}),
-		newTag("with a hold value", "holdValue none → 100", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
-		newTag("that users write", "access Read → Write", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
-		newTag("on another module", "does not read IOModule tank", func(t *physical.Tag) { t.IOModuleRef.Name = "tank" }),
-		newTag("that is invalid", "invalid address", func(t *physical.Tag) { t.Address = "ns=2;i=1" }),
-		newTag("that is fast", "period below 1s", func(t *physical.Tag) { t.Period = &metav1.Duration{Duration: time.Second / 10} }),
+		newTag("that only reads", "tag drive/new: new", func(*physical.Tag) {}),
+		newTag("with a hold value", "tag drive/new: new", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
+		newTag("that users write", "tag drive/new: new", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) {
 			c.Name = "new"
 			c.Spec.Tags = c.Spec.Tags[1:]
-		}), ""},
+		}), "tag new/level: new"},
 		{"ControlModule: new, with an output", nil, changed(c, func(c *physical.ControlModule) { c.Name = "new" }),
 			`create ControlModule "new"`},
 		module("a label", "", func(c *physical.ControlModule) { labelled(&c.ObjectMeta) }),
@@ -475,8 +472,7 @@ func TestFailedLookupAsksToTryAgain(t *testing.T) {
 		w, objects := w.in(physical.UnitIdle)
 		p := &plant{objects: objects, failing: "units", reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
 		want := int32(http.StatusOK)
-		// The Unit's interlocks may name a new tag.
-		if w.needs != "" && !unit || strings.HasPrefix(w.name, "ControlModule: new") {
+		if w.needs != "" && !unit {
 			want = http.StatusServiceUnavailable
 		}
 		err := p.write(t, w.stored, w.updated, "ada", true)
@@ -542,7 +538,7 @@ func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
 	far.Namespace = "site-b"
 	objects := []runtime.Object{
 		servedUnit("c", v1alpha1.UnitRunning), servedUnit("a", v1alpha1.UnitHeld), servedUnit("b", v1alpha1.UnitCompleting),
-		servedUnit("d", v1alpha1.UnitPaused),
+		servedUnit("d", v1alpha1.UnitStarting),
 		servedUnit("idle", v1alpha1.UnitIdle), servedUnit("unrelated", v1alpha1.UnitRunning), dying, elsewhere, far,
 		controlModule("m1", "c", "x", "press"), controlModule("m2", "a", "press"), controlModule("m3", "b", "press"),
 		controlModule("m4", "d", "press"), controlModule("m5", "idle", "press"),
@@ -654,6 +650,7 @@ func TestOnlyUnexpectedObjectsAreRefused(t *testing.T) {
 		"deletion of another type":        attributes("units", "", admission.Delete, nil, &metav1.Status{}),
 		"update without an old object":    attributes("controlmodules", "", admission.Update, storedControlModule(), nil),
 		"update to another type":          attributes("iomodules", "", admission.Update, &metav1.Status{}, storedIOModule()),
+		"write of another type":           attributes("units", "tags", admission.Update, &metav1.Status{}, nil),
 		"command of another type":         attributes("units", "command", admission.Create, &metav1.Status{}, nil),
 		"update of a Unit to an IOModule": attributes("units", "", admission.Update, storedIOModule(), running),
 	} {

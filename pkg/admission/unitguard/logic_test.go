@@ -9,9 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -127,45 +130,177 @@ func TestSequencesAreGuardedExceptInIdle(t *testing.T) {
 	}
 }
 
-// Req: E-02, S-16
-func TestTagsOfAbortAndResetAreGuarded(t *testing.T) {
+func safeWhen(tag string) *physical.Unit {
+	return changed(storedUnit(physical.UnitIdle), func(u *physical.Unit) {
+		u.Spec.SafeWhen = []physical.TagCondition{{Tag: tag, Below: ptr.To(1.)}}
+	})
+}
+
+// Req: E-05, S-16
+func TestSafeWhenIsGuardedExceptInIdle(t *testing.T) {
+	unit := safeWhen("drive/level")
+	for name, edit := range map[string]func(*physical.Unit){
+		"limit":       func(u *physical.Unit) { u.Spec.SafeWhen[0].Below = ptr.To(99.) },
+		"removed":     func(u *physical.Unit) { u.Spec.SafeWhen = nil },
+		"safeWithin":  func(u *physical.Unit) { u.Spec.SafeWithin = &metav1.Duration{Duration: time.Minute} },
+		"other nodes": func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{"a": "b"} },
+	} {
+		t.Run(name, func(t *testing.T) { assertGuarded(t, notIdle, unit, changed(unit, edit), unit) })
+	}
+}
+
+// Req: E-02, E-05, S-16
+func TestTagsUsedAtRestAreGuarded(t *testing.T) {
 	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil })
 	press := storedIOModule()
-	moved := func(n int) *physical.ControlModule {
-		return changed(drive, func(c *physical.ControlModule) { c.Spec.Tags[n].Address = "holding:9" })
+	edited := func(edit func(*physical.ControlModuleSpec)) *physical.ControlModule {
+		return changed(drive, func(c *physical.ControlModule) { edit(&c.Spec) })
 	}
+	type spec = physical.ControlModuleSpec
+	neighbour := changed(press, func(m *physical.IOModule) { m.Name = "other" })
+	until := []physical.Step{{Until: &physical.UntilStep{TagCondition: physical.TagCondition{Tag: "drive/speed", In: []string{"0"}}}}}
 	for name, tc := range map[string]struct {
 		before, after runtime.Object
-		redirects     bool
+		guardedAtRest bool
 	}{
-		"tag moved":             {drive, moved(0), true},
+		"tag moved":             {drive, edited(func(s *spec) { s.Tags[0].Address = "holding:9" }), true},
+		"tag scaled":            {drive, edited(func(s *spec) { s.Tags[0].Scaling = nil }), true},
+		"tag read-only":         {drive, edited(func(s *spec) { s.Tags[0].Access = physical.AccessRead }), true},
+		"range narrowed":        {drive, edited(func(s *spec) { s.Tags[0].Range = &physical.ValueRange{Low: ptr.To(5.)} }), true},
+		"tag removed":           {drive, edited(func(s *spec) { s.Tags = s.Tags[1:] }), true},
+		"another Unit":          {drive, edited(func(s *spec) { s.UnitRef.Name = "other" }), true},
+		"hold value removed":    {storedControlModule(), drive, true},
 		"ControlModule created": {nil, drive, true},
+		"ControlModule deleted": {drive, nil, true},
 		"another device":        {press, changed(press, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" }), true},
-		"module on the line":    {nil, changed(press, func(m *physical.IOModule) { m.Name = "other" }), true},
-		"other tag moved":       {drive, moved(1), false},
-		"ControlModule deleted": {drive, nil, false},
-		"IOModule deleted":      {press, nil, false},
+		"IOModule deleted":      {press, nil, true},
+		"module on the line":    {nil, neighbour, true},
+		"neighbour deleted":     {neighbour, nil, false},
+		"other tag moved":       {drive, edited(func(s *spec) { s.Tags[1].Address = "holding:9" }), false},
+		"other tag removed":     {drive, edited(func(s *spec) { s.Tags = s.Tags[:1] }), false},
+		"alarm":                 {drive, edited(func(s *spec) { s.Tags[0].Alarm = &physical.TagAlarm{} }), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			guarded := isa88.Active
 			assertGuarded(t, guarded, tc.before, tc.after, sequenced(&physical.Sequences{Start: writeSpeed("1")}), drive, press)
-			if tc.redirects {
+			assertGuarded(t, guarded, tc.before, tc.after, interlocked("drive/speed"), drive, press)
+			if tc.guardedAtRest {
 				guarded = notIdle
 			}
-			assertGuarded(t, guarded, tc.before, tc.after, sequenced(&physical.Sequences{Abort: writeSpeed("1")}), drive, press)
-			assertGuarded(t, guarded, tc.before, tc.after, sequenced(&physical.Sequences{ResetSteps: writeSpeed("1")}), drive, press)
+			for _, unit := range []*physical.Unit{
+				safeWhen("drive/speed"),
+				sequenced(&physical.Sequences{Stop: writeSpeed("1")}),
+				sequenced(&physical.Sequences{Stop: until}),
+				sequenced(&physical.Sequences{Abort: writeSpeed("1")}),
+				sequenced(&physical.Sequences{ResetSteps: writeSpeed("1")}),
+				sequenced(&physical.Sequences{Start: append(writeSpeed("1"), writeSpeed("0")...)}),
+			} {
+				assertGuarded(t, guarded, tc.before, tc.after, unit, drive, press)
+				if tc.after == nil {
+					dying := changed(unit, func(u *physical.Unit) {
+						u.DeletionTimestamp = &metav1.Time{}
+						u.Finalizers = []string{"a/b"}
+					})
+					assertGuarded(t, never, tc.before, nil, dying, drive, press)
+				}
+			}
 		})
 	}
 }
 
-// Req: E-01, S-16
-func TestNewTagCannotFeedAnInterlock(t *testing.T) {
-	drive := storedControlModule()
-	grown := changed(drive, func(c *physical.ControlModule) {
-		c.Spec.Tags = append(c.Spec.Tags, physical.Tag{Name: "new", Address: "holding:77", IOModuleRef: c.Spec.Tags[0].IOModuleRef})
+// Req: E-05, S-16
+func TestSafeWhenFromTagsFromIsGuarded(t *testing.T) {
+	press := changed(storedIOModule(), func(m *physical.IOModule) {
+		m.Spec.Channels = []physical.Channel{
+			{Name: "state", Address: "input:0"}, {Name: "many", Address: "input:1", Count: ptr.To[int32](3)},
+		}
 	})
-	assertGuarded(t, never, drive, grown, interlocked("drive/level"), drive, storedIOModule())
-	assertGuarded(t, isa88.Active, drive, grown, interlocked("drive/new"), drive, storedIOModule())
+	full := changed(press, func(m *physical.IOModule) { m.Spec.Channels[1].Count = ptr.To[int32](effective.MaxTags) })
+	source := physical.IOModuleReference{Name: "press"}
+	drive := changed(storedControlModule(), func(c *physical.ControlModule) {
+		c.Spec.Tags = nil
+		c.Spec.TagsFrom = []physical.TagSource{{IOModuleRef: source, Channels: []string{"*"}}}
+	})
+	withTag := func(name string) *physical.ControlModule {
+		return changed(drive, func(c *physical.ControlModule) {
+			c.Spec.Tags = []physical.Tag{{Name: name, Address: "holding:77", IOModuleRef: source}}
+		})
+	}
+	unit := safeWhen("drive/state")
+	for name, tc := range map[string]struct {
+		before, after runtime.Object
+		module        *physical.IOModule
+		guarded       func(isa88.State) bool
+	}{
+		"replaced":         {drive, withTag("state"), press, notIdle},
+		"displaced":        {drive, withTag("new"), full, notIdle},
+		"another tag":      {drive, withTag("new"), press, isa88.Active},
+		"another prefix":   {drive, changed(drive, func(c *physical.ControlModule) { c.Spec.TagsFrom[0].Prefix = "a" }), press, notIdle},
+		"channel moved":    {press, changed(press, func(m *physical.IOModule) { m.Spec.Channels[0].Address = "input:9" }), press, notIdle},
+		"IOModule deleted": {press, nil, press, notIdle},
+	} {
+		t.Run(name, func(t *testing.T) { assertGuarded(t, tc.guarded, tc.before, tc.after, unit, drive, tc.module) })
+	}
+}
+
+// Req: E-05, S-16
+func TestSecondWriterOfStopCommandNeedsOverride(t *testing.T) {
+	drive := changed(storedControlModule(), func(c *physical.ControlModule) { c.Spec.Tags[0].HoldValue = nil })
+	thief := changed(storedControlModule(), func(c *physical.ControlModule) {
+		c.Name = "thief"
+		c.Spec.UnitRef.Name = "other"
+	})
+	for state, want := range map[physical.UnitState]int32{physical.UnitIdle: http.StatusOK, physical.UnitStopped: http.StatusForbidden} {
+		unit := sequenced(&physical.Sequences{Stop: writeSpeed("1")})
+		unit.Status.State = state
+		stored, err := served("Unit", unit)
+		require.NoError(t, err)
+		p := &plant{objects: []runtime.Object{stored.(runtime.Object)}}
+		p.guard = p.plugin(t)
+		p.inform(t, storedIOModule())
+		p.inform(t, drive)
+		assert.Equal(t, want, code(p.write(t, nil, thief, "eve", true)), state)
+	}
+}
+
+// Req: E-05
+func TestUnitThatIsNotSafeResistsDeletion(t *testing.T) {
+	for _, tc := range []struct {
+		status  metav1.ConditionStatus
+		reason  string
+		guarded func(isa88.State) bool
+	}{
+		{metav1.ConditionTrue, "Confirmed", isa88.Active},
+		{metav1.ConditionUnknown, "NotSupervised", isa88.Active},
+		{metav1.ConditionUnknown, "Pending", notIdle},
+		{metav1.ConditionFalse, "NotReached", notIdle},
+	} {
+		unit := safeWhen("drive/level")
+		unit.Status.Conditions = []metav1.Condition{{Type: "SafeState", Status: tc.status, Reason: tc.reason}}
+		assertGuarded(t, tc.guarded, unit, nil, unit)
+	}
+}
+
+// Req: E-07
+func TestWriteWithOverrideNeedsVerb(t *testing.T) {
+	for _, tc := range []struct {
+		override bool
+		may      string
+		want     int32
+	}{
+		{false, "other", http.StatusOK},
+		{true, "mixer", http.StatusOK},
+		{true, "other", http.StatusForbidden},
+	} {
+		p := &plant{reviewer: reviewer{may: []string{tc.may}}}
+		request := admission.NewAttributesRecord(&physical.UnitTags{Override: tc.override}, &physical.UnitTags{}, schema.GroupVersionKind{},
+			namespace, "mixer", physical.Resource("units").WithVersion("v1alpha1"), "tags", admission.Update, nil, false, nil)
+		err := p.plugin(t).Validate(t.Context(), request, nil)
+		assert.Equal(t, tc.want, code(err), tc)
+		for _, asked := range p.asked {
+			assert.Equal(t, "override units/command", asked.GetVerb()+" "+asked.GetResource()+"/"+asked.GetSubresource())
+		}
+	}
 }
 
 // Req: S-16

@@ -16,15 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-const (
-	// maxHarmlessTags is the size up to which an active Unit may grow without the verb. It is a total, so repeated edits cannot evade it.
-	maxHarmlessTags = 256
-	// reservationTime ends the reservation of an edit that was admitted but never stored.
-	reservationTime = 10 * time.Second
-)
+// reservationTime ends the reservation of an edit that was admitted but never stored.
+const reservationTime = 10 * time.Second
 
-// validateTagCounts refuses growth beyond the limit of a Unit, even if the Unit does not exist yet. It adds growth beyond maxHarmlessTags
-// to the effects. pending is the growth by other edits.
+// validateTagCounts refuses growth beyond the limit of a Unit, even if the Unit does not exist yet. pending is the growth by other edits.
 func (g *Guard) validateTagCounts(a admission.Attributes, e *edit, effects map[string]*effective.Effects, pending map[string]int) error {
 	for _, name := range slices.Sorted(maps.Keys(effects)) {
 		unitEffects := effects[name]
@@ -36,11 +31,6 @@ func (g *Guard) validateTagCounts(a admission.Attributes, e *edit, effects map[s
 			return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name, fmt.Errorf(
 				"it gives Unit %q %d tags, but a Unit has at most %d: select fewer channels in tagsFrom, or use several Units",
 				name, count, effective.MaxUnitTags))
-		}
-		if count > maxHarmlessTags {
-			unitEffects.Active = append(unitEffects.Active,
-				fmt.Sprintf("the Unit grows to %d tags, more than %d (affects the load on its devices)",
-					count, maxHarmlessTags))
 		}
 	}
 	return nil

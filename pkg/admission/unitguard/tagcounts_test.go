@@ -61,31 +61,33 @@ func TestTagLimitHoldsInEveryOrder(t *testing.T) {
 }
 
 // Req: S-16
-func TestRepeatedEditsCannotEvadeHarmlessLimit(t *testing.T) {
+func TestSimultaneousEditsCannotEvadeTagLimit(t *testing.T) {
 	for _, informed := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			_, objects := write{}.in(physical.UnitRunning)
-			const existing = 4
-			p := &plant{objects: objects}
+			p := &plant{}
 			p.guard = p.plugin(t)
+			press := storedIOModule()
+			press.Spec.Channels = []physical.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](2000)}}
+			p.inform(t, press)
 			add := func(i int) error {
-				c := storedControlModule()
-				c.Name = fmt.Sprint("c", i)
-				c.Spec.Tags = c.Spec.Tags[1:]
+				c := &physical.ControlModule{ObjectMeta: meta(fmt.Sprint("c", i)), Spec: physical.ControlModuleSpec{
+					UnitRef:  physical.UnitReference{Name: "mixer"},
+					TagsFrom: []physical.TagSource{{IOModuleRef: physical.IOModuleReference{Name: "press"}, Channels: []string{"*"}}},
+				}}
 				err := p.write(t, nil, c, "eve", true)
 				if err == nil && informed {
 					p.inform(t, c)
 				}
 				return err
 			}
-			for i := existing; i < maxHarmlessTags; i++ {
+			const fitting = effective.MaxUnitTags / 2000
+			for i := range fitting {
 				require.NoError(t, add(i))
 			}
-			err := add(maxHarmlessTags)
-			assert.EqualValues(t, http.StatusForbidden, code(err), "informed %v", informed)
+			assert.EqualValues(t, http.StatusForbidden, code(add(fitting)), "informed %v", informed)
 			// Edits that were never stored no longer count.
 			time.Sleep(2 * reservationTime)
-			assert.Equal(t, informed, add(maxHarmlessTags) != nil)
+			assert.Equal(t, informed, add(fitting) != nil)
 		})
 	}
 }

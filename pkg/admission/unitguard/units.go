@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -64,24 +65,33 @@ func isActive(u *v1alpha1.Unit) bool {
 }
 
 // guardedEffects returns the effects that need the verb in the Unit's current state.
-func guardedEffects(u *v1alpha1.Unit, effects *effective.Effects) []string {
+func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []string {
 	if isActive(u) {
 		var held []string
 		if len(effects.Leaving) > 0 {
 			held = []string{"the Unit is held first, because it loses the output of tag " + effective.ShortList(effects.Leaving, ", ")}
 		}
-		return slices.Concat(held, effects.Active, effects.OnLogic(&u.Spec))
+		return slices.Concat(held, effects.Active)
 	}
-	if u.Status.State == v1alpha1.UnitIdle {
+	if u.Status.State == v1alpha1.UnitIdle || u.DeletionTimestamp != nil && e.after == nil {
 		return nil
+	}
+	if _, isUnit := e.before.(*v1alpha1.Unit); isUnit && e.after == nil && awaitsSafeWhen(u) {
+		return []string{"its equipment does not show its safe state, and the deletion ends the stop commands and the alarm"}
 	}
 	if len(effects.AtRest) > 0 {
 		return append([]string{"its runtime writes hold values and applies the edit at once"}, effects.AtRest...)
 	}
-	if onSteps := effects.OnStepsAtRest(&u.Spec); len(onSteps) > 0 {
-		return append([]string{"ABORT and RESET run their sequences without a START"}, onSteps...)
+	if onLogic := effects.OnLogicAtRest(&u.Spec); len(onLogic) > 0 {
+		return append([]string{"until it is Idle or deleted, its runtime watches safeWhen and can send commands"}, onLogic...)
 	}
 	return nil
+}
+
+// awaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
+func awaitsSafeWhen(u *v1alpha1.Unit) bool {
+	safe := apimeta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState)
+	return len(u.Spec.SafeWhen) > 0 && safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != v1alpha1.ReasonNotSupervised
 }
 
 // moveToFront returns the list with u as its first element.

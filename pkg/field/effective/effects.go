@@ -6,7 +6,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -23,20 +22,14 @@ var (
 	harmlessInTag    = []string{"unit", "texts", "alarm.response"}
 	harmlessInModule = []string{"channels.unit", "channels.texts", "outOfService"}
 
-	// At rest, no fault holds the Unit and users write no values. Sequences have their own rule.
+	// At rest, no fault holds the Unit and users write no values. The safe state and sequences have their own rule.
 	harmlessInUnitAtRest = append([]string{
-		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "sequences",
+		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "sequences", "safeWhen", "safeWithin",
 	}, harmlessInUnit...)
-	harmlessInTagAtRest = append([]string{"range", "alarm"}, harmlessInTag...)
-
-	// harmlessInNewTag are the fields that a new read-only tag may set.
-	harmlessInNewTag = append([]string{
-		"name", "ioModuleRef.name", "address", "channel", "dataType", "count", "wordOrder", "period", "scaling", "scaleFrom", "noValue",
-	}, harmlessInTagAtRest...)
+	// A narrower range can block a step, but never a hold value.
+	harmlessInLogicTagAtRest = append([]string{"alarm"}, harmlessInTag...)
+	harmlessInTagAtRest      = append([]string{"range"}, harmlessInLogicTagAtRest...)
 )
-
-// minNewTagPeriod limits the load that a harmless new tag puts on a line.
-const minNewTagPeriod = time.Second
 
 // Effects are the effects of an edit on one Unit.
 type Effects struct {
@@ -50,59 +43,59 @@ type Effects struct {
 	Leaving []string
 	// Growth is the change of the number of tags.
 	Growth int
-	// NewInputs are the new tags that are harmless, unless the Unit's logic names them.
-	NewInputs []runtimeapi.TagKey
 
-	// onSteps describes the changes of a Unit that concern its steps at rest.
-	onSteps []string
-	// onOutputs describes the changes of where and how each writable tag is written.
-	onOutputs map[runtimeapi.TagKey][]string
+	// onLogic describes the changes of a Unit that concern safeWhen, or its steps at rest.
+	onLogic []string
+	// onTags describe the changes of whether, where and how a tag is read and written.
+	onTags []func(runtimeapi.TagKey) []string
 }
 
-// OnLogic describes the new tags that the logic of a Unit names. Such a tag would give an interlock a value that the editor chooses.
-func (e *Effects) OnLogic(spec *v1alpha1.UnitSpec) []string {
-	var found []string
-	for _, r := range LogicOf(spec).References() {
-		if slices.Contains(e.NewInputs, r.Tag) {
-			found = append(found, fmt.Sprintf("tag %s: new (affects %s)", r.Tag.Path(), r.parent))
-		}
-	}
-	return found
-}
-
-// OnStepsAtRest describes the changes that concern steps which can run from Stopped, Aborted or Complete.
-func (e *Effects) OnStepsAtRest(spec *v1alpha1.UnitSpec) []string {
-	found := slices.Clone(e.onSteps)
-	for _, tag := range writtenByStepsAtRest(spec) {
-		for _, text := range e.onOutputs[tag] {
-			if !slices.Contains(found, text) {
-				found = append(found, text)
+// OnLogicAtRest describes the changes that concern what the runtime watches or sends in Stopped, Aborted and Complete.
+func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
+	found := slices.Clone(e.onLogic)
+	for _, tag := range usedAtRest(spec) {
+		for _, changesOf := range e.onTags {
+			for _, text := range changesOf(tag) {
+				if !slices.Contains(found, text) {
+					found = append(found, text)
+				}
 			}
 		}
 	}
 	return found
 }
 
-// writtenByStepsAtRest returns the tags that the abort and reset sequences write.
-func writtenByStepsAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
+// usedAtRest returns the tags of safeWhen, of the sequences that need no START, and of all pulses, which a new runtime ends.
+func usedAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
+	sequences := []v1alpha1.SequenceName{v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceReset}
+	references := LogicOf(spec).References()
+	pulsed := pulsedTags(references)
 	var tags []runtimeapi.TagKey
-	for _, r := range LogicOf(spec).References() {
-		if r.Write != nil && (r.Sequence == v1alpha1.SequenceAbort || r.Sequence == v1alpha1.SequenceReset) {
+	for _, r := range references {
+		if r.inSafeWhen || slices.Contains(sequences, r.Sequence) || pulsed[r.Tag] {
 			tags = append(tags, r.Tag)
 		}
 	}
 	return tags
 }
 
-// addOutput records the changes of a tag, if a step can write it.
-func (e *Effects) addOutput(controlModule string, tag *v1alpha1.Tag, changes []string) {
-	if !writes(tag) || len(changes) == 0 {
-		return
+// AddConflicts adds to the effects on each Unit that one of its outputs gets a second writer. Its commands may then be skipped or undone.
+func AddConflicts(effects map[string]*Effects, conflicts []Conflict) {
+	for _, conflict := range conflicts {
+		for _, writer := range []Writer{conflict.Younger, conflict.Older} {
+			if effects[writer.Unit] == nil {
+				effects[writer.Unit] = &Effects{}
+			}
+			e := effects[writer.Unit]
+			e.Active = append(e.Active, conflict.String())
+			e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+				if key != writer.TagKey {
+					return nil
+				}
+				return []string{conflict.String()}
+			})
+		}
 	}
-	if e.onOutputs == nil {
-		e.onOutputs = map[runtimeapi.TagKey][]string{}
-	}
-	e.onOutputs[runtimeapi.TagKey{ControlModule: controlModule, Name: tag.Name}] = changes
 }
 
 // EffectsOf returns the effects of an edit by the name of the Unit. before is nil for a creation, after for a deletion.
@@ -145,7 +138,7 @@ func specChanges(before, after metav1.Object, harmless ...string) []string {
 
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	if before == nil {
-		return nil // A new Unit is Idle.
+		return map[string]*Effects{} // A new Unit is Idle.
 	}
 	if after == nil {
 		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the hold values and ends"}}}
@@ -159,12 +152,19 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 			break
 		}
 	}
+	former := &before.(*v1alpha1.Unit).Spec
 	updated := &after.(*v1alpha1.Unit).Spec
-	e.onSteps = describe("spec.sequences", sequenceChangesAtRest(&before.(*v1alpha1.Unit).Spec, updated), "what commands write")
-	if len(writtenByStepsAtRest(updated)) > 0 {
-		e.onSteps = append(e.onSteps, atRest...)
+	e.onLogic = slices.Concat(
+		describe("spec", differences(safeStateOf(former), safeStateOf(updated)), "when the equipment counts as safe"),
+		describe("spec.sequences", sequenceChangesAtRest(former, updated), "what commands write"))
+	if len(usedAtRest(updated)) > 0 {
+		e.onLogic = append(e.onLogic, atRest...)
 	}
 	return map[string]*Effects{before.GetName(): e}
+}
+
+func safeStateOf(spec *v1alpha1.UnitSpec) Logic {
+	return Logic{SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin}
 }
 
 // sequenceChangesAtRest leaves out the removal of the reset sequence. Users need it to reach Idle if a device has failed.
@@ -190,11 +190,17 @@ func inUnitOf(c *v1alpha1.ControlModule, version metav1.Object) *v1alpha1.Contro
 func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Effects {
 	subject := "ControlModule " + after.Name
 	modules := x.modulesIn(after.Namespace)
+	count := countTags(after, modules)
 	e := &Effects{
 		Active: describe(subject, specChanges(before, after, "tags"), "the tags of the Unit"),
 		AtRest: describe(subject, specChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
-		Growth: countTags(after, modules) - countTags(before, modules),
+		Growth: count - countTags(before, modules),
 	}
+	onSourced := slices.Clone(e.Active)
+	if count >= MaxTags && len(after.Spec.Tags) > len(before.Spec.Tags) {
+		onSourced = append(onSourced, subject+" is full, so a new tag displaces one of tagsFrom")
+	}
+	onListed := map[string][]string{}
 	resolver := newResolver(modules)
 	e.compareOutputs(resolver.outputsOf(before), resolver.outputsOf(after))
 
@@ -203,16 +209,16 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	for i, tag := range before.Spec.Tags {
 		remaining[tag.Name] = i
 	}
-	checkNew := x.newTagCheck(before, resolver)
 	lastOutput := -1
 	for _, tag := range after.Spec.Tags {
-		var changes, atRest []string
+		var changes, atRest, onLogic []string
 		effect := "what the Unit reads or writes"
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			former := before.Spec.Tags[i]
 			changes = differences(former, tag, harmlessInTag...)
 			atRest = differences(former, tag, harmlessInTagAtRest...)
+			onLogic = differences(former, tag, harmlessInLogicTagAtRest...)
 			if former.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
 					changes = append(changes, "another order in tags")
@@ -221,75 +227,41 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 				lastOutput = i
 			}
 		} else {
-			changes = checkNew(tag)
+			changes = []string{"new"}
 			atRest = changes
-			if len(changes) == 0 {
-				e.NewInputs = append(e.NewInputs, runtimeapi.TagKey{ControlModule: after.Name, Name: tag.Name})
-			}
+			onLogic = changes
 		}
 		if tag.HoldValue != nil {
 			effect = "how hold values are written"
 		}
 		name := "tag " + after.Name + "/" + tag.Name
 		e.Active = append(e.Active, describe(name, changes, effect)...)
-		e.addOutput(after.Name, &tag, describe(name, atRest, effect))
+		onListed[tag.Name] = describe(name, onLogic, effect)
 		if writtenAtRest(tag) {
 			e.AtRest = append(e.AtRest, describe(name, atRest, effect)...)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(remaining)) {
-		e.Active = append(e.Active, fmt.Sprintf("tag %s/%s is removed", before.Name, name))
+		onListed[name] = []string{fmt.Sprintf("tag %s/%s is removed", before.Name, name)}
+		e.Active = append(e.Active, onListed[name]...)
 	}
+	e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+		if key.ControlModule != after.Name {
+			return nil
+		}
+		if changes, listed := onListed[key.Name]; listed {
+			return changes
+		}
+		return onSourced
+	})
 	return e
-}
-
-// newTagCheck returns a function that reports why a new tag of a ControlModule is not harmless.
-func (x *Index) newTagCheck(c *v1alpha1.ControlModule, r resolver) func(v1alpha1.Tag) []string {
-	read := map[string]bool{}
-	sourced := map[string]bool{}
-	for _, m := range x.membersOf(unitOf(c)) {
-		for _, tag := range m.Spec.Tags {
-			if tag.Access != v1alpha1.AccessWrite {
-				read[tag.IOModuleRef.Name] = true
-			}
-		}
-		for _, source := range m.Spec.TagsFrom {
-			read[source.IOModuleRef.Name] = true
-		}
-	}
-	for tag := range sourcedTags(c, r.modules) {
-		sourced[tag.Name] = true
-	}
-	return func(tag v1alpha1.Tag) []string {
-		v1alpha1.SetDefaults_Tag(&tag)
-		var plain v1alpha1.Tag
-		v1alpha1.SetDefaults_Tag(&plain)
-		module := tag.IOModuleRef.Name
-		switch fields := differences(plain, tag, harmlessInNewTag...); {
-		case len(fields) > 0:
-			return append([]string{"new and not read-only"}, fields...)
-		case !read[module] || r.channelsOf(module).module == nil:
-			// The new tag would decide whether the device counts as readable.
-			return []string{"new, and the Unit does not read IOModule " + module + " yet"}
-		case sourced[tag.Name]:
-			return []string{"replaces a tag of tagsFrom"}
-		case len(c.Spec.Tags)+len(sourced) >= MaxTags:
-			return []string{"displaces a tag of tagsFrom, because the ControlModule is full"}
-		case tag.Period.Duration < minNewTagPeriod:
-			return []string{fmt.Sprintf("new with a period below %s", minNewTagPeriod)}
-		}
-		if errs := r.channelsOf(module).Check(&tag, nil); len(errs) > 0 {
-			return []string{"new with an invalid " + errs[0].Field}
-		}
-		return nil
-	}
 }
 
 // deviceEffects returns the effects of an edit of an IOModule, DeviceProfile or Controller.
 func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	changes := specChanges(before, after, harmlessInModule...)
 	if len(changes) == 0 {
-		return nil
+		return map[string]*Effects{}
 	}
 	object := cmp.Or(after, before)
 	subject := reflect.TypeOf(object).Elem().Name() + " " + object.GetName()
@@ -319,8 +291,19 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.Active = describe(subject, changes, "how the Unit reaches and supervises a device")
 			e.compareOutputs(former.outputsOf(user), updated.outputsOf(user))
 		}
+		affected := func(module string) bool {
+			_, edited := newModules[module]
+			// The deletion of another module on the line only frees the line.
+			return edited || after != nil && onLines[module]
+		}
+		e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
+			if key.ControlModule != user.Name || !slices.ContainsFunc(modulesOfTag(user, key.Name), affected) {
+				return nil
+			}
+			return e.Active
+		})
 		if after == nil {
-			// A deletion starts no writes, so users may take equipment apart at rest.
+			// A deletion starts no writes, so users may remove hold values and watchdogs at rest.
 			e.Watchdogs = nil
 			continue
 		}
@@ -328,14 +311,22 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}
 		for _, tag := range user.Spec.Tags {
-			if !onLines[tag.IOModuleRef.Name] {
-				continue
-			}
-			e.addOutput(user.Name, &tag, e.Active)
-			if writtenAtRest(tag) {
+			if onLines[tag.IOModuleRef.Name] && writtenAtRest(tag) {
 				e.AtRest = e.Active
 			}
 		}
 	}
 	return effects
+}
+
+// modulesOfTag returns the IOModule of a listed tag. For another name it returns all of tagsFrom: each can provide or displace the tag.
+func modulesOfTag(c *v1alpha1.ControlModule, name string) []string {
+	if i := slices.IndexFunc(c.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Name == name }); i >= 0 {
+		return []string{c.Spec.Tags[i].IOModuleRef.Name}
+	}
+	var modules []string
+	for _, source := range c.Spec.TagsFrom {
+		modules = append(modules, source.IOModuleRef.Name)
+	}
+	return modules
 }

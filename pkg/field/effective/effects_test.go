@@ -96,7 +96,7 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
 				e := onMixer(x, before, after)
 				assert.Equal(t, listed(harmless, path), len(e.Active) == 0, "seed %d, %s", seed, path)
-				atRest := slices.Concat(e.AtRest, e.OnStepsAtRest(&v1alpha1.UnitSpec{}))
+				atRest := slices.Concat(e.AtRest, e.OnLogicAtRest(&v1alpha1.UnitSpec{}))
 				assert.NotContains(t, fmt.Sprint(e.Active), "..", "seed %d, %s", seed, path)
 				assert.Equal(t, listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
 			})
@@ -175,17 +175,6 @@ func TestModuleEditsMoveOutputsAndWatchdogs(t *testing.T) {
 		assert.Len(t, e.Leaving, tc.leaving, name)
 		assert.Len(t, e.Watchdogs, tc.watchdogs, name)
 	}
-}
-
-// Req: S-16
-func TestNewTagCannotReplaceTagOfSource(t *testing.T) {
-	press := module("press", modbusAt("tcp://192.0.2.1"))
-	press.Spec.Channels = []v1alpha1.Channel{{Name: "out", Address: "holding:1"}}
-	after := writer("mixer", 1, "press", "holding:2", func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead })
-	after.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, Channels: []string{"*"}}}
-	before := after.DeepCopy()
-	before.Spec.Tags = nil
-	assert.Contains(t, fmt.Sprint(onMixer(indexWith(press, before), before, after).Active), "replaces a tag of tagsFrom")
 }
 
 // Req: S-16

@@ -59,7 +59,7 @@ func completing(tag string, in ...string) v1alpha1.UnitSpec {
 func TestReferencesMustFitTheirTags(t *testing.T) {
 	write := func(tag, value string) v1alpha1.UnitSpec {
 		steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: tag, Value: value}}}
-		return v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{Hold: steps}}
+		return v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{Complete: steps}}
 	}
 	interlock := func(c v1alpha1.TagCondition) v1alpha1.UnitSpec {
 		return v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{TagCondition: c}}}
@@ -69,8 +69,8 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 		want string
 	}{
 		{write("tank/out", "100"), ""},
-		{write("tank/out", "101"), `spec.sequences.hold[0].write.value: Invalid value: "101": must be in the range of the tag`},
-		{write("tank/out", ""), "spec.sequences.hold[0].write.value: Invalid"},
+		{write("tank/out", "101"), `spec.sequences.complete[0].write.value: Invalid value: "101": must be in the range of the tag`},
+		{write("tank/out", ""), "spec.sequences.complete[0].write.value: Invalid"},
 		{write("tank/in-level", "1"), "is read-only"},
 		{write("tank/alive", "1"), "is a watchdog"},
 		{write("tank/size", "1"), "is a parameter"},
@@ -107,7 +107,8 @@ func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
 		before := v.plan().Digest
 		changeEachField(f, reflect.ValueOf(&v.unit), "", func(path string) {
 			name, _, _ := strings.Cut(path, ".")
-			isLogic := slices.Contains([]string{"Interlocks", "CompleteWhen", "Sequences"}, name) && !strings.Contains(path, "Bypass")
+			fields := []string{"Interlocks", "CompleteWhen", "Sequences", "SafeWhen", "SafeWithin"}
+			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Bypass")
 			assert.Equal(t, isLogic, v.plan().Digest != before, "seed %d, %s", seed, path)
 		})
 	}
@@ -174,17 +175,6 @@ func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 			assert.Equal(t, listed, config.findTags(references, channels), "%s %s", prefix, pattern)
 		}
 	}
-}
-
-// Req: S-16
-func TestNewTagCannotDisplaceTagOfFullModule(t *testing.T) {
-	press := module("press", modbusAt("tcp://192.0.2.1"))
-	press.Spec.Channels = []v1alpha1.Channel{{Name: "many", Address: "input:0", Count: ptr.To[int32](MaxTags)}}
-	after := writer("mixer", 1, "press", "holding:2", func(tag *v1alpha1.Tag) { tag.Access = v1alpha1.AccessRead })
-	after.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}, Channels: []string{"*"}}}
-	before := after.DeepCopy()
-	before.Spec.Tags = nil
-	assert.Contains(t, fmt.Sprint(onMixer(indexWith(press, before), before, after).Active), "displaces a tag of tagsFrom")
 }
 
 // Req: E-01

@@ -523,8 +523,15 @@ type WriteRequest struct {
 	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request
 	// is too old and refused. 0 disables this check.
 	Revision int64 `json:"revision,omitempty"`
+	// Override allows writes to the commands and bools that belong to the Unit's sequences.
+	Override bool `json:"override,omitempty"`
 
 	Writes []TagWrite `json:"writes"`
+}
+
+// NeedsOverride returns the message for a write without Override to a tag that belongs to the Unit's sequences.
+func NeedsOverride(tag TagKey) string {
+	return tag.Path() + " belongs to the Unit's sequences: send a command such as HOLD or RESTART, or write with override and a reason"
 }
 
 // TagWrite is a value to write, in engineering units as text.

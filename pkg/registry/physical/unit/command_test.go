@@ -110,7 +110,7 @@ func (m *memory) Get(_ context.Context, name string, options *metav1.GetOptions)
 func in(state physical.UnitState, edits ...func(*physical.Unit)) *physical.Unit {
 	unit := &physical.Unit{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixer", UID: "u-1", ResourceVersion: "1"},
-		Status:     physical.UnitStatus{State: state, Mode: physical.UnitModeAutomatic},
+		Status:     physical.UnitStatus{State: state},
 	}
 	for _, edit := range edits {
 		edit(unit)
@@ -147,7 +147,6 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 			t.Run(fmt.Sprintf("%s in %q", command, state), func(t *testing.T) {
 				unit := in(physical.UnitState(state))
 				_, want := isa88.Next(state, isa88.Command(command))
-				want = want || command == physical.CommandAutomatic || command == physical.CommandManual
 				err := accept(unit, physical.UnitCommandSpec{ID: "i", Command: command, Reason: "r"}, "ada", now)
 				if want {
 					record := unit.Status.LastCommand
@@ -159,8 +158,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 					assert.Equal(t, "i", record.ID)
 					assert.True(t, record.Time.Time.Equal(now), record)
 					assert.Equal(t, physical.CommandAccepted, record.Outcome)
-					assert.Equal(t, physical.UnitState(state), unit.Status.State, "only the controller changes the state and the mode")
-					assert.Equal(t, physical.UnitModeAutomatic, unit.Status.Mode)
+					assert.Equal(t, physical.UnitState(state), unit.Status.State, "only the controller changes the state")
 					return
 				}
 				require.True(t, apierrors.IsConflict(err), err)
@@ -175,10 +173,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 
 // Req: P-16c. A command that makes the plant safer never waits for one that does not. No other command has priority.
 func TestOnlySaferCommandsSupersedePendingOnes(t *testing.T) {
-	hold := []physical.UnitCommandName{
-		physical.CommandStart, physical.CommandPause, physical.CommandResume, physical.CommandRestart, physical.CommandReset,
-		physical.CommandAutomatic, physical.CommandManual,
-	}
+	hold := []physical.UnitCommandName{physical.CommandStart, physical.CommandRestart, physical.CommandReset}
 	stop := append(slices.Clone(hold), physical.CommandHold)
 	goesBefore := map[physical.UnitCommandName][]physical.UnitCommandName{
 		physical.CommandHold:  hold,
@@ -233,9 +228,6 @@ func TestSupersedingCommandAlsoChecksTargetState(t *testing.T) {
 		"HOLD during RESET": {
 			physical.UnitComplete, physical.CommandReset, physical.CommandAccepted, physical.CommandHold, true,
 		},
-		"HOLD of an idle Unit during MANUAL": {
-			physical.UnitIdle, physical.CommandManual, physical.CommandAccepted, physical.CommandHold, false,
-		},
 		"HOLD during RESTART": {
 			physical.UnitHeld, physical.CommandRestart, physical.CommandAccepted, physical.CommandHold, true,
 		},
@@ -254,6 +246,46 @@ func TestSupersedingCommandAlsoChecksTargetState(t *testing.T) {
 				assert.True(t, apierrors.IsConflict(err), err)
 			}
 		})
+	}
+}
+
+// The test sends all short series of commands. Between two commands the controller does nothing, executes the last one, or also ends
+// the state.
+//
+// Req: E-05, P-16c
+func TestWeakerCommandNeverFollowsAbortOrStop(t *testing.T) {
+	strength := map[physical.UnitCommandName]int{physical.CommandHold: 1, physical.CommandStop: 2, physical.CommandAbort: 3}
+	var explore func(unit *physical.Unit, strongest int, history []string)
+	explore = func(unit *physical.Unit, strongest int, history []string) {
+		for _, command := range validation.UnitCommands() {
+			sent := unit.DeepCopy()
+			spec := physical.UnitCommandSpec{ID: fmt.Sprint(len(history)), Command: command}
+			if len(history) > 4 || accept(sent, spec, "ada", now) != nil {
+				continue
+			}
+			history := append(slices.Clone(history), string(command))
+			if last := unit.Status.LastCommand; last != nil && last.Outcome == physical.CommandAccepted {
+				require.Greater(t, strength[command], strength[last.Command], history)
+			}
+			explore(sent, strongest, history)
+
+			done := sent.DeepCopy()
+			done.Status.LastCommand.Outcome = physical.CommandDone
+			next, allowed := isa88.Next(isa88.State(done.Status.State), isa88.Command(command))
+			if !allowed {
+				continue
+			}
+			require.False(t, stops(command) && strength[command] < strongest, history)
+			done.Status.State = physical.UnitState(next)
+			explore(done.DeepCopy(), strength[command], history)
+			if ended, ok := isa88.Completed(next); ok {
+				done.Status.State = physical.UnitState(ended)
+				explore(done, strength[command], history)
+			}
+		}
+	}
+	for _, state := range isa88.States() {
+		explore(in(physical.UnitState(state)), 0, []string{string(state)})
 	}
 }
 
@@ -310,7 +342,7 @@ func TestCommandIDBelongsToOneCommandAndUser(t *testing.T) {
 func TestRecentCommandsAreNewestFirst(t *testing.T) {
 	unit := in(physical.UnitRunning)
 	for i := range 20 {
-		require.NoError(t, accept(unit, physical.UnitCommandSpec{ID: fmt.Sprint(i), Command: physical.CommandManual}, "ada", now))
+		require.NoError(t, accept(unit, physical.UnitCommandSpec{ID: fmt.Sprint(i), Command: physical.CommandHold}, "ada", now))
 		unit.Status.LastCommand.Outcome = physical.CommandDone
 	}
 	var ids []string
@@ -338,7 +370,10 @@ func TestDeletedUnitOnlyAcceptsStoppingCommands(t *testing.T) {
 // Req: P-16c. The error names the causes of the hold.
 func TestRefusalExplainsHold(t *testing.T) {
 	held := func(unit *physical.Unit) {
-		unit.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseIOModuleFault, Modules: []string{"a", "b", "c", "d", "e", "f", "g"}}
+		unit.Status.Hold = &physical.UnitHold{
+			Cause: physical.HoldCauseDevice, Modules: []string{"a", "b", "c", "d", "e", "f", "g"},
+			Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "b"}},
+		}
 	}
 	for _, test := range []struct {
 		unit  *physical.Unit
@@ -347,20 +382,20 @@ func TestRefusalExplainsHold(t *testing.T) {
 		{
 			in(physical.UnitHeld, held),
 			[]string{
-				`"mixer"`, "START is not allowed in state Held", "HOLD, RESTART, STOP, ABORT, AUTOMATIC, MANUAL",
-				"held by IOModuleFault of a, b, c, d, e and 2 more",
+				`"mixer"`, "START is not allowed in state Held", "HOLD, RESTART, STOP, ABORT;",
+				"held by Device(b), then by a, c, d, e, f and 1 more",
 			},
 		},
 		{in(physical.UnitHeld, func(unit *physical.Unit) {
 			unit.Status.Hold = &physical.UnitHold{
 				Cause: physical.HoldCauseOperator, Modules: []string{"a", "b"}, Causes: []physical.UnitHoldCause{
-					{Cause: physical.HoldCauseOperator, Actor: "ada"},
-					{Cause: physical.HoldCauseIOModuleFault, Module: "a"},
-					{Cause: physical.HoldCauseIOModuleFault, Module: "b"}},
+					{Cause: physical.HoldCauseOperator, Object: "ada"},
+					{Cause: physical.HoldCauseDevice, Object: "a"},
+					{Cause: physical.HoldCauseDevice, Object: "b"}},
 			}
 		}), []string{"held by Operator, then by a, b"}},
 		{in(physical.UnitResetting), []string{"Resetting automatically changes to Idle"}},
-		{in(physical.UnitRunning), []string{"PAUSE, HOLD, STOP, ABORT"}},
+		{in(physical.UnitRunning), []string{"Running: HOLD, STOP, ABORT"}},
 	} {
 		err := accept(test.unit, physical.UnitCommandSpec{ID: "i", Command: physical.CommandStart}, "ada", now)
 		for _, text := range test.texts {
@@ -531,17 +566,17 @@ func TestCommandIsCheckedAgainAfterConflict(t *testing.T) {
 		code      int32
 	}{
 		"Unit held by a fault":  {func(u *physical.Unit) { u.Status.State = physical.UnitHolding }, http.StatusConflict},
-		"another command first": {last("first", physical.CommandPause, physical.CommandAccepted), http.StatusConflict},
+		"another command first": {last("first", physical.CommandRestart, physical.CommandAccepted), http.StatusConflict},
 		"same command sent twice": {func(u *physical.Unit) {
-			last("i", physical.CommandPause, physical.CommandDone)(u)
+			last("i", physical.CommandRestart, physical.CommandDone)(u)
 			u.Status.LastCommand.Actor = "ada"
 		}, http.StatusOK},
 		"Unit deleted":          {deleted, http.StatusConflict},
 		"another status change": {func(u *physical.Unit) { u.Status.ObservedGeneration = 7 }, http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store := &memory{unit: in(physical.UnitRunning), meanwhile: test.meanwhile}
-			_, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{ID: "i", Command: physical.CommandPause})
+			store := &memory{unit: in(physical.UnitHeld), meanwhile: test.meanwhile}
+			_, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{ID: "i", Command: physical.CommandRestart})
 			assert.Equal(t, test.code, code200(err), err)
 		})
 	}

@@ -40,7 +40,7 @@ func TestEachCommandIsLogged(t *testing.T) {
 				_, _ = commands.Create(ctx, "mixer", command, admitted, &metav1.CreateOptions{DryRun: dryRun})
 			}
 		}
-		wantLog(t, post(physical.CommandHold), "send STOP to write the hold values")
+		wantLog(t, post(physical.CommandHold), "send STOP to stop the equipment")
 		wantLog(t, post("JUMP"), `user="ada" reason="leak" outcome="Refused"`)
 		wantLog(t, post(physical.CommandStop), `user="ada" reason="leak" outcome="Accepted"`)
 		wantLog(t, post(physical.CommandAbort, metav1.DryRunAll))

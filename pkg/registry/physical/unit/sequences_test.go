@@ -2,6 +2,8 @@ package unit
 
 import (
 	"context"
+	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -121,7 +123,53 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 
 	held := in(physical.UnitHeld)
 	held.Status.Hold = &physical.UnitHold{
-		Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Interlock: "door"}}, PreviousState: physical.UnitResetting,
+		Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "door"}}, PreviousState: physical.UnitResetting,
 	}
-	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT, AUTOMATIC, MANUAL; held by Interlock(door)", allowedCommands(held))
+	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))
+}
+
+// Req: E-07
+func TestCommandsAndBoolsOfSequencesNeedOverride(t *testing.T) {
+	sequences := reflect.TypeFor[physical.Sequences]()
+	for i := range sequences.NumField() {
+		for _, tc := range []struct {
+			name, stepTag string
+			holdValue     *string
+			guarded       bool
+		}{
+			{"count", "drive/count", nil, true},
+			{"count", "drive/count", ptr.To("0"), false},
+			{"on", "drive/on", ptr.To("0"), true},
+			{"on", "drive/count", nil, false},
+			{"flow", "drive/flow", ptr.To("0"), true},
+		} {
+			unit := in(physical.UnitRunning)
+			unit.Spec.Sequences = &physical.Sequences{}
+			steps := []physical.Step{{}, {Write: &physical.WriteStep{Tag: tc.stepTag, Value: "0"}}}
+			reflect.ValueOf(unit.Spec.Sequences).Elem().Field(i).Set(reflect.ValueOf(steps))
+			r := &runtimes{}
+			tags, _ := serve(unit, r)
+			tags.plant.IOModules.(getter)["press"].(*physical.IOModule).Spec.Channels[0].DataType = physical.DataTypeBool
+			declared := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule).Spec.Tags
+			declared[slices.IndexFunc(declared, func(tag physical.Tag) bool { return tag.Name == tc.name })].HoldValue = tc.holdValue
+			request := writing("drive/speed", "1", "drive/"+tc.name, "1")
+			send := func() error {
+				admit := func(context.Context, runtime.Object, runtime.Object) error { return nil }
+				_, _, err := tags.Update(as("ada"), "mixer", rest.DefaultUpdatedObjectInfo(request), nil, admit, false,
+					&metav1.UpdateOptions{})
+				return err
+			}
+			if err := send(); tc.guarded {
+				assert.True(t, apierrors.IsConflict(err), "%s, %v: %v", sequences.Field(i).Name, tc, err)
+				assert.ErrorContains(t, err, "write with override and a reason")
+				assert.Empty(t, r.sent)
+			} else {
+				assert.NoError(t, err, tc)
+				assert.False(t, r.override)
+			}
+			request.Override = true
+			assert.NoError(t, send(), tc)
+			assert.True(t, r.override)
+		}
+	}
 }

@@ -26,9 +26,8 @@ func TestTableOfUnits(t *testing.T) {
 			name: "Unit held by two modules",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
 				State:              physical.UnitHeld,
-				Mode:               physical.UnitModeAutomatic,
 				RuntimePodName:     "reactor-0",
-				Hold:               &physical.UnitHold{Cause: "IOModuleFault", Modules: []string{"plc1", "plc2"}},
+				Hold:               &physical.UnitHold{Cause: "Device", Modules: []string{"plc1", "plc2"}},
 				LastTransitionTime: &metav1.Time{Time: now.Add(-time.Minute)},
 				AlarmCount:         40,
 				Alarms:             make([]physical.UnitAlarm, 32),
@@ -37,25 +36,25 @@ func TestTableOfUnits(t *testing.T) {
 				},
 			}},
 			want: []any{
-				"reactor", "Held", "60s", "Automatic", "IOModuleFault", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
+				"reactor", "Held", "60s", "Device", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
 				"reactor-0", "60m",
 			},
 		},
 		{
 			name: "output without its hold value",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
-				State: physical.UnitHeld, Mode: physical.UnitModeManual, Hold: &physical.UnitHold{Cause: "Operator"},
-				Conditions: []metav1.Condition{{Type: "HoldValuesWritten", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
+				State: physical.UnitHeld, Hold: &physical.UnitHold{Cause: "Operator"},
+				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
 			}},
 			want: []any{
-				"reactor", "Held", "<none>", "Manual", "Operator,HoldValuesNotKept", int64(0), "<none>", "<none>", "<none>", "<none>",
+				"reactor", "Held", "<none>", "NotSafe(HoldValuesNotKept),Operator", int64(0), "<none>", "<none>", "<none>", "<none>",
 				"60m",
 			},
 		},
 		{
 			name: "idle",
-			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle, Mode: physical.UnitModeManual}},
-			want: []any{"reactor", "Idle", "<none>", "Manual", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "60m"},
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle}},
+			want: []any{"reactor", "Idle", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "60m"},
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -68,8 +67,8 @@ func TestTableOfUnits(t *testing.T) {
 
 // Req: E-01, E-02
 func TestTableNamesInterlockAndStep(t *testing.T) {
-	overfill := &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Interlock: "overfill"}}}
-	failed := &physical.UnitHold{Cause: physical.HoldCauseSequenceFailed}
+	overfill := &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "overfill"}}}
+	failed := &physical.UnitHold{Cause: physical.HoldCauseSequence, Causes: []physical.UnitHoldCause{{Object: "start"}}}
 	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
 		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}
 	}
@@ -80,13 +79,26 @@ func TestTableNamesInterlockAndStep(t *testing.T) {
 	}{
 		{overfill, sequence(physical.SequenceHold, physical.SequenceRunning), "Interlock(overfill)", "hold 2/3: wait 2s"},
 		{overfill, sequence(physical.SequenceHold, physical.SequenceDone), "Interlock(overfill)", ""},
-		{overfill, sequence(physical.SequenceHold, physical.SequenceFailed), "Interlock(overfill),SequenceFailed(hold)", ""},
-		{failed, sequence(physical.SequenceStart, physical.SequenceFailed), "SequenceFailed(start)", ""},
-		{failed, sequence(physical.SequenceHold, physical.SequenceDone), "SequenceFailed", ""},
-		{nil, sequence(physical.SequenceComplete, physical.SequenceFailed), "SequenceFailed(complete)", ""},
+		{overfill, sequence(physical.SequenceHold, physical.SequenceFailed), "Interlock(overfill),Sequence(hold)", ""},
+		{failed, sequence(physical.SequenceStart, physical.SequenceFailed), "Sequence(start)", ""},
+		{failed, sequence(physical.SequenceHold, physical.SequenceDone), "Sequence(start)", ""},
+		{nil, sequence(physical.SequenceComplete, physical.SequenceFailed), "Sequence(complete)", ""},
 	} {
 		unit := &physical.Unit{Status: physical.UnitStatus{Hold: tc.hold, Sequence: tc.sequence}}
 		assert.Equal(t, tc.wantHold, holdCause(unit))
 		assert.Equal(t, tc.wantStep, currentStep(unit))
+	}
+}
+
+// Req: E-05
+func TestTableShowsEquipmentThatIsNotSafe(t *testing.T) {
+	for want, safe := range map[string]metav1.Condition{
+		"":                     {Status: metav1.ConditionTrue, Reason: "Confirmed"},
+		"NotSafe(NotReached)":  {Status: metav1.ConditionFalse, Reason: "NotReached"},
+		"Unconfirmed(Pending)": {Status: metav1.ConditionUnknown, Reason: "Pending"},
+	} {
+		safe.Type = "SafeState"
+		unit := &physical.Unit{Status: physical.UnitStatus{State: physical.UnitStopped, Conditions: []metav1.Condition{safe}}}
+		assert.Equal(t, want, holdCause(unit))
 	}
 }

@@ -43,6 +43,8 @@ type runtimes struct {
 	// answer returns the results of writes.
 	answer func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult
 	sent   [][]runtimeapi.TagWrite
+	// override is that of the last write.
+	override bool
 }
 
 func (r *runtimes) Tags(_ context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
@@ -72,7 +74,8 @@ func (r *runtimes) FollowTags(ctx context.Context, _ *physical.Unit, patterns []
 
 func (r *runtimes) Reach(context.Context, *physical.Unit) error { return r.err }
 
-func (r *runtimes) WriteTags(_ context.Context, _ *physical.Unit, writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
+func (r *runtimes) WriteTags(_ context.Context, _ *physical.Unit, writes []runtimeapi.TagWrite, override bool) []runtimeapi.WriteResult {
+	r.override = override
 	r.sent = append(r.sent, writes)
 	return r.answer(writes)
 }
@@ -585,7 +588,7 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 		})
 	}
 	for _, state := range []physical.UnitState{
-		physical.UnitIdle, physical.UnitPausing, physical.UnitPaused, physical.UnitHolding, physical.UnitHeld, physical.UnitRestarting,
+		physical.UnitIdle, physical.UnitHolding, physical.UnitHeld, physical.UnitRestarting,
 		physical.UnitCompleting,
 		physical.UnitComplete, physical.UnitStopping, physical.UnitStopped, physical.UnitAborting, physical.UnitAborted,
 		physical.UnitResetting, "",

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -79,7 +80,7 @@ func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical
 	if err := checkState(unit, acceptsParameters(unit)); err != nil {
 		return err
 	}
-	if err := t.checkWrites(ctx, unit, request.Writes); err != nil {
+	if err := t.checkWrites(ctx, unit, request); err != nil {
 		return err
 	}
 	return t.runtimes.Reach(ctx, unit)
@@ -126,11 +127,11 @@ func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *ph
 }
 
 // checkWrites checks the values against the current declarations of their tags.
-func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, writes []physical.TagWrite) error {
+func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags) error {
 	modules := map[string]*physical.ControlModule{}
 	channels := map[string]effective.Channels{}
 	var errs field.ErrorList
-	for i, write := range writes {
+	for i, write := range request.Writes {
 		path := field.NewPath("writes").Index(i)
 		module, known := modules[write.ControlModule]
 		if !known {
@@ -181,12 +182,25 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, writes []ph
 		if err := v1alpha1.Convert_physical_Tag_To_v1alpha1_Tag(tag, served, nil); err != nil {
 			return apierrors.NewInternalError(err)
 		}
+		// If only the device knows that the tag is a bool, the runtime refuses the write.
+		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(served) == v1alpha1.DataTypeBool
+		key := runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}
+		if !request.Override && commandOrBool && writtenByStep(unit, key.Path()) {
+			return refuse(unit, "%s", runtimeapi.NeedsOverride(key))
+		}
 		errs = append(errs, declared.CheckValue(served, write.Value, path.Child("value"))...)
 	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
 	}
 	return nil
+}
+
+// writtenByStep reports whether a step of any sequence writes a tag, given as CONTROLMODULE/TAG.
+func writtenByStep(unit *physical.Unit, tag string) bool {
+	s := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
+	steps := slices.Concat(s.Start, s.Hold, s.Restart, s.Stop, s.Abort, s.Complete, s.ResetSteps)
+	return slices.ContainsFunc(steps, func(step physical.Step) bool { return step.Write != nil && step.Write.Tag == tag })
 }
 
 // channelsOf returns the channels of an IOModule. If there is no IOModule, the runtime refuses the write.
@@ -266,7 +280,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 			TagKey: runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}, Value: write.Value,
 		})
 	}
-	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes)
+	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes, request.Override)
 
 	recording, stopRecording := context.WithTimeout(ctx, recordTimeout)
 	defer stopRecording()

@@ -115,7 +115,7 @@ test-losses: build-test ## Lose two parts of a plant at a time, and write docs/r
 		-run TestOutputsAreHeldWhateverIsLost -v ./e2e/units
 
 test-robustness: build-test ## Try generated faults and edits on real processes: DURATION=20m SEED=1 BATCH=10
-	@$(DEV) cd test && go test -count=1 -run TestLostRuntimeRepeatsNoStep ./robustness/fast -all-losses
+	@$(DEV) cd test && go test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
 	@$(DEV) cd test && GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration $(DURATION) -seed $(SEED) -batch $(BATCH)
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -30,6 +32,24 @@ func (r *run) startDevices() error {
 		r.history.Devices = append(r.history.Devices, started)
 	}
 	return nil
+}
+
+// startProcess lets the equipment of the plant run until ctx ends.
+func (r *run) startProcess(ctx context.Context, running *sync.WaitGroup) {
+	r.equipment = equipment.New(*r.plant.Equipment, r.devices)
+	running.Go(func() {
+		for sleep(ctx, equipment.Scan) {
+			r.equipment.Advance()
+		}
+	})
+}
+
+func (r *run) incident(ctx context.Context, incident equipment.Incident, duration time.Duration) {
+	began := time.Now()
+	r.equipment.Set(incident, true)
+	sleep(ctx, duration)
+	r.equipment.Set(incident, false)
+	record(r, &r.history.Incidents, history.During[equipment.Incident]{Span: since(began), Event: incident})
 }
 
 func (r *run) closeDevices() {
@@ -79,6 +99,10 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 		device.Blackhole(on)
 	case history.Exchanged:
 		return device.Exchange(onlyIf(on, 1))
+	case history.Stopped:
+		device.SetMode(onlyIf(on, devices.Stopped))
+	case history.Faulted:
+		device.SetMode(onlyIf(on, devices.Faulted))
 	case history.NewFirmware:
 		return device.UpdateFirmware()
 	case history.OtherNamespaces:
@@ -90,7 +114,11 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 }
 
 func setHabit(device *devices.Device, fault history.Fault, on bool) {
-	reads := map[history.FaultKind]devices.ReadHabit{history.FailsReads: devices.FailReads, history.IgnoresReads: devices.IgnoreReads}
+	reads := map[history.FaultKind]devices.ReadHabit{
+		history.FailsReads:   devices.FailReads,
+		history.IgnoresReads: devices.IgnoreReads,
+		history.HasNoValue:   devices.ReportNoValue,
+	}
 	writes := map[history.FaultKind]devices.WriteHabit{
 		history.IgnoresWrites:  devices.IgnoreWrites,
 		history.DiscardsWrites: devices.DiscardWrites,

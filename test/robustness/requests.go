@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
@@ -34,12 +33,10 @@ func (r *run) start(ctx context.Context, start scenario.Start) {
 	switch unit.Status.State {
 	case v1alpha1.UnitRunning:
 		return
-	case v1alpha1.UnitPaused:
-		name = v1alpha1.CommandResume
 	case v1alpha1.UnitHeld:
 		name = v1alpha1.CommandRestart
 	case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
-		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset})
+		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset, Override: start.Override})
 		r.awaitReset(ctx, start.Unit)
 	}
 	r.command(ctx, history.Command{Unit: start.Unit, Name: name, Override: start.Override})
@@ -82,6 +79,21 @@ func (r *run) write(ctx context.Context, write history.Write) {
 	began := time.Now()
 	_, err := r.unitClient(write.Unit).WriteTags(ctx, write.Unit, body, metav1.UpdateOptions{})
 	record(r, &r.history.Writes, history.Request[history.Write]{Span: since(began), Event: write, Err: err})
+}
+
+func (r *run) restoreSetpoints(ctx context.Context, unit string) {
+	tags, err := r.unitClient(unit).GetTags(ctx, unit, metav1.GetOptions{})
+	if err != nil {
+		return
+	}
+	for _, tag := range tags.Items {
+		if tag.BeforeHold != nil {
+			before := v1alpha1.TagWrite{ControlModule: tag.ControlModule, Name: tag.Name, Value: *tag.BeforeHold}
+			r.write(ctx, history.Write{Unit: unit, Tag: before})
+			// The user looks at each result.
+			sleep(ctx, 2*time.Second)
+		}
+	}
 }
 
 func (r *run) createObjects(ctx context.Context) error {
@@ -132,7 +144,7 @@ func (r *run) send(ctx context.Context, edits ...history.Edit) bool {
 	for _, edit := range edits {
 		sending.Go(func() {
 			began := time.Now()
-			if err := r.request(ctx, edit).Error(); !isRefusal(err) {
+			if err := r.request(ctx, edit).Error(); !history.IsRefusal(err) {
 				accepted.Store(true)
 				record(r, &r.history.Edits, history.Request[history.Edit]{Span: since(began), Event: edit, Err: err})
 			}
@@ -140,12 +152,6 @@ func (r *run) send(ctx context.Context, edits ...history.Edit) bool {
 	}
 	sending.Wait()
 	return accepted.Load()
-}
-
-// isRefusal reports whether a request has certainly changed nothing.
-func isRefusal(err error) bool {
-	status, ok := err.(apierrors.APIStatus)
-	return ok && status.Status().Code < http.StatusInternalServerError
 }
 
 func (r *run) request(ctx context.Context, edit history.Edit) rest.Result {

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -32,7 +33,9 @@ type run struct {
 	form    Form
 	plant   scenario.Plant
 	devices []*devices.Device
-	clients map[history.User]versioned.Interface
+	// equipment is nil for a plant without a process.
+	equipment *equipment.Equipment
+	clients   map[history.User]versioned.Interface
 	// namespaces has the namespace of each Unit.
 	namespaces map[string]string
 	// manifests are the objects of the plant, with their defaults.
@@ -66,6 +69,9 @@ func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History,
 	for i, device := range r.devices {
 		r.history.Devices[i].Record = device.Record()
 	}
+	if r.equipment != nil {
+		r.history.Process = &history.Process{Design: *r.plant.Equipment, Trace: r.equipment.Trace()}
+	}
 	return &r.history, context.Cause(ctx)
 }
 
@@ -73,6 +79,9 @@ func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History,
 func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
 	if err := r.startDevices(); err != nil {
 		return err
+	}
+	if r.plant.Equipment != nil {
+		r.startProcess(ctx, running)
 	}
 	created := map[string]string{}
 	r.plant.Units = slices.Clone(r.plant.Units)
@@ -132,6 +141,14 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		if sleep(ctx, step.For) {
 			r.restore(ctx)
 		}
+	case scenario.Change:
+		if r.send(ctx, event.Edit(r.currentObjects(), r.history.Devices)) && sleep(ctx, step.For) {
+			r.restore(ctx)
+		}
+	case scenario.RestoreSetpoints:
+		r.restoreSetpoints(ctx, event.Unit)
+	case equipment.Incident:
+		r.incident(ctx, event, step.For)
 	case scenario.LocalChange:
 		r.devices[event.Device].Set(event.Point, event.Value)
 	case scenario.Signal:

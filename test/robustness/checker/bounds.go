@@ -34,6 +34,17 @@ const (
 	reactionTime = 100 * time.Millisecond
 	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.
 	readingTime = 300 * time.Millisecond
+	// safeWithin is the default of spec.safeWithin.
+	safeWithin = 10 * time.Second
+	// commandRetry is the pause before an unanswered stop command is sent again.
+	commandRetry = 3 * time.Second
+	// promptTime is the time for a few requests to healthy devices.
+	promptTime = time.Second
+	// configTime is the time until the programs follow an edit.
+	configTime = 4 * time.Second
+	// inputPeriod is the period of the inputs and the watchdog of a process, and pulseTime the length of its pulses.
+	inputPeriod = time.Second
+	pulseTime   = time.Second
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )

@@ -84,6 +84,9 @@ func Check(h *history.History, slack time.Duration) []Violation {
 	var before map[problem]suspicion
 	broken := map[string]bool{}
 	all := rules()
+	if h.Process != nil {
+		all = processRules()
+	}
 	for m := newMoment(h, slack); m.advance(); {
 		current := map[problem]suspicion{}
 		for _, r := range all {

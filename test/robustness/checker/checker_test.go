@@ -54,7 +54,7 @@ func newScript() *script {
 
 func (s *script) state(second float64, state v1alpha1.UnitState, written metav1.ConditionStatus) *script {
 	u := &v1alpha1.Unit{Spec: s.spec, Status: v1alpha1.UnitStatus{State: state}}
-	u.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: written}}
+	u.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: written}}
 	v1alpha1.SetObjectDefaults_Unit(u)
 	s.Versions = append(s.Versions, history.Version{At: at(second), Object: u})
 	return s

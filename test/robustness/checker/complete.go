@@ -28,8 +28,10 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
-		skipped := u.reason() == "HoldValuesSkipped" && (m.contested(u, t) || !u.promised.plain)
-		return skipped || !m.writable(u, t) || !u.inForce(t)
+		skipped := u.reason() == v1alpha1.ReasonHoldValuesSkipped && (m.contested(u, t) || !u.promised.plain)
+		// A device that is out of service gets only one attempt.
+		missed := t.module.spec.OutOfService != nil && !m.calm(t.device, u.holdBegan)
+		return skipped || missed || !m.writable(u, t) || !u.inForce(t)
 	})
 }
 
@@ -129,6 +131,9 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 // holdsAreConfirmed prevents a product from keeping the promise True by never reporting success.
 func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	if u.phase != holding || u.reportsSuccess() || !u.promised.plain || m.anyDisturbed(m.present()) || m.edited(m.present()) {
+		return
+	}
+	if slices.ContainsFunc(u.promised.modules, func(required *module) bool { return required.spec.OutOfService != nil }) {
 		return
 	}
 	bound := aftermath

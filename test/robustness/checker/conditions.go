@@ -21,7 +21,7 @@ func (m *moment) triggers(u *unit) (all []trigger) {
 	}
 	for _, i := range u.promised.interlocks {
 		since := m.now.Add(-i.delay)
-		armed := !i.whileRunning() || u.stayedIn(since, v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused)
+		armed := !i.whileRunning() || u.stayedIn(since, v1alpha1.UnitRunning)
 		if armed && !i.bypassed(m.now) && i.certain(history.Span{From: since, To: m.now}) {
 			all = append(all, trigger{"interlock " + i.spec.Name, m.tripTime(i.condition)})
 		}
@@ -49,12 +49,11 @@ func (m *moment) tripTime(c *condition) time.Duration {
 	if !m.readsWork(c, m.last(aftermath)) {
 		// A value stays Good for three periods.
 		required := c.tag.module
-		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + c.delay + m.connectionDelay(c.tag.device)
+		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + m.connectionDelay(c.tag.device)
 	}
 	recently := m.last(aftermath)
 	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || !m.serverAway() && m.anyDisturbed(recently) {
-		// A new runtime counts the delay again.
-		bound += c.delay + lossTime
+		bound += lossTime
 	}
 	return bound
 }
@@ -63,16 +62,11 @@ func (m *moment) readsWork(c *condition, span history.Span) bool {
 	return !m.lineFailed(c.tag.device, span) && !m.disturbed(span, history.Probe) && !m.rebound(c.tag.device)
 }
 
+// mustComplete reports whether completeWhen is true. Its delay counts only in Running, and only while the runtime measures it.
 func (m *moment) mustComplete(u *unit, c *condition) bool {
 	since := m.now.Add(-c.delay)
-	i := slices.IndexFunc(c.stretches, func(s history.Span) bool { return !s.From.After(since) && !s.To.Before(m.now) })
-	if i < 0 || !u.stayedIn(since, v1alpha1.UnitRunning) || !m.readsWork(c, m.last(aftermath)) {
-		return false
-	}
-	// The runtime must have had the time to find the condition false, and to report that.
-	wasFalse := c.stretches[i].From.Add(-c.tag.spec.Period.Duration - 2*m.slack)
-	return u.runBegan.Before(wasFalse) && (i == 0 || c.stretches[i-1].To.Before(wasFalse)) && m.steady(u, wasFalse) &&
-		m.readsWork(c, m.before(wasFalse, aftermath)) && !m.anyDisturbed(m.before(wasFalse, aftermath))
+	measured := u.stayedIn(since, v1alpha1.UnitRunning) && m.readsWork(c, m.last(aftermath))
+	return c.certain(history.Span{From: since, To: m.now}) && (c.delay == 0 || measured)
 }
 
 func conditionsEndRuns(m *moment, u *unit, report suspect) {
@@ -104,7 +98,7 @@ func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 			continue
 		}
 		for _, i := range u.promised.interlocks {
-			known := history.Span{From: m.causesOf(state.From, i.delay+m.tripTime(i.condition)).From, To: state.From}
+			known := history.Span{From: m.causesOf(state.From, m.refusalTime(i, resets)).From, To: state.From}
 			if !i.whileRunning() && !i.bypassed(known.From) && i.certain(known) {
 				report(0, "%s became %s, but interlock %s was tripped", u, state.Event, i.spec.Name)
 			}
@@ -112,13 +106,31 @@ func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 	}
 }
 
+// refusalTime returns how long the comparison of an interlock must be true to refuse a command. For a start, "for" does not count.
+func (m *moment) refusalTime(i interlock, resets bool) time.Duration {
+	if resets || i.spec.UnchangedFor != nil {
+		return i.delay + m.tripTime(i.condition)
+	}
+	return i.tag.module.requestTime()
+}
+
 // mayHaveTripped reports whether a condition of an interlock explains a hold. from is the state before it.
 func (m *moment) mayHaveTripped(u *unit, from v1alpha1.UnitState, span history.Span) bool {
 	name := from.Sequence()
 	ran := name == "" || name != v1alpha1.SequenceReset && m.firstMissing(u, name, len(u.promised.sequences[name]), m.now) < 0
 	return slices.ContainsFunc(u.promised.interlocks, func(i interlock) bool {
-		return (ran || !i.whileRunning()) && !i.bypassed(span.To) && i.possible(span)
+		// The permissive is checked again when a start begins.
+		atOnce := *i.condition
+		if i.spec.UnchangedFor == nil && !i.whileRunning() && m.justStarted(u) {
+			atOnce.delay = 0
+		}
+		return (ran || !i.whileRunning()) && !i.bypassed(span.To) && atOnce.possible(span)
 	})
+}
+
+// justStarted reports whether a Unit that holds was started just before.
+func (m *moment) justStarted(u *unit) bool {
+	return m.causesOf(u.phaseBegan, minRequestTime).From.Before(u.past[u.lastBeforeHold()].From)
 }
 
 func completionsNeedConditions(m *moment, u *unit, report suspect) {
@@ -127,16 +139,12 @@ func completionsNeedConditions(m *moment, u *unit, report suspect) {
 	}
 	c := u.promised.completion
 	run := m.since(m.causesOf(u.runBegan, 0).From)
-	becameTrue := func(s history.Span) bool { return s.From.After(run.From) && s.From.Before(m.now) }
 	delay := time.Duration(0)
 	if m.anyDisturbed(m.last(aftermath)) {
 		// A runtime that was silent reports late.
 		delay = m.now.Sub(run.From)
 	}
-	switch {
-	case c == nil || !c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run)):
+	if c == nil || !c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run)) {
 		report(0, "%s completes, but completeWhen is not true", u)
-	case !slices.ContainsFunc(c.stretches, becameTrue):
-		report(0, "%s completes, but completeWhen was never false in this run", u)
 	}
 }

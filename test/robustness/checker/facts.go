@@ -113,7 +113,8 @@ func (m *moment) sameLine(a, b int) bool { return m.Devices[a].Line == m.Devices
 // lineFailed reports whether a request on the line of a device can have failed. A device that answers a write has not failed.
 func (m *moment) lineFailed(device int, span history.Span) bool {
 	return happened(m.Faults, span, func(f history.Fault) bool {
-		answers := f.Kind == history.DiscardsWrites || f.Kind == history.RefusesWrites || f.Kind == history.ClampsWrites
+		answers := f.Kind == history.DiscardsWrites || f.Kind == history.RefusesWrites || f.Kind == history.ClampsWrites ||
+			f.Kind == history.HasNoValue
 		return m.sameLine(f.Device, device) && !answers
 	})
 }
@@ -214,18 +215,18 @@ func (m *moment) writable(u *unit, t *tag) bool {
 		}
 	}
 	return !slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
-		return d.Overlaps(m.present()) && m.prevents(d, u, t)
+		return d.Overlaps(m.present()) && m.prevents(d, u, t.device)
 	})
 }
 
-// prevents reports whether a disturbance leaves no way to write an output.
-func (m *moment) prevents(d history.During[history.Disturbance], u *unit, t *tag) bool {
+// prevents reports whether a disturbance leaves no way to write to a device.
+func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device int) bool {
 	switch d.Event.Kind {
 	case history.Hangs, history.CutOff:
 		// The probe keeps the only connection.
-		return m.Devices[t.device].OneConnection && d.Event.Program == history.Probe
+		return m.Devices[device].OneConnection && d.Event.Program == history.Probe
 	case history.NodeLost:
-		return m.Devices[t.device].OneConnection
+		return m.Devices[device].OneConnection
 	case history.NewerConfig:
 		// The program cannot learn a new plan, and gives up the former one in Idle.
 		return m.edited(m.since(d.From)) || u.wasInPhase(m.since(d.From), idle)

@@ -82,7 +82,9 @@ func (m *moment) addLogic(p *plan, spec *v1alpha1.UnitSpec) {
 	p.sequences = map[v1alpha1.SequenceName][]action{}
 	for _, name := range v1alpha1.SequenceNames() {
 		for _, declared := range spec.Sequences.Steps(name) {
-			p.sequences[name] = append(p.sequences[name], m.actionOf(p, declared))
+			a := m.actionOf(p, declared)
+			p.sequences[name] = append(p.sequences[name], a)
+			p.plain = p.plain && !a.repeatable(name)
 		}
 	}
 }
@@ -100,6 +102,11 @@ func (m *moment) actionOf(p *plan, declared v1alpha1.Step) action {
 	}
 	p.plain = p.plain && a.tag != nil && a.tag.spec.Access != v1alpha1.AccessRead && !a.tag.spec.Parameter && isStepValue(a.value)
 	return a
+}
+
+// repeatable reports whether a step of a sequence is a stop command. Only the rules for a process count those.
+func (a action) repeatable(name v1alpha1.SequenceName) bool {
+	return a.tag != nil && a.tag.spec.HoldValue == nil && name.EndsWithHoldValues() && name != v1alpha1.SequenceComplete
 }
 
 func isStepValue(value float64) bool {

@@ -38,7 +38,7 @@ const (
 
 func phaseOf(state v1alpha1.UnitState) phase {
 	switch state {
-	case v1alpha1.UnitStarting, v1alpha1.UnitRunning, v1alpha1.UnitPausing, v1alpha1.UnitPaused, v1alpha1.UnitRestarting:
+	case v1alpha1.UnitStarting, v1alpha1.UnitRunning, v1alpha1.UnitRestarting:
 		return active
 	case v1alpha1.UnitHolding, v1alpha1.UnitHeld, v1alpha1.UnitStopping, v1alpha1.UnitStopped, v1alpha1.UnitAborting, v1alpha1.UnitAborted,
 		v1alpha1.UnitCompleting, v1alpha1.UnitComplete:
@@ -100,12 +100,12 @@ func (u *unit) String() string { return u.Name }
 
 // reportsSuccess reports whether the Unit shows that its outputs have their hold values.
 func (u *unit) reportsSuccess() bool {
-	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten)
+	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionSafeState)
 }
 
-// reason returns the reason of the condition HoldValuesWritten, or "".
+// reason returns the reason of the condition SafeState, or "".
 func (u *unit) reason() string {
-	if condition := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionHoldValuesWritten); condition != nil {
+	if condition := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState); condition != nil {
 		return condition.Reason
 	}
 	return ""
@@ -227,7 +227,7 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 
 // byRuntime reports whether a hold has a cause that the runtime acts on by itself.
 func byRuntime(hold *v1alpha1.UnitHold) bool {
-	return hold != nil && (hold.Cause == v1alpha1.HoldCauseInterlock || hold.Cause == v1alpha1.HoldCauseSequenceFailed)
+	return hold != nil && (hold.Cause == v1alpha1.HoldCauseInterlock || hold.Cause == v1alpha1.HoldCauseSequence)
 }
 
 // executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.

@@ -12,7 +12,7 @@ import (
 )
 
 func startsNeedCommands(m *moment, u *unit, report suspect) {
-	starts := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandResume, v1alpha1.CommandRestart}
+	starts := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandRestart}
 	isCause := func(c history.Command) bool { return c.Unit == u.Name && slices.Contains(starts, c.Name) }
 	for i, state := range u.past[1:] {
 		from := u.past[i].Event
@@ -120,7 +120,8 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 	for name, actions := range p.sequences {
 		for _, a := range actions {
-			if a.writes(w.target(), w.Requested) && m.mayStep(u, name, a.tag, w.At) {
+			repeated := a.repeatable(name) && m.mayHoldAt(u, a.tag, w.At)
+			if a.writes(w.target(), w.Requested) && (repeated || m.mayStep(u, name, a.tag, w.At)) {
 				return true
 			}
 		}
@@ -129,10 +130,13 @@ func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 }
 
 func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
+	return t.spec.HoldValue != nil && entry.Requested == t.hold && m.mayHoldAt(u, t, entry.At)
+}
+
+func (m *moment) mayHoldAt(u *unit, t *tag, at time.Time) bool {
 	// A runtime without contact holds by itself, and the API shows that later.
-	withoutContact := m.disturbed(m.before(entry.At, aftermath), history.Server, history.Runtime)
-	holds := u.wasInPhase(m.before(entry.At, t.module.requestTime()), holding)
-	return t.spec.HoldValue != nil && entry.Requested == t.hold && (holds || withoutContact)
+	withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)
+	return withoutContact || u.wasInPhase(m.before(at, t.module.requestTime()), holding)
 }
 
 func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {

@@ -62,7 +62,9 @@ func (s *script) userWrites(second float64, tag string, point int) *script {
 
 func seconds(n time.Duration) *metav1.Duration { return &metav1.Duration{Duration: n * time.Second} }
 
-func isHigh() v1alpha1.TagCondition { return v1alpha1.TagCondition{Tag: "m/sensor", Above: new(0.0)} }
+func aboveZero() v1alpha1.TagCondition {
+	return v1alpha1.TagCondition{Tag: "m/sensor", Above: new(0.0)}
+}
 
 func TestRulesFindWrongSteps(t *testing.T) {
 	writes := func(tag, value string) v1alpha1.Step {
@@ -70,27 +72,27 @@ func TestRulesFindWrongSteps(t *testing.T) {
 	}
 	isLow := v1alpha1.TagCondition{Tag: "m/sensor", Below: new(1.0)}
 	steps := []v1alpha1.Step{
-		writes("m/register", "511"), {Wait: seconds(3)}, writes("m/a", "513"),
+		writes("m/b", "511"), {Wait: seconds(3)}, writes("m/a", "513"),
 		{Until: &v1alpha1.UntilStep{TagCondition: isLow, Timeout: seconds(7)}},
 	}
 	running := func() *script {
 		return newScript().with(func(spec *v1alpha1.UnitSpec) {
-			spec.Sequences = &v1alpha1.Sequences{Hold: steps, Abort: []v1alpha1.Step{writes("m/register", "541")}}
+			spec.Sequences = &v1alpha1.Sequences{Hold: steps, Abort: []v1alpha1.Step{writes("m/b", "541")}}
 		})
 	}
 	holding := func() *script { return running().command(50, v1alpha1.CommandHold).state(50, v1alpha1.UnitHolding, no) }
-	begun := func() *script { return holding().write(50, register, 511) }
+	begun := func() *script { return holding().write(50, 1, 511) }
 	written := func() *script { return begun().write(53, 0, 513) }
 	done := func(s *script) *script {
 		return s.held(54, v1alpha1.UnitHeld).reports(v1alpha1.SequenceHold, v1alpha1.SequenceDone)
 	}
 	aborted := func() *script {
-		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, no).write(52, register, 541)
+		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, no).write(52, 1, 541)
 	}
 	starting := func() *script {
 		s := newScript().with(func(spec *v1alpha1.UnitSpec) { spec.Sequences = &v1alpha1.Sequences{Start: steps} })
 		s.Versions = s.Versions[:len(s.Versions)-1]
-		return s.state(1, v1alpha1.UnitStarting, "").write(1, register, 511).write(4, 0, 513)
+		return s.state(1, v1alpha1.UnitStarting, "").write(1, 1, 511).write(4, 0, 513)
 	}
 	overwritten := begun().write(50, 0, 5).write(53, 0, 513)
 	failed := func(s *script) *script { return s.held(11, v1alpha1.UnitHeld) }
@@ -101,14 +103,14 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		"timeout":                  {written().sense(53, 1).held(60, v1alpha1.UnitHeld), ""},
 		"timeout of a start":       {failed(starting().sense(4, 1)), ""},
 		"failure without a cause":  {failed(starting()), "Quiet/held"},
-		"repeated step":            {done(begun().write(50.5, register, 511).write(53.5, 0, 513)), "Quiet/repeated"},
+		"repeated step":            {done(begun().write(50.5, 1, 511).write(53.5, 0, 513)), "Quiet/repeated"},
 		"skipped step":             {done(holding().write(53, 0, 513)), "Complete/steps"},
 		"short wait":               {done(begun().write(52, 0, 513)), "Complete/steps"},
 		"no steps":                 {holding().held(50, v1alpha1.UnitHeld), "Complete/executed"},
 		"endless sequence":         {begun(), "Complete/executed"},
 		"false Done":               {done(begun()), "True/done"},
 		"Done without a condition": {done(begun().sense(51, 1).write(53, 0, 513)), "True/done"},
-		"step in Running":          {running().write(20, register, 511), "Quiet/written"},
+		"step in Running":          {running().write(20, 1, 511), "Quiet/written"},
 		"step after ABORT":         {aborted().write(53, 0, 513).held(54, v1alpha1.UnitAborted), "Quiet/overtaken"},
 		"step after hold value":    {done(begun().write(51, 1, 5).write(53, 0, 513)), "Quiet/overtaken"},
 		"step's value stays":       {overwritten.write(54, 1, 5).state(54, v1alpha1.UnitHeld, yes), "True/reached"},
@@ -121,7 +123,7 @@ func TestRulesFindWrongSteps(t *testing.T) {
 
 func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 	guarded := func(change func(*v1alpha1.Interlock)) *script {
-		interlock := v1alpha1.Interlock{Name: "high", TagCondition: isHigh()}
+		interlock := v1alpha1.Interlock{Name: "high", TagCondition: aboveZero()}
 		change(&interlock)
 		return newScript().with(func(spec *v1alpha1.UnitSpec) { spec.Interlocks = []v1alpha1.Interlock{interlock} })
 	}
@@ -137,7 +139,7 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 		return s.state(70, v1alpha1.UnitRunning, "").held(70.5, v1alpha1.UnitHeld)
 	}
 	batch := func() *script {
-		return newScript().with(func(spec *v1alpha1.UnitSpec) { spec.CompleteWhen = new(isHigh()) })
+		return newScript().with(func(spec *v1alpha1.UnitSpec) { spec.CompleteWhen = new(aboveZero()) })
 	}
 	completed := func(s *script) *script {
 		return s.state(51, v1alpha1.UnitCompleting, no).held(51, v1alpha1.UnitComplete)
@@ -160,6 +162,5 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 		"complete run":            {completed(batch().sense(50, 1)), ""},
 		"endless run":             {batch().sense(50, 1), "Awake/condition"},
 		"early end":               {completed(batch()), "Quiet/completed"},
-		"end of the last batch":   {completed(batch().sense(-5, 1)), "Quiet/completed"},
 	})
 }

@@ -3,6 +3,7 @@ package checker
 import (
 	"slices"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -44,5 +45,5 @@ func successEndsWithDifference(m *moment, u *unit, report suspect) {
 // observable reports whether success means that an output was read. A Unit may say that it has only sent a value, if reads can have failed.
 func (m *moment) observable(u *unit, t *tag) bool {
 	readsFailed := !t.plain || m.lineFailed(t.device, m.last(aftermath))
-	return t.readable() && (u.reason() != "HoldValuesSent" || !readsFailed)
+	return t.readable() && (u.reason() != v1alpha1.ReasonHoldValuesSent || !readsFailed)
 }

@@ -53,8 +53,21 @@ type simulator interface {
 	limitConnections(n int)
 }
 
-// identity numbers the product and the firmware of a device. Both start at 0.
-type identity struct{ product, firmware int }
+// Mode shows whether a device runs its program. It answers in each mode. Only Modbus does not report the mode.
+type Mode int
+
+// The modes.
+const (
+	Running Mode = iota
+	Stopped
+	Faulted
+)
+
+// identity is what a device reports about itself. The numbers of the product and the firmware start at 0.
+type identity struct {
+	product, firmware int
+	mode              Mode
+}
 
 func (i identity) productName() string { return fmt.Sprintf("Drive %d", 100+i.product) }
 func (i identity) revision() string    { return fmt.Sprintf("1.%d", i.firmware) }
@@ -180,12 +193,26 @@ func (d *Device) ReorderNamespaces() error {
 	return d.restartWith(func() { d.reordered = !d.reordered })
 }
 
+// SetMode changes the mode. Connections stay open.
+func (d *Device) SetMode(mode Mode) { d.change(func() { d.identity.mode = mode }) }
+
+// Halted reports whether the device does not run its program.
+func (d *Device) Halted() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.identity.mode != Running
+}
+
 func (d *Device) restartWith(change func()) error {
 	d.PowerOff()
+	d.change(change)
+	return d.PowerOn()
+}
+
+func (d *Device) change(change func()) {
 	d.mu.Lock()
 	change()
 	identity := d.identity
 	d.mu.Unlock()
 	d.simulator.setIdentity(identity)
-	return d.PowerOn()
 }

@@ -52,17 +52,16 @@ func (c *controller) setDelay(delay time.Duration) { c.Delay(delay) }
 func (c *controller) limitConnections(n int)       { c.MaxClients(n) }
 
 func (c *controller) setIdentity(i identity) {
-	const (
-		programmableController = 0x0E
-		running                = 0x3060
-	)
+	const programmableController = 0x0E
+	// The status words of a Logix controller in remote run mode, in remote program mode, and with a major fault.
+	status := map[Mode]uint16{Running: 0x3060, Stopped: 0x3070, Faulted: 0x3450}
 	c.SetIdentity(ethernetiptest.Identity{
 		Vendor:      1,
 		DeviceType:  programmableController,
 		ProductCode: uint16(100 + i.product),
 		Major:       1,
 		Minor:       byte(i.firmware),
-		Status:      running,
+		Status:      status[i.mode],
 		Serial:      uint32(1000 + i.product),
 		Name:        i.productName(),
 	})

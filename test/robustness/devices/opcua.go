@@ -141,6 +141,9 @@ func (s *uaServer) describe(node *ua.NodeID, result *ua.DataValue) {
 	switch node.IntID() {
 	case id.Server_NamespaceArray:
 		result.Value = ua.MustVariant(s.namespaces())
+	case id.Server_ServerStatus_State:
+		states := map[Mode]ua.ServerState{Running: ua.ServerStateRunning, Stopped: ua.ServerStateSuspended, Faulted: ua.ServerStateFailed}
+		result.Value = ua.MustVariant(int32(states[s.identity.mode]))
 	case id.Server_ServerStatus_BuildInfo_ProductName:
 		result.Value = ua.MustVariant(s.identity.productName())
 	case id.Server_ServerStatus_BuildInfo_SoftwareVersion:

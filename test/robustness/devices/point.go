@@ -44,9 +44,16 @@ const (
 	FailReads
 	// IgnoreReads does not reply.
 	IgnoreReads
+	// ReportNoValue returns NoValue, as an input without a sensor does.
+	ReportNoValue
 )
 
-func (h ReadHabit) String() string { return [...]string{"answered", "failed", "ignored"}[h] }
+// NoValue is what an int16 with ReportNoValue shows.
+const NoValue = -32768
+
+func (h ReadHabit) String() string {
+	return [...]string{"answered", "failed", "ignored", "without a value"}[h]
+}
 
 // Kind is the kind of an Entry.
 type Kind int
@@ -94,7 +101,24 @@ type point struct {
 
 // Value returns the value of a point. A bool is 0 or 1.
 func (d *Device) Value(point int) float64 {
-	value, _ := d.read(point)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.points[point].value
+}
+
+// Show changes an input without an entry in the record.
+func (d *Device) Show(point int, value float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.store(point, value)
+}
+
+// Take returns the value of a command register and clears it, without an entry in the record.
+func (d *Device) Take(point int) float64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	value := d.points[point].value
+	d.store(point, 0)
 	return value
 }
 
@@ -130,6 +154,9 @@ func (d *Device) OnAllReads(habit ReadHabit) {
 func (d *Device) read(point int) (float64, ReadHabit) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.points[point].onRead == ReportNoValue {
+		return NoValue, AnswerReads
+	}
 	return d.points[point].value, d.points[point].onRead
 }
 

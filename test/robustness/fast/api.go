@@ -104,6 +104,10 @@ func (a *api) serve(r *http.Request, name string) (io.ReadCloser, error) {
 func (c *call) execute(ctx context.Context) (runtime.Object, error) {
 	switch c.Verb {
 	case "get":
+		if getter, ok := c.resource.(rest.GetterWithOptions); ok {
+			options, _, _ := getter.NewGetOptions()
+			return getter.Get(ctx, c.Name, options)
+		}
 		return c.resource.(rest.Getter).Get(ctx, c.Name, &metav1.GetOptions{})
 	case "list":
 		return c.resource.(rest.Lister).List(ctx, &c.list)

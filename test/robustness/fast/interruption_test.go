@@ -18,8 +18,8 @@ import (
 
 var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at each moment of a sequence")
 
-// Req: E-02
-func TestLostRuntimeRepeatsNoStep(t *testing.T) {
+// Req: E-02, E-05
+func TestLostRuntimeStartsNothingTwice(t *testing.T) {
 	for n, i := range scenario.Interruptions() {
 		// Each moment of a sequence has four losses. So every third scenario still has all moments.
 		if n%3 != 0 && !*allLosses {
@@ -49,7 +49,11 @@ func TestMovingRuntimeEndsItsSequence(t *testing.T) {
 			for _, failure := range failures {
 				t.Errorf("at %s: %s", failure.Violation.At.Sub(h.From), failure.Violation)
 			}
-			assert.Equal(t, move.Values, stepsAt(h.Devices[0], move), "the steps at the device")
+			expected := slices.Clone(move.Values)
+			if move.HasStopCommand() {
+				expected = append(expected, move.Values[0])
+			}
+			assert.Equal(t, expected, stepsAt(h.Devices[0], move), "the steps at the device")
 			var status v1alpha1.UnitStatus
 			for _, version := range h.Versions {
 				if unit, ok := version.Object.(*v1alpha1.Unit); ok {
@@ -104,7 +108,12 @@ func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
 			value = entry.Value
 		}
 	}
-	assert.Equal(t, i.Values[:i.Arrived], stepsAt(device, i), "the steps at the device")
+	expected := slices.Clone(i.Values[:i.Arrived])
+	if i.HasStopCommand() {
+		// The new runtime makes one repetition, which leaves out the output.
+		expected = append(expected, i.Values[0])
+	}
+	assert.Equal(t, expected, stepsAt(device, i), "the steps at the device")
 	assert.EqualValues(t, output, value, "the hold value")
 }
 
@@ -117,7 +126,7 @@ func checkStatus(t *testing.T, i scenario.Interruption, h *history.History) {
 			if status.Sequence != nil && status.Sequence.Name == i.Sequence {
 				result = status.Sequence.Phase
 			}
-			if status.Hold != nil && status.Hold.Cause == v1alpha1.HoldCauseSequenceFailed {
+			if status.Hold != nil && status.Hold.Cause == v1alpha1.HoldCauseSequence {
 				result = v1alpha1.SequenceFailed
 			}
 		}
@@ -133,5 +142,5 @@ func checkStatus(t *testing.T, i scenario.Interruption, h *history.History) {
 	}
 	assert.Equal(t, state, status.State)
 	assert.Equal(t, v1alpha1.SequenceFailed, result)
-	assert.True(t, meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionHoldValuesWritten), "HoldValuesWritten")
+	assert.True(t, meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState), "SafeState")
 }

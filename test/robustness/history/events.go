@@ -67,6 +67,12 @@ const (
 	OtherNamespaces FaultKind = "has its namespaces in another order"
 )
 
+// Faults of a program. The device still answers.
+const (
+	Stopped FaultKind = "has stopped its program"
+	Faulted FaultKind = "has a major fault"
+)
+
 // Habits of one point or all points.
 const (
 	IgnoresWrites  FaultKind = "ignores writes"
@@ -76,6 +82,7 @@ const (
 	ClampsWrites   FaultKind = "clamps writes"
 	FailsReads     FaultKind = "fails reads"
 	IgnoresReads   FaultKind = "ignores reads"
+	HasNoValue     FaultKind = "has no value"
 )
 
 // AllPoints selects all points of a device.

@@ -2,13 +2,16 @@
 package history
 
 import (
+	"net/http"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 )
 
 // Each number at a device shows its origin. Hold values are below FirstUserValue.
@@ -29,6 +32,15 @@ type History struct {
 	Edits        []Request[Edit]
 	Faults       []During[Fault]
 	Disturbances []During[Disturbance]
+	// Process is nil for a plant without equipment.
+	Process   *Process
+	Incidents []During[equipment.Incident]
+}
+
+// Process is the equipment behind the devices, with its own record.
+type Process struct {
+	Design equipment.Design
+	Trace  []equipment.Sample
 }
 
 // Span is a period of time, with both ends.
@@ -48,6 +60,12 @@ type Request[E any] struct {
 	Span
 	Event E
 	Err   error
+}
+
+// IsRefusal reports whether a request with an error has certainly changed nothing.
+func IsRefusal(err error) bool {
+	status, ok := err.(apierrors.APIStatus)
+	return ok && status.Status().Code < http.StatusInternalServerError
 }
 
 // Device is a device with its own record.

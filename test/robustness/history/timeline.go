@@ -10,6 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 )
 
 // maxRepeats is how often a timeline shows the same line between two actions of the test.
@@ -32,7 +34,7 @@ type line struct {
 func (h *History) Timeline(until time.Time) string {
 	lines := slices.Concat(
 		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits),
-		spanLines(h.Faults), spanLines(h.Disturbances), h.statusLines(), h.deviceLines(),
+		spanLines(h.Faults), spanLines(h.Disturbances), spanLines(h.Incidents), h.statusLines(), h.deviceLines(), h.processLines(),
 	)
 	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
 	var text strings.Builder
@@ -70,7 +72,34 @@ func spanLines[E any](spans []During[E]) (lines []line) {
 func (h *History) deviceLines() (lines []line) {
 	for i, device := range h.Devices {
 		for _, entry := range device.Record {
-			lines = append(lines, line{entry.At, fmt.Sprint("device", i), entry.String()})
+			if h.Process == nil || entry.Point != equipment.Watchdog {
+				lines = append(lines, line{entry.At, fmt.Sprint("device", i), entry.String()})
+			}
+		}
+	}
+	return lines
+}
+
+// processLines returns the changes of the equipment, and the begin and end of each time in which its watchdog is fed.
+func (h *History) processLines() (lines []line) {
+	if h.Process == nil {
+		return nil
+	}
+	var shown string
+	for _, sample := range h.Process.Trace {
+		if text := sample.String(); text != shown {
+			shown = text
+			lines = append(lines, line{sample.At, "process", fmt.Sprintf("%s, meter %.0f", text, sample.Meter)})
+		}
+	}
+	const gap = 2 * time.Second
+	fed := slices.DeleteFunc(slices.Clone(h.Devices[0].Record), func(e devices.Entry) bool { return e.Point != equipment.Watchdog })
+	for i, entry := range fed {
+		if i == 0 || entry.At.Sub(fed[i-1].At) > gap {
+			lines = append(lines, line{entry.At, "device0", "the watchdog is fed"})
+		}
+		if i == len(fed)-1 || fed[i+1].At.Sub(entry.At) > gap {
+			lines = append(lines, line{entry.At, "device0", "the watchdog gets its last value"})
 		}
 	}
 	return lines
@@ -98,17 +127,23 @@ func statusOf(object Object) string {
 		if status.Hold != nil {
 			text += fmt.Sprintf(" (%s)", status.Hold.Cause)
 		}
+		if status.Hold != nil && status.State == v1alpha1.UnitHolding && len(status.Hold.Causes) > 0 {
+			text += " " + status.Hold.Causes[0].Message
+		}
 		if status.Sequence != nil {
 			text += fmt.Sprintf(", %s %s %d", status.Sequence.Name, status.Sequence.Phase, status.Sequence.Step)
 		}
 		for _, tripped := range status.Interlocks {
 			text += ", tripped: " + tripped.Name
 		}
+		if status.AlarmCount > 0 {
+			text += ", ALARM"
+		}
 		if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); ready != nil {
 			text += fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason)
 		}
-		if written := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionHoldValuesWritten); written != nil {
-			text += fmt.Sprintf(", %s: %s", written.Reason, written.Message)
+		if safe := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionSafeState); safe != nil {
+			text += fmt.Sprintf(", safe %s, %s: %s", safe.Status, safe.Reason, safe.Message)
 		}
 		return text
 	}

@@ -26,6 +26,11 @@ type Interruption struct {
 	Arrived int
 }
 
+// HasStopCommand reports whether the first write is a stop command. The second one is always for an output with a hold value.
+func (i Interruption) HasStopCommand() bool {
+	return i.Sequence.EndsWithHoldValues() && i.Sequence != v1alpha1.SequenceComplete
+}
+
 const (
 	// Each write of an interrupted sequence is followed by a step that waits for stepPause.
 	stepPause = time.Second
@@ -117,7 +122,7 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 
 	// A killed program starts again in its pod. A lost node never comes back, and a silent runtime is replaced after at most 30 s.
 	lasts := 300 * time.Millisecond
-	i.Duration = triggerAt + 8*time.Second
+	i.Duration = triggerAt + 10*time.Second
 	if loss == history.NodeLost {
 		i.Duration = triggerAt + 45*time.Second
 		lasts = time.Hour
@@ -173,11 +178,19 @@ func (i *Interruption) build() {
 		i.Values = append(i.Values, float64(stepValue(0, i.Sequence, index)))
 		return stepValue(0, i.Sequence, index)
 	}
-	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{i.Sequence: {
-		unit.writeStep(unit.logicTag(commandTag), value(0)),
+	command := unit.path(unit.logicTag(commandTag))
+	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{v1alpha1.SequenceRestart: {{Wait: duration(time.Millisecond)}}}
+	if i.HasStopCommand() {
+		unit.SafeWhen = []v1alpha1.TagCondition{{Tag: unit.path(unit.logicTag(feedbackTag)), Below: new(1.0)}}
+		for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
+			unit.Sequences[name] = []v1alpha1.Step{write(command, stepValue(0, name, 0))}
+		}
+	}
+	unit.Sequences[i.Sequence] = []v1alpha1.Step{
+		write(command, value(0)),
 		{Wait: duration(stepPause)},
-		unit.writeStep(output, value(2)),
+		write(unit.path(output), value(2)),
 		unit.untilFeedback(stepPause),
-	}}
+	}
 	i.Plant.Units = []Unit{unit}
 }

@@ -33,6 +33,8 @@ type Logic struct {
 	// CompleteWhen may be nil.
 	CompleteWhen *v1alpha1.TagCondition
 	Sequences    map[v1alpha1.SequenceName][]v1alpha1.Step
+	SafeWhen     []v1alpha1.TagCondition
+	SafeWithin   *metav1.Duration
 }
 
 // Interlock is an interlock that is bypassed for a time after its creation.
@@ -78,7 +80,11 @@ func (p *Plant) addLogic(r *rand.Rand, unit *Unit) {
 	}
 	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{}
 	for _, name := range v1alpha1.SequenceNames() {
-		for range pick(r, 0, 1, 3, 4, 5) {
+		count := pick(r, 0, 1, 3, 4, 5)
+		if name == v1alpha1.SequenceRestart && len(unit.Sequences[v1alpha1.SequenceStart]) > 0 {
+			count = max(count, 1)
+		}
+		for range count {
 			unit.Sequences[name] = append(unit.Sequences[name], p.step(r, *unit, name))
 		}
 	}
@@ -114,35 +120,35 @@ func (u *Unit) addInterlock(r *rand.Rand, name string, condition v1alpha1.TagCon
 
 // step returns the next step of a sequence. Five of them wait for at most 10 s.
 func (p *Plant) step(r *rand.Rand, unit Unit, name v1alpha1.SequenceName) v1alpha1.Step {
+	wait := v1alpha1.Step{Wait: duration(pick(r, 200*time.Millisecond, time.Second, 2*time.Second))}
 	switch r.IntN(5) {
 	case 0:
-		return v1alpha1.Step{Wait: duration(pick(r, 200*time.Millisecond, time.Second, 2*time.Second))}
+		return wait
 	case 1:
-		until := unit.untilFeedback(pick(r, 0, 500*time.Millisecond))
+		waits := unit.untilFeedback(pick(r, 0, 500*time.Millisecond))
 		if name.EndsWithHoldValues() && oneIn(r, 4) {
 			// It always times out.
-			until.Until.Below = new(-1.0)
+			waits.Until.Below = new(-1.0)
 		}
-		return until
+		return waits
 	}
 	// The value of a bool does not show its origin.
 	tags := slices.DeleteFunc(slices.Clone(unit.Tags), func(t Tag) bool {
 		return t.Access == v1alpha1.AccessRead || p.Devices[t.Device].Points[t.Point] == v1alpha1.DataTypeBool
 	})
-	tag := unit.logicTag(commandTag)
-	if len(tags) > 0 && oneIn(r, 2) {
-		tag = pick(r, tags...)
+	// Stop commands need equipment that obeys them. Only a process has it.
+	if !name.EndsWithHoldValues() || name == v1alpha1.SequenceComplete {
+		tags = append(tags, unit.logicTag(commandTag), unit.logicTag(commandTag))
 	}
-	return unit.writeStep(tag, stepValue(len(p.Units), name, len(unit.Sequences[name])))
+	if len(tags) == 0 {
+		return wait
+	}
+	return write(unit.path(pick(r, tags...)), stepValue(len(p.Units), name, len(unit.Sequences[name])))
 }
 
 func (u Unit) untilFeedback(delay time.Duration) v1alpha1.Step {
 	condition := v1alpha1.TagCondition{Tag: u.path(u.logicTag(feedbackTag)), Below: new(1.0), For: duration(delay)}
-	return v1alpha1.Step{Until: &v1alpha1.UntilStep{TagCondition: condition, Timeout: duration(2 * time.Second)}}
-}
-
-func (u Unit) writeStep(tag Tag, value int) v1alpha1.Step {
-	return v1alpha1.Step{Write: &v1alpha1.WriteStep{Tag: u.path(tag), Value: strconv.Itoa(value)}}
+	return until(condition, 2*time.Second)
 }
 
 // stepValue returns a number whose digits show the Unit, the sequence and the step.
@@ -154,7 +160,7 @@ func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Durati
 
 // spec returns the specification of a Unit that is created now.
 func (l Logic) spec() v1alpha1.UnitSpec {
-	spec := v1alpha1.UnitSpec{CompleteWhen: l.CompleteWhen}
+	spec := v1alpha1.UnitSpec{CompleteWhen: l.CompleteWhen, SafeWhen: l.SafeWhen, SafeWithin: l.SafeWithin}
 	for _, interlock := range l.Interlocks {
 		if interlock.BypassedFor > 0 {
 			interlock.Bypass = &v1alpha1.InterlockBypass{Reason: "test", Until: metav1.NewTime(time.Now().Add(interlock.BypassedFor))}
@@ -182,6 +188,9 @@ func (l Logic) describe() string {
 	}
 	if l.CompleteWhen != nil {
 		fmt.Fprintf(&text, "  complete when %s\n", l.CompleteWhen.Describe())
+	}
+	for _, condition := range l.SafeWhen {
+		fmt.Fprintf(&text, "  safe when %s, within %v\n", condition.Describe(), l.SafeWithin)
 	}
 	for _, name := range v1alpha1.SequenceNames() {
 		var steps []string

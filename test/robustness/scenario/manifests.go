@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -71,6 +72,10 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
 			Parameter:    tag.Name == parameterTag,
+			Watchdog:     tag.Name == watchdogTag,
+		}
+		if p.Equipment != nil && (tag.Name == levelTag || tag.Name == meterTag) {
+			declared.NoValue = []string{strconv.Itoa(devices.NoValue)}
 		}
 		if p.Devices[index].Declared == InTags {
 			declared.Address = device.Addresses[tag.Point]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 )
 
 // pointsPerUnit is the number of points that each device has for each Unit. The last one is an input.
@@ -18,6 +19,8 @@ const pointsPerUnit = devices.GroupSize
 type Plant struct {
 	Devices []Device
 	Units   []Unit
+	// Equipment is the process behind the devices. If it is nil, only the test changes their values.
+	Equipment *equipment.Design
 }
 
 // Declaration is the kind of object that has the addresses of a device.
@@ -142,7 +145,13 @@ func (p *Plant) addUnit(r *rand.Rand, namespace string) {
 
 func (p Plant) String() string {
 	var text strings.Builder
+	if p.Equipment != nil {
+		fmt.Fprintf(&text, "equipment: %+v\n", *p.Equipment)
+	}
 	for i, d := range p.Devices {
+		if p.Equipment != nil {
+			d.Points = nil
+		}
 		fmt.Fprintf(&text, "device%d: %s %v, line %d, delay %s, addresses in %s, scattered %t, by index %t, one connection %t, %+v\n",
 			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Habits)
 	}

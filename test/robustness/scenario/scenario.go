@@ -31,7 +31,8 @@ type Scenario struct {
 // Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite or Edit, or a Command, Write, Fault or Disturbance of package history.
+	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite, Edit, Change or RestoreSetpoints, an equipment.Incident, or a Command,
+	// Write, Fault or Disturbance of package history.
 	Event any
 }
 
@@ -65,13 +66,22 @@ type generator struct {
 	writes int
 }
 
-// Generate returns the scenario of a seed.
+// Generate returns the scenario of a seed. Odd seeds have a process, and even ones have many outputs and random edits.
 func Generate(seed uint64, options Options) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
-	g := generator{Scenario: Scenario{Seed: seed, Plant: generatePlant(r)}, options: options, r: r, busy: map[string]time.Duration{}}
+	g := generator{Scenario: Scenario{Seed: seed}, options: options, r: r, busy: map[string]time.Duration{}}
+	round := g.round
+	if seed%2 == 1 {
+		g.Plant = generateProcess(r)
+		// A program that cannot read its config keeps its plan, so these rounds would show nothing new.
+		g.options.Without = append(slices.Clone(options.Without), history.NewerConfig)
+		round = shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}.round
+	} else {
+		g.Plant = generatePlant(r)
+	}
 	g.Plant.addPublishing(rand.New(rand.NewPCG(seed, 1)))
 	for range options.Rounds {
-		g.round()
+		round()
 	}
 	g.addDrains(rand.New(rand.NewPCG(seed, 2)))
 	return g.finish()
@@ -80,7 +90,7 @@ func Generate(seed uint64, options Options) Scenario {
 // finish adds the heartbeats that interlocks need, and sorts the steps.
 func (g *generator) finish() Scenario {
 	for _, unit := range g.Plant.Units {
-		if slices.ContainsFunc(unit.Interlocks, func(i Interlock) bool { return i.UnchangedFor != nil }) {
+		if g.Plant.Equipment == nil && slices.ContainsFunc(unit.Interlocks, func(i Interlock) bool { return i.UnchangedFor != nil }) {
 			g.beat(unit)
 		}
 	}
@@ -147,8 +157,8 @@ func (g *generator) operate(Unit) {
 		g.write(unit)
 		return
 	}
-	name := pick(g.r, v1alpha1.CommandStart, v1alpha1.CommandPause, v1alpha1.CommandResume, v1alpha1.CommandHold,
-		v1alpha1.CommandRestart, v1alpha1.CommandStop, v1alpha1.CommandAbort, v1alpha1.CommandReset, v1alpha1.CommandManual)
+	name := pick(g.r, v1alpha1.CommandStart, v1alpha1.CommandHold, v1alpha1.CommandRestart, v1alpha1.CommandStop, v1alpha1.CommandAbort,
+		v1alpha1.CommandReset)
 	g.add(history.Command{Unit: unit.Name, Name: name}, 0)
 }
 
@@ -235,9 +245,10 @@ func (g *generator) add(event any, duration time.Duration) {
 }
 
 // addLasting adds a fault or disturbance, unless its part already has one.
-func (g *generator) addLasting(part string, event any) {
+func (g *generator) addLasting(part string, event any) { g.addFor(part, event, g.duration()) }
+
+func (g *generator) addFor(part string, event any, duration time.Duration) {
 	if g.now >= g.busy[part] {
-		duration := g.duration()
 		g.busy[part] = g.now + duration + time.Second
 		g.add(event, duration)
 	}

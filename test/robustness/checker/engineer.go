@@ -1,0 +1,392 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/process"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// processRules returns what a plant engineer expects of the equipment. They judge by its true state, not by what the product has read.
+func processRules() []rule {
+	return []rule{
+		{"True/safe", atSite(safeMeansSafe)},
+		{"True/exit", atSite(exitCodeMeansSafe)},
+		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
+		{"Complete/stopped", atSite(heldEquipmentStops)},
+		{"Complete/released", atSite(buttonsAreReleased)},
+		{"Complete/announced", atSite(failuresAreAnnounced)},
+		{"Complete/starved", atSite(failuresStopTheWatchdog)},
+		{"Complete/confirmed", atSite(safeEquipmentIsConfirmed)},
+		{"Awake/overflow", atSite(tankDoesNotOverflow)},
+		{"Awake/overdose", atSite(dosesEnd)},
+		{"Awake/heater", atSite(heaterHasFlow)},
+		{"Awake/blind", atSite(deadSensorsStop)},
+		{"Awake/halted", atSite(haltedProgramsHold)},
+		{"Awake/permissive", atSite(startsNeedPermission)},
+		{"Quiet/started", eachUnit(startsNeedCommands)},
+		{"Quiet/once", atSite(startWritesComeOnce)},
+		{"Quiet/limited", atSite(stopCommandsAreLimited)},
+		{"Quiet/held", atSite(healthyEquipmentRuns)},
+		{"Quiet/refused", atSite(healthyEquipmentStarts)},
+		{"Quiet/underdose", atSite(dosesAreFull)},
+		{"Quiet/alarm", atSite(healthyEquipmentHasNoAlarm)},
+		{"Quiet/fed", atSite(healthyEquipmentIsFed)},
+	}
+}
+
+func safeMeansSafe(s site, report suspect) {
+	if !s.unit.reportsSuccess() || s.serverAway() {
+		return
+	}
+	bound := s.plc.noticeTime()
+	if s.disturbed(s.last(0), history.Server) {
+		bound += lossTime
+	}
+	switch {
+	case !s.ever(s.since(s.unit.holdBegan), isSafe):
+		report(0, "the Unit says that it is safe, but the equipment has not stopped")
+	case !s.Safe:
+		report(bound, "the Unit says that it is safe, but the equipment is not")
+	case s.has(wholeDevice(0), history.PowerOff, history.Silent):
+		report(bound, "the Unit says that it is safe, but the PLC is lost")
+	case s.halted() && s.reportsHalt():
+		report(bound+s.plc.spec.Probe.Period.Duration, "the Unit says that it is safe, but the PLC does not run")
+	}
+}
+
+func exitCodeMeansSafe(s site, report suspect) {
+	for _, command := range s.Commands {
+		if command.Event.ByPlugin && command.Err == nil && command.To.Before(s.now) && !s.ever(command.Span, isSafe) && !s.outOfService() &&
+			s.recent(command.To) {
+			report(0, "%s ends with code 0, but the equipment is not safe", command.Event)
+		}
+	}
+}
+
+func heldEquipmentStops(s site, report suspect) {
+	if s.unit.phase == holding && s.Driven {
+		var notice time.Duration
+		if s.Defiant {
+			notice = s.plc.noticeTime()
+		}
+		s.mustStop(s.stopPoint(), notice, "the Unit holds, but the equipment runs", report)
+	}
+}
+
+// supervises reports whether the Unit is responsible for the equipment. In Idle, people at the panel are.
+func (s site) supervises() bool {
+	return s.unit.phase == active || s.serverAway() && s.Driven && !s.Defiant
+}
+
+// tankDoesNotOverflow assumes a tank that has room for the delay of its interlock and the documented reaction, and no more.
+func tankDoesNotOverflow(s site, report suspect) {
+	delay := s.interlock(equipment.Level).Delay()
+	if s.supervises() && s.Driven && s.always(history.Span{From: s.now.Add(-delay), To: s.now}, isHigh) {
+		s.mustStop(s.stopPoint(), s.readTime(s.sensors), "the tank overflows", report)
+	}
+}
+
+func dosesEnd(s site, report suspect) {
+	if s.supervises() && s.Driven && s.isDosed(s.Sample) {
+		s.mustStop(s.stopPoint(), s.readTime(s.sensors), "the dose is full, and the equipment runs", report)
+	}
+}
+
+func deadSensorsStop(s site, report suspect) {
+	for point, name := range map[int]string{equipment.Level: "level", equipment.Meter: "meter"} {
+		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent)
+		if !blind || !s.supervises() || !s.Driven || point == equipment.Meter && s.design.Dose == 0 || s.outOfService() {
+			continue
+		}
+		notice := s.readTime(s.sensors)
+		if !s.lineFailed(s.design.Sensors, s.last(aftermath)) {
+			notice = inputPeriod + s.sensors.faultTime() + reactionTime
+		}
+		s.mustStop(s.stopPoint(), notice, "the equipment runs without its "+name, report)
+	}
+}
+
+func heaterHasFlow(s site, report suspect) {
+	if !s.Heating || s.Flowing {
+		return
+	}
+	on := s.lastWrite(s.now, func(e devices.Entry) bool { return e.Point == equipment.Heater && isStartWrite(e) })
+	if s.recent(on) && !s.ever(s.before(on, inputPeriod), isFlowing) {
+		report(0, "the heater is switched on without flow")
+	}
+	var notice time.Duration
+	if dry := s.interlock(equipment.Flow); dry != nil {
+		notice = dry.Delay() + s.readTime(s.plc)
+	}
+	s.mustStop(equipment.Heater, notice, "the heater is on without flow", report)
+}
+
+func buttonsAreReleased(s site, report suspect) {
+	for point, name := range map[int]string{equipment.Button: "start", equipment.Clear: "clear"} {
+		button := &tag{devicePoint: devicePoint{0, point}}
+		if !s.hadValue(button, 0, s.present()) {
+			s.mustStop(point, pulseTime, "the "+name+" button stays pressed", report)
+		}
+	}
+}
+
+// haltTime is the longest time until the runtime knows that the PLC does not run.
+func (s site) haltTime() time.Duration {
+	if s.reportsHalt() {
+		return s.plc.spec.Probe.Period.Duration + s.plc.requestTime()
+	}
+	return s.interlock(equipment.Heartbeat).Delay() + 2*inputPeriod
+}
+
+func haltedProgramsHold(s site, report suspect) {
+	if !s.halted() || s.serverAway() || s.unattended() || s.outOfService() {
+		return
+	}
+	bound := s.haltTime() + graceTime + s.lossesDelay()
+	if s.has(wholeDevice(0), history.PowerOff, history.Silent) {
+		bound += s.plc.faultTime()
+	}
+	if s.unit.phase == active {
+		report(bound, "the Unit runs, but the PLC does not")
+	}
+	if s.reportsHalt() && s.says(v1alpha1.ConditionEquipmentHealthy) {
+		report(bound, "the Unit says that it is healthy, but the PLC does not run")
+	}
+}
+
+// recentStarts calls visit for each recent write that starts something, with the commands that can have caused it.
+func (s site) recentStarts(visit func(devices.Entry, []history.Request[history.Command])) {
+	for device, entry := range s.recentWrites() {
+		if device != 0 || !isStartWrite(entry) {
+			continue
+		}
+		names := []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandRestart}
+		if isResetWrite(entry) {
+			names = []v1alpha1.UnitCommandName{v1alpha1.CommandReset}
+		}
+		previous := s.lastWrite(entry.At, func(e devices.Entry) bool { return e.Point == entry.Point && e.Requested == entry.Requested })
+		longest := commandTime + s.unit.sequenceTime(v1alpha1.SequenceStart, v1alpha1.SequenceReset)
+		span := history.Span{From: latest(previous, entry.At.Add(-longest)), To: entry.At}
+		visit(entry, slices.DeleteFunc(slices.Clone(s.Commands), func(c history.Request[history.Command]) bool {
+			return !slices.Contains(names, c.Event.Name) || !c.From.After(span.From) || c.From.After(span.To) || history.IsRefusal(c.Err)
+		}))
+	}
+}
+
+func isResetWrite(entry devices.Entry) bool {
+	return entry.Point == equipment.Clear || entry.Point == equipment.Command && process.Command(entry.Requested) == process.Reset
+}
+
+func startWritesComeOnce(s site, report suspect) {
+	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
+		if len(commands) == 0 {
+			report(0, "no new command allows this: %s", entry)
+		}
+	})
+}
+
+// startsNeedPermission checks what was wrong all the time from the command to a write.
+func startsNeedPermission(s site, report suspect) {
+	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
+		if len(commands) == 0 || isResetWrite(entry) {
+			return
+		}
+		span := history.Span{From: commands[0].From.Add(-readingTime), To: entry.At}
+		lasted := func(p devicePoint, before time.Duration, kinds ...history.FaultKind) bool {
+			since, ok := s.faultSince(span.To, p, kinds...)
+			return ok && since.Before(span.From.Add(-before))
+		}
+		// The sensors of a halted PLC show their last values.
+		frozen := s.design.Sensors == 0 && lasted(wholeDevice(0), 0, history.Stopped, history.Faulted)
+		for problem, found := range map[string]bool{
+			"the level is high":      !frozen && s.always(span, isHigh),
+			"the meter is full":      !frozen && s.always(span, s.isDosed),
+			"the level has no value": lasted(devicePoint{s.design.Sensors, equipment.Level}, 0, history.HasNoValue),
+			"the meter has no value": lasted(devicePoint{s.design.Sensors, equipment.Meter}, 0, history.HasNoValue),
+			"the PLC does not run":   lasted(wholeDevice(0), s.haltTime()+s.lossesDelay(), history.Stopped, history.Faulted),
+		} {
+			if found {
+				report(0, "%s, but the equipment is started: %s", problem, entry)
+			}
+		}
+	})
+}
+
+// overdue reports whether the Unit holds and the equipment is not safe, and returns the time after which the Unit must have reacted.
+func (s site) overdue() (time.Duration, bool) {
+	bound := s.stopTime() + s.stopSequenceTime() + s.safeWithin() + time.Second
+	if s.edited(s.last(configTime)) {
+		bound += configTime
+	}
+	return bound, s.unit.phase == holding && !s.Safe && !s.outOfService() && !s.unattended()
+}
+
+func failuresAreAnnounced(s site, report suspect) {
+	bound, overdue := s.overdue()
+	if !overdue || s.serverAway() {
+		return
+	}
+	since := s.unit.holdBegan.Sub(s.From)
+	if !meta.IsStatusConditionFalse(s.unit.Status.Conditions, v1alpha1.ConditionSafeState) {
+		report(bound, "the equipment does not stop after the hold at %s, but the Unit does not say so", since)
+	}
+	if s.unit.Status.AlarmCount == 0 {
+		report(bound, "the equipment does not stop after the hold at %s, but there is no alarm", since)
+	}
+}
+
+func (s site) fed() bool {
+	last := s.lastWrite(s.now, func(e devices.Entry) bool { return e.Point == equipment.Watchdog })
+	return s.now.Sub(last) < 2*inputPeriod
+}
+
+func failuresStopTheWatchdog(s site, report suspect) {
+	if bound, overdue := s.overdue(); overdue && s.fed() {
+		report(bound, "the equipment does not stop after the hold at %s, but its watchdog is fed", s.unit.holdBegan.Sub(s.From))
+	}
+}
+
+// safeEquipmentIsConfirmed prevents a product from keeping the promise True by never reporting success.
+func safeEquipmentIsConfirmed(s site, report suspect) {
+	settled := s.unit.reportsSuccess() && s.unit.Status.State.Sequence() == ""
+	if s.unit.phase == holding && s.Safe && !settled && !s.troubled(s.present()) && !s.outOfService() {
+		report(aftermath+s.stopWaits(), "the equipment is safe, but the Unit is %s and does not say so", s.unit.Status.State)
+	}
+}
+
+func stopCommandsAreLimited(s site, report suspect) {
+	if !s.design.Machine {
+		return
+	}
+	// Each run, command, new runtime, new connection and edit allows the commands again.
+	span := s.since(s.lastWrite(s.now, isStartWrite).Add(-aftermath))
+	sent := s.stopWrites(equipment.Command, s.lastWrite(s.now, isStartWrite))
+	if len(sent) == 0 || !s.recent(sent[len(sent)-1]) {
+		return
+	}
+	allowed := 1 + count(s.Faults, span) + 2*count(s.Disturbances, span) + count(s.Incidents, span)
+	for _, command := range s.Commands {
+		if isStop(command.Event.Name) && command.Overlaps(span) {
+			allowed++
+		}
+	}
+	if s.edited(span) {
+		allowed += 2
+	}
+	if s.troubled(span) || s.ever(span, isDefiant) {
+		allowed *= 1 + maxRewrites
+	}
+	last := sent[len(sent)-1]
+	isOwn := func(c history.Command) bool { return isStop(c.Name) }
+	switch {
+	case len(sent) > allowed:
+		report(0, "the PLC has got more than %d stop commands since its start", allowed)
+	case s.troubled(s.before(last, aftermath)):
+	case !s.unit.wasInPhase(s.before(last, 0), holding):
+		report(0, "the PLC gets a stop command, but the Unit does not hold")
+	case s.outOfService() && last.Sub(s.lastEdit()) > configTime && last.Sub(s.unit.holdBegan) > commandTime &&
+		!requested(s.Commands, s.before(last, commandTime), isOwn):
+		report(0, "the PLC is out of service, but gets a stop command")
+	}
+}
+
+func count[E any](events []history.During[E], span history.Span) (n int) {
+	for _, event := range events {
+		if event.Overlaps(span) {
+			n++
+		}
+	}
+	return n
+}
+
+// healthyEquipmentRuns checks the begin of each hold. No edit of a process is a cause.
+func healthyEquipmentRuns(s site, report suspect) {
+	u := s.unit
+	if u.phase != holding || u.entered() == v1alpha1.UnitCompleting || s.now.Sub(u.phaseBegan) > 3*s.slack {
+		return
+	}
+	span := s.causesOf(u.phaseBegan, aftermath)
+	from := u.past[u.lastBeforeHold()]
+	stepping := from.Event.Sequence() != ""
+	commanded := requested(s.Commands, s.causesOf(u.phaseBegan, commandTime), func(c history.Command) bool { return isStop(c.Name) })
+	lost := s.disturbed(span, history.Probe, history.Runtime) || stepping && s.troubled(span)
+	dry := happened(s.Incidents, span, func(i equipment.Incident) bool { return i == equipment.Dry })
+	nearlyHigh := func(sample equipment.Sample) bool { return sample.Level >= equipment.HighLevel }
+	delay := s.interlock(equipment.Level).Delay()
+	if stepping {
+		delay = 0
+	}
+	high := s.endOfLast(nearlyHigh, max(delay-readingTime, step)).After(span.From)
+	if !commanded && !lost && !s.faulted(span) && !dry && !high && (!stepping || s.canFollow(from)) {
+		report(0, "the Unit holds, but its plant is healthy")
+	}
+}
+
+// canFollow reports whether the equipment was in a state in which the sequence of a Unit's state works.
+func (s site) canFollow(state history.During[v1alpha1.UnitState]) bool {
+	needed := map[v1alpha1.UnitState][]process.MachineState{
+		v1alpha1.UnitStarting:   {process.Idle},
+		v1alpha1.UnitRestarting: {process.Held},
+		v1alpha1.UnitResetting:  equipment.SafeStates(),
+	}
+	before := history.Span{From: state.From.Add(-s.slack), To: state.From.Add(-s.slack)}
+	ready := s.always(before, func(sample equipment.Sample) bool { return slices.Contains(needed[state.Event], sample.State) })
+	return (ready || !s.design.Machine) && count(s.Incidents, s.since(before.From)) == 0
+}
+
+// healthyEquipmentStarts prevents a product from keeping the promise Awake by refusing each start.
+func healthyEquipmentStarts(s site, report suspect) {
+	needs := map[v1alpha1.UnitCommandName]v1alpha1.UnitState{
+		v1alpha1.CommandStart: v1alpha1.UnitIdle, v1alpha1.CommandRestart: v1alpha1.UnitHeld, v1alpha1.CommandReset: v1alpha1.UnitStopped,
+	}
+	for _, command := range s.Commands {
+		state, starts := needs[command.Event.Name]
+		if !starts || !s.recent(command.From.Add(2*promptTime)) || !s.unit.stayedIn(command.From.Add(-s.slack), state) {
+			continue
+		}
+		span := s.since(command.From.Add(-aftermath))
+		blocked := s.ever(s.since(command.From), func(sample equipment.Sample) bool {
+			return sample.Level >= equipment.HighLevel || state == v1alpha1.UnitIdle && s.isDosed(sample) ||
+				state == v1alpha1.UnitStopped && !sample.Safe
+		})
+		failedReset := state == v1alpha1.UnitHeld && s.unit.stateBefore() == v1alpha1.UnitResetting
+		if !blocked && !failedReset && !s.troubled(span) && !s.drained(span) && !s.edited(span) && !s.outOfService() &&
+			!s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh) {
+			report(0, "%s has no effect, but the plant is healthy", command.Event)
+		}
+	}
+}
+
+func dosesAreFull(s site, report suspect) {
+	if s.unit.entered() == v1alpha1.UnitCompleting && s.recent(s.unit.phaseBegan) && !s.ever(s.since(s.unit.runBegan), s.isDosed) {
+		report(0, "the Unit completes, but the dose is not full")
+	}
+}
+
+func healthyEquipmentHasNoAlarm(s site, report suspect) {
+	if s.unit.Status.AlarmCount > 0 && s.healthy() && !s.wasOverdue() {
+		report(0, "the plant is healthy, but has an alarm")
+	}
+}
+
+// wasOverdue reports whether the equipment has recently failed to stop in time.
+func (s site) wasOverdue() bool {
+	if s.unit.phase != holding || s.outOfService() {
+		return false
+	}
+	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.safeWithin()), s.now.Add(-aftermath)), To: s.now}
+	return late.From.Before(late.To) && !s.always(late, isSafe)
+}
+
+func healthyEquipmentIsFed(s site, report suspect) {
+	if s.design.HasWatchdog && !s.fed() && s.healthy() && !s.wasOverdue() {
+		report(2*inputPeriod, "the plant is healthy, but its watchdog is not fed")
+	}
+}

@@ -1,0 +1,149 @@
+package checker
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/process"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// newMachine returns a script with a machine that executes from second 1. Its PLC does not report its mode.
+func newMachine() *script {
+	s := newScript()
+	device := &s.Devices[0]
+	device.Points = equipment.Points(0)
+	device.Addresses = nil
+	s.tags.Spec.Tags = nil
+	for point, dataType := range device.Points {
+		name := fmt.Sprint(point)
+		device.Addresses = append(device.Addresses, name)
+		s.tags.Spec.Tags = append(s.tags.Spec.Tags, v1alpha1.Tag{Name: name, Address: name, DataType: dataType})
+	}
+	v1alpha1.SetObjectDefaults_ControlModule(s.tags)
+	s.Process = &history.Process{Design: equipment.Design{Machine: true, Dose: 20}}
+	for now := s.From; now.Before(s.To); now = now.Add(equipment.Scan) {
+		s.Process.Trace = append(s.Process.Trace, equipment.Sample{At: now, Safe: true})
+	}
+	return s.with(func(spec *v1alpha1.UnitSpec) {
+		spec.Interlocks = []v1alpha1.Interlock{
+			{TagCondition: v1alpha1.TagCondition{Tag: fmt.Sprint("m/", equipment.Level), Above: new(90.0), For: seconds(10)}},
+			{TagCondition: v1alpha1.TagCondition{Tag: fmt.Sprint("m/", equipment.Heartbeat), UnchangedFor: seconds(5)}},
+		}
+	}).tells(1, process.Start).from(1, runs)
+}
+
+func runs(s *equipment.Sample)     { s.Driven, s.Flowing, s.Safe = true, true, false }
+func rests(s *equipment.Sample)    { s.Driven, s.Flowing, s.Safe = false, false, true }
+func defies(s *equipment.Sample)   { s.Driven, s.Defiant, s.Safe = true, true, false }
+func overfull(s *equipment.Sample) { s.Level = 95 }
+func dosed(s *equipment.Sample)    { s.Meter = 20 }
+func heats(s *equipment.Sample)    { s.Heating, s.Flowing = true, false }
+
+// from changes the equipment from a time on.
+func (s *script) from(second float64, change func(*equipment.Sample)) *script {
+	for i := range s.Process.Trace {
+		if sample := &s.Process.Trace[i]; !sample.At.Before(at(second)) {
+			change(sample)
+		}
+	}
+	return s
+}
+
+func (s *script) tells(second float64, command process.Command) *script {
+	return s.write(second, equipment.Command, float64(command))
+}
+
+// stops lets the machine obey a hold.
+func (s *script) stops(second float64) *script {
+	return s.tells(second, process.Hold).from(second, rests).state(second, v1alpha1.UnitHeld, yes)
+}
+
+func (s *script) alarm() *script {
+	s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.AlarmCount = 1
+	return s
+}
+
+// feeds writes the watchdog up to a time.
+func (s *script) feeds(until float64) *script {
+	s.Process.Design.HasWatchdog = true
+	for second := range int(until) {
+		s.write(float64(second), equipment.Watchdog, float64(second))
+	}
+	slices.SortStableFunc(s.Devices[0].Record, func(a, b devices.Entry) int { return a.At.Compare(b.At) })
+	return s
+}
+
+func (s *script) loses(from, to float64, point int) *script {
+	s.fault(from, to, history.HasNoValue).Faults[0].Event.Point = point
+	return s
+}
+
+// Req: S-20
+func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
+	holds := func() *script { return newMachine().command(50, v1alpha1.CommandHold) }
+	held := func() *script { return holds().stops(50) }
+	ignored := func(repetitions int) *script {
+		s := holds().state(50, v1alpha1.UnitHolding, metav1.ConditionUnknown).from(50, defies)
+		for i := range 1 + repetitions {
+			s.tells(50+10*float64(i), process.Hold)
+		}
+		return s
+	}
+	announced := func(s *script) *script { return s.state(60, v1alpha1.UnitHeld, no).alarm() }
+	restarts := func(s *script) *script {
+		return s.command(70, v1alpha1.CommandRestart).state(70, v1alpha1.UnitRunning, "").tells(70, process.Unhold).from(70, runs)
+	}
+	nagged := held()
+	for i := range 3 {
+		nagged.tells(60+float64(i), process.Hold)
+	}
+	cut := func(until float64) *script {
+		return newMachine().fault(45, until, history.PowerOff).state(50, v1alpha1.UnitHeld, no).alarm()
+	}
+	completes := func(s *script) *script {
+		return s.state(50, v1alpha1.UnitCompleting, no).tells(50, process.Stop).from(50, rests).state(51, v1alpha1.UnitComplete, yes)
+	}
+	checkScripts(t, map[string]expectation{
+		"correct hold":           {held().feeds(100), ""},
+		"correct restart":        {restarts(held()), ""},
+		"false success":          {holds().state(50, v1alpha1.UnitHeld, yes), "True/safe"},
+		"unnoticed local start":  {held().from(60, defies), "True/safe"},
+		"missing success":        {held().state(51, v1alpha1.UnitHeld, no), "Complete/confirmed"},
+		"machine that defies":    {announced(ignored(3)).feeds(60), ""},
+		"missing repetition":     {announced(ignored(1)), "Complete/stopped"},
+		"missing alarm":          {ignored(3).state(60, v1alpha1.UnitHeld, no), "Complete/announced"},
+		"missing report":         {ignored(3).alarm(), "Complete/announced"},
+		"fed machine":            {announced(ignored(3)).feeds(100), "Complete/starved"},
+		"cut cable":              {cut(100), ""},
+		"repaired cable":         {cut(60), "Complete/stopped"},
+		"pulse":                  {newMachine().write(1, equipment.Button, 1).write(2, equipment.Button, 0), ""},
+		"endless pulse":          {newMachine().write(1, equipment.Button, 1), "Complete/released"},
+		"trip":                   {newMachine().from(40, overfull).stops(51), ""},
+		"late trip":              {newMachine().from(40, overfull).stops(55), "Awake/overflow"},
+		"early trip":             {newMachine().from(40, overfull).stops(45), "Quiet/held"},
+		"dose":                   {completes(newMachine().from(49, dosed)), ""},
+		"overdose":               {completes(newMachine().from(45, dosed)), "Awake/overdose"},
+		"underdose":              {completes(newMachine()), "Quiet/underdose"},
+		"dry heater":             {newMachine().from(50, heats), "Awake/heater"},
+		"noticed dead sensor":    {newMachine().loses(45, 100, equipment.Level).stops(50), ""},
+		"dead level":             {newMachine().loses(40, 100, equipment.Level).stops(50), "Awake/blind"},
+		"dead meter":             {newMachine().loses(40, 100, equipment.Meter).stops(50), "Awake/blind"},
+		"stopped program":        {newMachine().fault(40, 60, history.Stopped), "Awake/halted"},
+		"start with a dead one":  {restarts(held().loses(69, 71, equipment.Level)), "Awake/permissive"},
+		"start within the delay": {restarts(held().from(69, overfull)), "Awake/permissive"},
+		"start when full":        {restarts(held().from(60, dosed)), "Awake/permissive"},
+		"second start":           {newMachine().tells(3, process.Start), "Quiet/once"},
+		"needless commands":      {nagged, "Quiet/limited"},
+		"command in Running":     {newMachine().tells(50, process.Hold), "Quiet/limited"},
+		"refused restart":        {held().command(70, v1alpha1.CommandRestart), "Quiet/refused"},
+		"needless alarm":         {held().alarm(), "Quiet/alarm"},
+		"starved machine":        {held().feeds(50), "Quiet/fed"},
+	})
+}

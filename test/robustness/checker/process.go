@@ -1,0 +1,276 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/process"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// site is the equipment and its Unit at one moment, as a plant engineer sees them.
+type site struct {
+	*moment
+	equipment.Sample
+	design equipment.Design
+	unit   *unit
+	// plc has the outputs, and sensors has the level and the meter.
+	plc, sensors *module
+}
+
+func atSite(check func(site, suspect)) func(*moment, suspect) {
+	return eachUnit(func(m *moment, u *unit, report suspect) {
+		s := site{moment: m, design: m.Process.Design, unit: u}
+		s.Sample = m.Process.Trace[m.sampleAt(m.now)]
+		s.plc = find(u.declared.modules, func(required *module) bool { return required.device == 0 })
+		s.sensors = find(u.declared.modules, func(required *module) bool { return required.device == s.design.Sensors })
+		check(s, report)
+	})
+}
+
+// sampleAt returns the index of the last sample up to a time.
+func (m *moment) sampleAt(at time.Time) int {
+	next, _ := slices.BinarySearchFunc(m.Process.Trace, at.Add(1), func(s equipment.Sample, t time.Time) int { return s.At.Compare(t) })
+	return max(next-1, 0)
+}
+
+// fact is something that is true or false in each sample.
+type fact func(equipment.Sample) bool
+
+func isSafe(s equipment.Sample) bool    { return s.Safe }
+func isDefiant(s equipment.Sample) bool { return s.Defiant }
+func isFlowing(s equipment.Sample) bool { return s.Flowing }
+
+// isHigh allows for the whole numbers of the sensor.
+func isHigh(s equipment.Sample) bool { return s.Level >= equipment.HighLevel+1 }
+
+func (s site) isDosed(sample equipment.Sample) bool {
+	return s.design.Dose > 0 && sample.Meter >= s.design.Dose
+}
+
+func (s site) ever(span history.Span, f fact) bool {
+	return slices.ContainsFunc(s.Process.Trace[s.sampleAt(span.From):s.sampleAt(span.To)+1], f)
+}
+
+func (s site) always(span history.Span, f fact) bool {
+	return !s.ever(span, func(sample equipment.Sample) bool { return !f(sample) })
+}
+
+// endOfLast returns the end of the last stretch in which a fact was true for a time, or zero.
+func (s site) endOfLast(f fact, length time.Duration) (end time.Time) {
+	for _, sample := range slices.Backward(s.Process.Trace[:s.sampleAt(s.now)+1]) {
+		switch {
+		case !f(sample):
+			end = time.Time{}
+		case end.IsZero():
+			end = sample.At
+		case end.Sub(sample.At) >= length:
+			return end
+		}
+	}
+	return time.Time{}
+}
+
+// interlock returns the interlock on a point, or nil.
+func (s site) interlock(point int) *v1alpha1.Interlock {
+	for i, declared := range s.unit.Spec.Interlocks {
+		if s.unit.declared.tagNamed(declared.Tag).point == point {
+			return &s.unit.Spec.Interlocks[i]
+		}
+	}
+	return nil
+}
+
+// faultSince returns the begin of one of some faults that a point has at a time.
+func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind) (time.Time, bool) {
+	for _, f := range s.Faults {
+		affected := f.Event.Device == p.device && (f.Event.Point == p.point || f.Event.Point == history.AllPoints)
+		if affected && slices.Contains(kinds, f.Event.Kind) && f.Overlaps(history.Span{From: at, To: at}) {
+			return f.From, true
+		}
+	}
+	return time.Time{}, false
+}
+
+func (s site) halted() bool { return s.has(wholeDevice(0), history.Stopped, history.Faulted) }
+
+// reportsHalt reports whether the protocol of the PLC shows a stopped program. Otherwise only the heartbeat does.
+func (s site) reportsHalt() bool { return s.plc.spec.Protocol != v1alpha1.ProtocolModbus }
+
+func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
+
+func (s site) faulted(span history.Span) bool {
+	return happened(s.Faults, span, func(history.Fault) bool { return true })
+}
+
+// troubled reports whether a device or a program had a problem.
+func (s site) troubled(span history.Span) bool {
+	return s.faulted(span) || happened(s.Disturbances, span, func(d history.Disturbance) bool { return d.Kind != history.Drained })
+}
+
+// healthy reports whether all has worked for some time. Work on equipment that is out of service is no problem.
+func (s site) healthy() bool {
+	span := s.last(aftermath)
+	unsupervised := s.outOfService() && !s.edited(s.last(configTime))
+	return !s.troubled(span) && (unsupervised || !s.ever(span, isDefiant))
+}
+
+func (s site) lastEdit() (last time.Time) {
+	for _, edit := range s.Edits {
+		if !edit.From.After(s.now) {
+			last = latest(last, edit.From)
+		}
+	}
+	return last
+}
+
+func (s site) says(condition string) bool {
+	return meta.IsStatusConditionTrue(s.unit.Status.Conditions, condition)
+}
+
+// unattended reports whether no program can act: the runtime is lost while no server can replace it, or a lost probe blocks a device.
+func (s site) unattended() bool {
+	return slices.ContainsFunc(s.Disturbances, func(d history.During[history.Disturbance]) bool {
+		if d.Event.Program == history.Server {
+			return d.Overlaps(s.present()) && s.disturbed(s.since(d.From.Add(-lossTime)), history.Runtime)
+		}
+		return d.Overlaps(s.present()) && s.prevents(d, s.unit, 0)
+	})
+}
+
+// takesWrites reports whether a write can change a point of the PLC now.
+func (s site) takesWrites(point int) bool {
+	deaf := []history.FaultKind{history.PowerOff, history.Silent, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites}
+	return !s.has(devicePoint{0, point}, deaf...) && !s.unattended()
+}
+
+// lossesDelay returns the time by which the recent losses of programs may delay a write.
+func (s site) lossesDelay() (delay time.Duration) {
+	for _, d := range s.Disturbances {
+		if d.Event.Kind != history.Drained && d.Event.Kind != history.NewerMessages && d.Overlaps(s.last(lossTime)) {
+			delay += lossTime
+		}
+	}
+	return delay
+}
+
+// stopTime is the longest time from the decision to stop until the PLC has the write. Without a fault, no request waits for a timeout.
+func (s site) stopTime() time.Duration {
+	slowed := happened(s.Faults, s.last(aftermath), func(f history.Fault) bool { return f.Kind != history.HasNoValue })
+	if !slowed && !s.disturbed(s.last(aftermath), history.Probe) {
+		return promptTime + s.lossesDelay()
+	}
+	if !s.design.Machine {
+		return s.plc.writeTime() + s.stopSequenceTime() + s.lossesDelay()
+	}
+	return s.plc.spec.Probe.Period.Duration + commandRetry + s.stopSequenceTime() + s.stopWaits() + s.lossesDelay()
+}
+
+func (s site) stopSequenceTime() (longest time.Duration) {
+	for _, name := range v1alpha1.SequenceNames() {
+		if name.EndsWithHoldValues() {
+			longest = max(longest, s.unit.sequenceTime(name))
+		}
+	}
+	return longest
+}
+
+func (s site) stopWaits() (longest time.Duration) {
+	for _, name := range v1alpha1.SequenceNames() {
+		if name.EndsWithHoldValues() {
+			longest = max(longest, s.unit.Spec.Sequences.TotalWait(name))
+		}
+	}
+	return longest
+}
+
+// readTime is the longest time until the runtime has a new value of a module, or has given up on it.
+func (s site) readTime(required *module) time.Duration {
+	failed := happened(s.Faults, s.last(aftermath), func(f history.Fault) bool { return f.Device == required.device })
+	if failed || s.disturbed(s.last(aftermath), history.Probe) {
+		// A value stays Good for three periods.
+		return 3*inputPeriod + required.faultTime() + required.requestTime()
+	}
+	return inputPeriod + reactionTime
+}
+
+// stopPoint returns the point whose write stops the flow.
+func (s site) stopPoint() int {
+	if s.design.Machine {
+		return equipment.Command
+	}
+	return equipment.Pump
+}
+
+// isStopWrite reports whether a write switches something off. All other writes, except setpoints and the watchdog, start something.
+func isStopWrite(entry devices.Entry) bool {
+	if entry.Point == equipment.Command {
+		return slices.Contains([]process.Command{process.Hold, process.Stop, process.Abort}, process.Command(entry.Requested))
+	}
+	return entry.Requested == 0
+}
+
+func isStartWrite(entry devices.Entry) bool {
+	return entry.Kind == devices.Write && entry.Point != equipment.Speed && entry.Point != equipment.Watchdog && !isStopWrite(entry)
+}
+
+// stopWrites returns the times of the writes that have told a point to stop since a time, and that the PLC has answered.
+func (s site) stopWrites(point int, since time.Time) (times []time.Time) {
+	for _, entry := range s.Devices[0].Record {
+		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
+		if answered && entry.Point == point && isStopWrite(entry) && !entry.At.Before(since) && !entry.At.After(s.now) {
+			times = append(times, entry.At)
+		}
+	}
+	return times
+}
+
+// lastWrite returns the time of the last write that the PLC has got before a time, or zero.
+func (s site) lastWrite(before time.Time, matches func(devices.Entry) bool) time.Time {
+	for _, entry := range slices.Backward(s.Devices[0].Record) {
+		if entry.Kind == devices.Write && entry.At.Before(before) && matches(entry) {
+			return entry.At
+		}
+	}
+	return time.Time{}
+}
+
+// mustStop reports that a point of the PLC must be told to stop. notice is the time that the runtime needs to find that out.
+//
+// It excuses only a PLC that takes no writes, the documented end of the repetitions, and a PLC that is out of service. In all these cases
+// failuresAreAnnounced or safeMeansSafe checks what the Unit says.
+func (s site) mustStop(point int, notice time.Duration, problem string, report suspect) {
+	if !s.takesWrites(point) || s.outOfService() {
+		return
+	}
+	since := latest(s.lastWrite(s.now, isStartWrite), s.unit.holdBegan.Add(-s.slack))
+	if point == equipment.Command {
+		since = latest(since, s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()))
+	}
+	sent := s.stopWrites(point, since)
+	bound := notice + s.stopTime()
+	if s.edited(s.last(configTime)) {
+		bound += configTime
+	}
+	if len(sent) > 0 {
+		bound += s.plc.noticeTime() + s.stopWaits()
+		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1]); !wasSafe || !s.design.Machine {
+			bound += max(s.safeWithin(), rewritePause)
+		}
+	}
+	if len(sent) <= maxRewrites {
+		report(bound, "%s, after %d writes to stop that", problem, len(sent))
+	}
+}
+
+func (s site) safeWithin() time.Duration {
+	if declared := s.unit.Spec.SafeWithin; declared != nil {
+		return declared.Duration
+	}
+	return safeWithin
+}

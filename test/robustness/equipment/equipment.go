@@ -1,0 +1,245 @@
+// Package equipment is the process behind the devices of a plant. A pump skid or a PackML machine feeds a tank through a meter.
+// It advances in scans, like a PLC, and records its true state.
+package equipment
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/process"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+)
+
+// Scan is the cycle of the PLC. It does not see a value that is overwritten within one scan.
+const Scan = 100 * time.Millisecond
+
+// The points of the devices. The hold value of a number is its point, so the valve closes.
+const (
+	Valve = iota
+	Speed
+	Pump
+	Heater
+	// Command takes the commands of PackML, and State shows its states.
+	Command
+	State
+	// Button starts the machine when it is pressed.
+	Button
+	// Clear sets the meter to 0 while it is on.
+	Clear
+	Watchdog
+	Heartbeat
+	Flow
+	Level
+	Meter
+	// Spare is the first point without a meaning.
+	Spare
+)
+
+// Points returns the types of the points, with a number of spare ones.
+func Points(spare int) []v1alpha1.DataType {
+	types := slices.Repeat([]v1alpha1.DataType{v1alpha1.DataTypeInt16}, Spare+spare)
+	for _, point := range []int{Pump, Heater, Button, Clear, Heartbeat} {
+		types[point] = v1alpha1.DataTypeBool
+	}
+	return types
+}
+
+const (
+	// HighLevel is the limit of the tank's interlock. With a blocked outlet, the level passes it after FillTime.
+	HighLevel   = 90
+	FillTime    = 4 * time.Second
+	normalLevel = 50
+	// fullFlow is what the meter counts in 10 s.
+	fullFlow = 10
+	// watchdogTime is how long the machine executes while its watchdog stands still.
+	watchdogTime = 25 * time.Second
+)
+
+// Design describes the equipment.
+type Design struct {
+	// Machine is true for a PackML machine, and false for a skid with a valve, a pump and a heater.
+	Machine bool
+	// Sensors is the device that has Level and Meter. Device 0 is the PLC, and has all other points.
+	Sensors int
+	// StoppingTime is how long the flow goes on after a stop.
+	StoppingTime time.Duration
+	// Dose is the amount of one run, or 0 for a run without an end.
+	Dose float64
+	// Beat is the time between two changes of Heartbeat.
+	Beat        time.Duration
+	HasWatchdog bool
+}
+
+// Incident is something that happens at the equipment.
+type Incident string
+
+// Blocked and Dry last. The others happen once.
+const (
+	Blocked      Incident = "the tank's outlet is blocked"
+	Dry          Incident = "the supply is dry"
+	FilledByHand Incident = "a dose is filled by hand"
+	LocalStart   Incident = "the equipment is started at its panel"
+)
+
+// Sample is the true state after one scan.
+type Sample struct {
+	At           time.Time
+	Level, Meter float64
+	// State is 0 for a skid.
+	State process.MachineState
+	// Driven means that the pump is switched on, or that the machine starts or executes.
+	Driven, Flowing, Heating bool
+	// Safe means that all outputs have their hold values, and that the equipment is at rest.
+	Safe bool
+	// Defiant means that it is driven since a start at the panel, or although it has got a command to stop.
+	Defiant bool
+}
+
+func (s Sample) String() string {
+	text := "safe"
+	switch {
+	case s.Driven:
+		text = "driven"
+	case !s.Safe:
+		text = "not safe"
+	}
+	if s.State != 0 {
+		text += fmt.Sprint(", state ", s.State)
+	}
+	return fmt.Sprintf("%s, flow %t, heater %t, high level %t", text, s.Flowing, s.Heating, s.Level > HighLevel)
+}
+
+// Equipment is running equipment. Its methods may be called concurrently.
+type Equipment struct {
+	design       Design
+	plc, sensors *devices.Device
+
+	mu    sync.Mutex
+	now   Sample
+	trace []Sample
+	// lasting has the incidents that have begun and not ended.
+	lasting map[Incident]bool
+	machine machine
+	// runTime is how long the PLC has run, and coasting how long the flow still goes on.
+	runTime, coasting time.Duration
+}
+
+// New returns equipment at rest.
+func New(design Design, all []*devices.Device) *Equipment {
+	e := &Equipment{design: design, plc: all[0], sensors: all[design.Sensors], lasting: map[Incident]bool{}}
+	e.machine = machine{state: process.Idle, stoppingTime: design.StoppingTime}
+	e.Advance()
+	return e
+}
+
+// Trace returns all samples, oldest first.
+func (e *Equipment) Trace() []Sample {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Clone(e.trace)
+}
+
+// Set begins or ends an incident.
+func (e *Equipment) Set(incident Incident, on bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.lasting[incident] = on
+	switch {
+	case on && incident == FilledByHand:
+		e.now.Meter += e.design.Dose
+	case on && incident == LocalStart && !e.plc.Halted():
+		e.now.Defiant = true
+		if e.design.Machine {
+			e.machine.start()
+			return
+		}
+		e.plc.Set(Valve, 100)
+		e.plc.Set(Pump, 1)
+	}
+}
+
+// Advance executes one scan.
+func (e *Equipment) Advance() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := &e.now
+	s.At = time.Now()
+	// A halted PLC switches its outputs off. Its memory stays as it is.
+	runs := !e.plc.Halted()
+	if e.design.Machine {
+		e.scanMachine(runs)
+	} else {
+		e.scanSkid(runs)
+	}
+	s.Defiant = s.Defiant && (s.Driven || !runs)
+	e.fill()
+	if runs {
+		e.runTime += Scan
+		if e.plc.Value(Clear) != 0 {
+			s.Meter = 0
+		}
+		e.plc.Show(Heartbeat, float64(e.runTime/e.design.Beat%2))
+		e.plc.Show(State, float64(s.State))
+		e.plc.Show(Flow, fullFlow*number(s.Flowing))
+	}
+	if !e.sensors.Halted() {
+		e.sensors.Show(Level, s.Level)
+		e.sensors.Show(Meter, s.Meter)
+	}
+	e.trace = append(e.trace, *s)
+}
+
+func (e *Equipment) scanSkid(runs bool) {
+	s := &e.now
+	on := func(point int) bool { return e.plc.Value(point) != 0 }
+	s.Driven = runs && on(Pump)
+	s.Heating = runs && on(Heater)
+	e.coasting -= Scan
+	if s.Driven {
+		e.coasting = e.design.StoppingTime
+	}
+	s.Flowing = e.coasting > 0 && on(Valve) && !e.lasting[Dry]
+	s.Safe = !on(Pump) && !on(Heater) && !on(Valve) && e.plc.Value(Speed) == Speed
+}
+
+func (e *Equipment) scanMachine(runs bool) {
+	s := &e.now
+	m := &e.machine
+	if runs {
+		command := process.Command(e.plc.Take(Command))
+		m.execute(command)
+		m.press(e.plc.Value(Button) != 0)
+		if e.design.HasWatchdog {
+			m.watch(e.plc.Value(Watchdog))
+		}
+		m.advance()
+		s.Defiant = s.Defiant || command == process.Hold
+	}
+	s.State = m.state
+	s.Safe = slices.Contains(SafeStates(), m.state)
+	s.Driven = runs && (m.state == process.Starting || m.state == process.Execute)
+	s.Flowing = runs && !s.Safe && m.state != process.Starting
+}
+
+// fill moves the level and the meter. The level has no upper end, so that it shows how much has run over.
+func (e *Equipment) fill() {
+	s := &e.now
+	rise := (HighLevel - normalLevel) * Scan.Seconds() / FillTime.Seconds()
+	switch {
+	case !e.lasting[Blocked]:
+		s.Level = normalLevel
+	case s.Flowing:
+		s.Level += rise
+	}
+	s.Meter += Scan.Seconds() * number(s.Flowing)
+}
+
+func number(on bool) float64 {
+	if on {
+		return 1
+	}
+	return 0
+}

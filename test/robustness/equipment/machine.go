@@ -1,0 +1,94 @@
+package equipment
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/test/plant/process"
+)
+
+// startingTime is how long the machine starts. As in PackML, it ignores Hold in that time.
+const startingTime = 500 * time.Millisecond
+
+// SafeStates returns the states in which the machine is at rest.
+func SafeStates() []process.MachineState {
+	return []process.MachineState{process.Stopped, process.Idle, process.Aborted, process.Held}
+}
+
+// machine has a part of the states of PackML.
+type machine struct {
+	state        process.MachineState
+	stoppingTime time.Duration
+	// next is the state that follows when remaining has passed, or 0.
+	next      process.MachineState
+	remaining time.Duration
+
+	pressed  bool
+	watchdog float64
+	starved  time.Duration
+}
+
+func (m *machine) in(states ...process.MachineState) bool { return slices.Contains(states, m.state) }
+
+// execute ignores a command that the state does not allow.
+func (m *machine) execute(command process.Command) {
+	switch {
+	case command == process.Start && m.in(process.Idle), command == process.Unhold && m.in(process.Held):
+		m.start()
+	case command == process.Hold && m.in(process.Execute):
+		m.stop(process.Holding, process.Held)
+	case command == process.Stop && !m.in(process.Aborting, process.Aborted):
+		m.stop(process.Stopping, process.Stopped)
+	case command == process.Abort:
+		m.stop(process.Aborting, process.Aborted)
+	case command == process.Reset && m.in(SafeStates()...):
+		m.state = process.Idle
+	}
+}
+
+func (m *machine) start() {
+	if m.in(process.Idle, process.Held) {
+		m.state = process.Starting
+		m.next = process.Execute
+		m.remaining = startingTime
+	}
+}
+
+// stop does not begin the stopping time again.
+func (m *machine) stop(during, end process.MachineState) {
+	if m.in(SafeStates()...) {
+		m.state = end
+		return
+	}
+	if m.in(process.Starting, process.Execute) {
+		m.remaining = m.stoppingTime
+	}
+	m.state = during
+	m.next = end
+}
+
+func (m *machine) press(pressed bool) {
+	if pressed && !m.pressed {
+		m.start()
+	}
+	m.pressed = pressed
+}
+
+func (m *machine) watch(watchdog float64) {
+	m.starved += Scan
+	if watchdog != m.watchdog {
+		m.watchdog = watchdog
+		m.starved = 0
+	}
+	if m.starved >= watchdogTime && m.in(process.Execute) {
+		m.execute(process.Abort)
+	}
+}
+
+func (m *machine) advance() {
+	m.remaining -= Scan
+	if m.next != 0 && m.remaining <= 0 {
+		m.state = m.next
+		m.next = 0
+	}
+}

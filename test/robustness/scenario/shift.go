@@ -1,0 +1,251 @@
+package scenario
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// RestoreSetpoints writes the values that the tags of a Unit offer as their values before the hold.
+type RestoreSetpoints struct{ Unit string }
+
+// Change is an edit with a purpose.
+type Change interface {
+	// Edit returns the request for the Unit of a process.
+	Edit(objects []history.Object, started []history.Device) history.Edit
+}
+
+// AddTags adds a tag for each spare point of a device.
+type AddTags struct {
+	User   history.User
+	Device int
+}
+
+// Edit implements Change.
+func (a AddTags) Edit(objects []history.Object, started []history.Device) history.Edit {
+	unit := objects[slices.IndexFunc(objects, func(o history.Object) bool { return history.KindOf(o) == "Unit" })]
+	added := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.GetNamespace(), Name: "trends"}}
+	added.Spec.UnitRef.Name = unit.GetName()
+	for point, address := range started[a.Device].Addresses[equipment.Spare:] {
+		added.Spec.Tags = append(added.Spec.Tags, v1alpha1.Tag{
+			Name: channelName(point), IOModuleRef: v1alpha1.IOModuleReference{Name: moduleName(a.Device)},
+			Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessRead,
+		})
+	}
+	return history.Edit{User: a.User, Method: http.MethodPost, Object: added, Change: fmt.Sprintf("with %d tags", len(added.Spec.Tags))}
+}
+
+// TakeOutOfService takes the PLC out of service.
+type TakeOutOfService struct{}
+
+// Edit implements Change.
+func (TakeOutOfService) Edit(objects []history.Object, _ []history.Device) history.Edit {
+	module := Clone(objects[slices.IndexFunc(objects, func(o history.Object) bool { return o.GetName() == moduleName(0) })])
+	module.SetResourceVersion("")
+	module.(*v1alpha1.IOModule).Spec.OutOfService = &v1alpha1.OutOfService{Reason: "test", Until: metav1.NewTime(time.Now().Add(time.Hour))}
+	return history.Edit{User: history.Administrator, Method: http.MethodPut, Object: module, Change: "is out of service"}
+}
+
+// shift generates the steps for a process. Each event is placed at the moment at which it does most harm.
+type shift struct {
+	*generator
+	unit   Unit
+	design equipment.Design
+}
+
+// round starts the equipment, ends its run, and leaves it alone for a time.
+func (s shift) round() {
+	if s.now > 0 && (s.design.Dose > 0 || oneIn(s.r, 2)) && !oneIn(s.r, 3) {
+		s.command(v1alpha1.CommandStop)
+		s.pause(s.design.StoppingTime + time.Second)
+		s.command(v1alpha1.CommandReset)
+		s.sometimes(4, s.interruptPulse)
+		s.pause(3 * time.Second)
+	}
+	if oneIn(s.r, 3) {
+		pick(s.r, s.killSensor, s.killSensor, s.fillByHand, s.halt)()
+		s.pause(time.Second, time.Second, 9*time.Second)
+		s.add(Start{Unit: s.unit.Name}, 0)
+		s.pause(sequenceTime)
+		s.settle(0)
+	}
+	s.add(Start{Unit: s.unit.Name}, 0)
+	s.sometimes(3, s.interruptPulse)
+	s.pause(2 * sequenceTime)
+	if !s.design.Machine {
+		s.sometimes(2, s.takeBreak)
+		s.add(RestoreSetpoints{Unit: s.unit.Name}, 0)
+		s.pause(0)
+		s.writeTag(s.unit, s.unit.Tags[len(s.unit.Tags)-1])
+	}
+	s.crowdLine()
+	s.pause(2*time.Second, 2*time.Second, 10*time.Second)
+	pick(s.r, s.stopByCommand, s.stopByCommand, s.overfill, s.overfill, s.overfill, s.finishDose, s.breakDown, s.breakDown)()
+	s.pause(time.Second, 10*time.Second, 15*time.Second)
+	for range pick(s.r, 0, 1, 1, 2) {
+		pick(s.r, s.startLocally, s.startLocally, s.service, s.repeatCommand, s.hinder, s.halt)()
+		s.pause(0, time.Second, 10*time.Second)
+	}
+	s.now += 15 * time.Second
+	s.settle(5 * time.Second)
+}
+
+// settle waits until all steps have ended, and a time more.
+func (s shift) settle(margin time.Duration) {
+	for _, step := range s.Steps {
+		s.now = max(s.now, step.At+step.For+margin)
+	}
+}
+
+func (s shift) sometimes(n int, generate func()) {
+	if oneIn(s.r, n) {
+		generate()
+	}
+}
+
+func (s shift) command(name v1alpha1.UnitCommandName) {
+	s.add(history.Command{Unit: s.unit.Name, Name: name}, 0)
+}
+
+func (s shift) takeBreak() {
+	s.command(v1alpha1.CommandHold)
+	s.pause(s.design.StoppingTime + sequenceTime)
+	s.add(Start{Unit: s.unit.Name}, 0)
+	s.pause(time.Second)
+}
+
+func (s shift) interruptPulse() {
+	s.now += time.Duration(s.r.Int64N(int64(pulseTime)))
+	pick(s.r, s.repeatCommand, s.repeatCommand, s.loseRuntime, s.hinder)()
+}
+
+func (s shift) repeatCommand() { s.interrupt(s.unit) }
+
+func (s shift) stopByCommand() {
+	if !oneIn(s.r, 4) {
+		s.hinder()
+		s.now += 50 * time.Millisecond
+	}
+	s.repeatCommand()
+}
+
+// overfill blocks the outlet. It returns when the interlock is about to trip.
+func (s shift) overfill() {
+	delay := s.unit.Interlocks[0].Delay()
+	s.add(equipment.Blocked, equipment.FillTime+delay+pick(s.r, 10*time.Second, 30*time.Second))
+	s.now += equipment.FillTime + delay
+	if delay == longDelay {
+		s.now -= pick(s.r, 2*time.Second, 5*time.Second)
+		s.loseRuntime()
+	} else if !oneIn(s.r, 4) {
+		s.now -= 500 * time.Millisecond
+		s.hinder()
+	}
+}
+
+func (s shift) finishDose() {
+	s.pause(0, 5*time.Second)
+	s.sometimes(2, s.hinder)
+	s.pause(10 * time.Second)
+}
+
+func (s shift) breakDown() {
+	pick(s.r, s.killSensor, s.killSensor, s.halt, s.cutCable, s.runDry)()
+}
+
+// hinder makes it hard to stop the equipment.
+func (s shift) hinder() {
+	pick(s.r, s.losePacket, s.refuseWrites, s.cutCable, s.loseRuntime, s.loseServer, func() { s.disturbance(s.unit) })()
+}
+
+func (s shift) losePacket() {
+	s.addFor("writes", s.writeFault(history.IgnoresWrites), pick(s.r, 2*time.Second, 2*time.Second, 12*time.Second))
+}
+
+// refuseWrites makes the PLC busy, or switches it to local control.
+func (s shift) refuseWrites() {
+	kind := pick(s.r, history.RefusesWrites, history.RefusesWrites, history.DiscardsWrites)
+	s.addFor("writes", s.writeFault(kind), pick(s.r, 2*time.Second, 2*time.Second, 8*time.Second, long))
+}
+
+func (s shift) writeFault(kind history.FaultKind) history.Fault {
+	point := pick(s.r, equipment.Pump, equipment.Heater)
+	if s.design.Machine {
+		point = equipment.Command
+	}
+	return history.Fault{Kind: kind, Point: pick(s.r, point, history.AllPoints)}
+}
+
+func (s shift) cutCable() {
+	device := pick(s.r, 0, 0, s.design.Sensors)
+	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Silent), Device: device, Point: history.AllPoints}
+	s.addFor(fmt.Sprint("line", device), cut, pick(s.r, 2*time.Second, 15*time.Second, 25*time.Second))
+}
+
+func (s shift) killSensor() {
+	point := equipment.Level
+	if s.design.Dose > 0 && oneIn(s.r, 2) {
+		point = equipment.Meter
+	}
+	dead := history.Fault{Kind: history.HasNoValue, Device: s.design.Sensors, Point: point}
+	s.addFor("sensors", dead, pick(s.r, 3*time.Second, 15*time.Second, 15*time.Second))
+}
+
+func (s shift) halt() {
+	s.addFor("program", history.Fault{Kind: pick(s.r, history.Stopped, history.Faulted), Point: history.AllPoints}, 15*time.Second)
+}
+
+func (s shift) loseRuntime() {
+	kinds := slices.DeleteFunc([]history.DisturbanceKind{history.Killed, history.Killed, history.CutOff, history.Hangs, history.Deleted},
+		func(kind history.DisturbanceKind) bool { return slices.Contains(s.options.Without, kind) })
+	lost := history.Disturbance{Kind: pick(s.r, kinds...), Program: history.Runtime, Unit: s.unit.Name}
+	s.addFor("pods", lost, pick(s.r, 300*time.Millisecond, 300*time.Millisecond, 20*time.Second))
+}
+
+func (s shift) loseServer() {
+	s.addFor("server", history.Disturbance{Kind: history.Killed, Program: history.Server}, pick(s.r, 2*time.Second, 25*time.Second))
+}
+
+func (s shift) fillByHand() { s.add(equipment.FilledByHand, 0) }
+
+// runDry happens only to a skid that has an interlock for it.
+func (s shift) runDry() {
+	if slices.ContainsFunc(s.unit.Interlocks, func(i Interlock) bool { return i.Name == flowTag }) {
+		s.addFor("supply", equipment.Dry, 15*time.Second)
+	}
+}
+
+func (s shift) startLocally() {
+	s.sometimes(3, s.refuseWrites)
+	// The person at the panel may insist.
+	for range pick(s.r, 1, 1, 1, 5) {
+		s.add(equipment.LocalStart, 0)
+		s.pause(s.design.StoppingTime + 2*time.Second)
+	}
+}
+
+// service is the documented way to work on held equipment.
+func (s shift) service() {
+	s.addFor("edits", TakeOutOfService{}, 20*time.Second)
+	s.pause(5 * time.Second)
+	s.add(equipment.LocalStart, 0)
+}
+
+// crowdLine adds many tags to a slow line. If the editor may not, the administrator does.
+func (s shift) crowdLine() {
+	if s.Plant.Devices[s.design.Sensors].Delay != slowDelay || oneIn(s.r, 2) {
+		return
+	}
+	for _, user := range []history.User{history.Editor, history.Administrator} {
+		s.add(AddTags{User: user, Device: s.design.Sensors}, 30*time.Second)
+		s.now += time.Second
+	}
+	s.now += 15 * time.Second
+}

@@ -18,7 +18,7 @@ import (
 func deletedControlModule(s *site) {
 	s.run()
 	s.expectWords(env.MustKubectl(s, "", "delete", "controlmodule", controlName, "-n", s.namespace), "Warning", unitName)
-	s.waitForHeld(v1alpha1.HoldCauseSystem, v1alpha1.ObjectHoldPlan, "output")
+	s.waitForHeld(v1alpha1.HoldCauseSystem, v1alpha1.ObjectHoldPlan, "pump")
 	if !s.atHoldValues(pump, discharge, agitator) {
 		s.Error("the Unit is Held, but an output does not have its hold value")
 	}

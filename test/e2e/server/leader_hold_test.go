@@ -146,7 +146,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 	assert.Equal(t, physicalv1alpha1.UnitRunning, hold.PreviousState)
 	assert.Equal(t, []string{"pump"}, hold.Modules)
 	assert.True(t, slices.ContainsFunc(hold.Causes, func(c physicalv1alpha1.UnitHoldCause) bool {
-		return c.Cause == physicalv1alpha1.HoldCauseDevice && strings.Contains(c.Message, "Fault")
+		return c.Cause == physicalv1alpha1.HoldCauseDevice && c.Object == "pump"
 	}), hold)
 	assert.EqualValues(t, holdValue, p.Modbus("valve").Unit(1).Holding(register))
 	harness.Within(chainLimit).NoError(t, func() error {

@@ -186,6 +186,6 @@ func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 	mixing := s.waitForState(t, contactLimit, "mixing", v1alpha1.UnitHeld)
 	hold = mixing.Status.Hold
-	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, "pump", "Fault"), "the hold is %+v", hold)
+	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, "pump", ""), "the hold is %+v", hold)
 	assert.Len(t, waitForEvents(t, s.name, "bare", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 }

@@ -106,7 +106,7 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 				after(time.Second)
 				assert.Equal(t, "command=4 "+holdValues, plc.writes())
 				assert.True(t, s.Report().Applied)
-				assert.Equal(t, "true", *s.tag("m/pump").BeforeHold)
+				assert.Equal(t, "100", *s.tag("m/valve").BeforeHold)
 
 				s.next(isa88.HoldOf(state), func(o *runtimeapi.Order) { o.Command = "again" })
 				after(time.Minute)

@@ -65,8 +65,9 @@ func Parse(data []byte) (*Config, error) {
 		t.Index = i
 	}
 	for _, r := range c.References {
-		if t := c.Tag(r.Tag); t != nil && r.Condition != nil {
-			t.InCondition = true
+		if t := c.Tag(r.Tag); t != nil {
+			t.InCondition = t.InCondition || r.Condition != nil
+			t.WrittenByStep = t.WrittenByStep || r.Write != nil
 		}
 	}
 	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)

@@ -32,6 +32,8 @@ type Tag struct {
 	Index int
 	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
+	// WrittenByStep is true if the tag belongs to the sequences. It is never restored after a hold.
+	WrittenByStep bool
 	*settings
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -23,9 +24,14 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	if refusal := cmp.Or(o.checkUnit(request.UID), o.checkWriteRequest(request, m)); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal
 	}
+	p := o.plan.Load()
+	for _, write := range request.Writes {
+		if t := p.config.Tag(write.TagKey); t != nil && !request.Override && o.needsOverride(t, write.Value) {
+			return runtimeapi.WriteResponse{}, conflict("%s", runtimeapi.NeedsOverride(t.TagKey))
+		}
+	}
 	ctx, cancel := m.bind(ctx)
 	defer cancel()
-	p := o.plan.Load()
 	byModule := map[string][]int{}
 	for i, write := range request.Writes {
 		module := ""
@@ -80,6 +86,18 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m mandate) 
 	default:
 		return nil
 	}
+}
+
+// needsOverride reports whether a tag belongs to the sequences, and is a command or a bool. While its type is unknown, each value that a
+// bool can have counts as one.
+func (o *Outputs) needsOverride(t *config.Tag, value string) bool {
+	if !t.WrittenByStep {
+		return false
+	}
+	dataType := cmp.Or(t.Channel.DataType, driver.TypeOf(o.options.Store.Current(t.TagKey).Raw))
+	number, err := strconv.ParseFloat(value, 64)
+	fitsBool := value == "true" || value == "false" || err == nil && (number == 0 || number == 1)
+	return t.HoldValue == nil || dataType == driver.Bool || dataType == "" && fitsBool
 }
 
 // onlyParameters reports whether there are writes, and all are for parameters.

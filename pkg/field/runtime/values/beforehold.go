@@ -77,10 +77,11 @@ func (s *Store) StoredBeforeHold() []runtimeapi.TagWrite {
 	return stored
 }
 
-// beforeHold returns the value from before the hold while the tag has its hold value, and otherwise nil.
+// beforeHold returns the value from before the hold while the tag has its hold value, and otherwise nil. A tag that a step writes
+// has none: restoring it would ignore the order of the steps.
 func (s *Store) beforeHold(c *cell) *string {
 	value, ok := s.valuesBeforeHold[c.tag.TagKey]
-	if !ok || !c.atHoldValue() {
+	if !ok || c.tag.WrittenByStep || !c.atHoldValue() {
 		return nil
 	}
 	return ptr.To(value)

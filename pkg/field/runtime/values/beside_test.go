@@ -291,3 +291,37 @@ func TestNewInterlockGivesItsTagPriority(t *testing.T) {
 		during(20*time.Second, func() { require.Equal(t, driver.StatusGood, u.status("level")) })
 	})
 }
+
+// Req: E-01
+func TestLostProbeLeavesTimeForConditions(t *testing.T) {
+	for protocol, start := range slowDevices {
+		inPlant(t, protocol, func(t *testing.T, p *plant) {
+			d := start(p, 200, 40*time.Millisecond, 0)
+			p.share(true, "a")
+			u := p.newUnit(1)
+			level := u.watchGaps("level")
+			neighbour := u.arrange(d, "other Unit", 200)
+			time.Sleep(20 * time.Second)
+			p.stopProbe()
+			level.take()
+			time.Sleep(time.Minute)
+			assert.Less(t, level.take(), 4500*time.Millisecond)
+			assert.Empty(t, neighbour.Report()[0].Problem)
+		})
+	}
+}
+
+// Req: E-01
+func TestManyConditionsStarveNoTag(t *testing.T) {
+	inPlant(t, "modbus", func(t *testing.T, p *plant) {
+		d := slowDevices["modbus"](p, 5, 40*time.Millisecond, 0)
+		p.share(true, "a", "b", "c")
+		for i, module := range []string{"a", "b"} {
+			p.newUnit(uint64(i)).apply([]string{module}, true, tagEntry("level", module, d.address(0), 50*time.Millisecond))
+		}
+		u := p.newUnit(9)
+		u.apply([]string{"c"}, false, d.others("c", 5, 2*time.Second)...)
+		time.Sleep(10 * time.Second)
+		during(30*time.Second, func() { require.Equal(t, driver.StatusGood, u.status("other-5")) })
+	})
+}

@@ -292,8 +292,8 @@ func (r *reader) readWithoutProbe(ctx context.Context) {
 				return err
 			}
 		}
-		for _, g := range r.schedule.groups {
-			if err = readError(r.tryRead(ctx, path, g.batch.Channels)); err == nil || !Answered(err) {
+		for _, channels := range r.schedule.trials() {
+			if err = readError(r.tryRead(ctx, path, channels)); err == nil || !Answered(err) {
 				break
 			}
 		}
@@ -305,6 +305,10 @@ func (r *reader) readWithoutProbe(ctx context.Context) {
 	})
 	if ctx.Err() == nil {
 		r.recordHealth(started, err, true)
+	}
+	if reason := driver.ReasonOf(err); reason == driver.ReasonConnectionLost || reason == driver.ReasonTooManySessions {
+		// Another runtime may have the only connection. After a whole interval, the two would meet again.
+		r.CheckAfter(started.Add(-r.Interval() / 2))
 	}
 }
 

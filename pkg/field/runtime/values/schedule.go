@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
@@ -97,6 +98,20 @@ func (s *schedule) split() (conditions, others []*group) {
 		return s.groups, nil
 	}
 	return s.groups[:n], s.groups[n:]
+}
+
+// trials returns the reads that show whether the device delivers any value. Short ones come first, because other Units wait for the line.
+func (s *schedule) trials() [][]driver.Channel {
+	const short = 4
+	var first, rest [][]driver.Channel
+	for _, g := range s.groups {
+		channels := g.batch.Channels
+		first = append(first, channels[:min(short, len(channels))])
+		if len(channels) > short {
+			rest = append(rest, channels[short:])
+		}
+	}
+	return append(first, rest...)
 }
 
 // firstDue returns the group that is due first, or nil.

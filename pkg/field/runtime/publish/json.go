@@ -96,11 +96,14 @@ func (f *plainJSON) publishValues(level string, group, count int, add func(b []b
 func (f *plainJSON) publishState() error {
 	state := &f.view.samples[statePlace]
 	latch := &f.view.samples[latchPlace]
+	safe := &f.view.samples[safeStatePlace]
 	b := append(f.buffer, `{"online":true,"state":`...)
 	b = appendJSONString(b, state.Text)
 	b = append(b, `,"heldByRuntime":`...)
 	b = strconv.AppendBool(b, latch.Bits != 0)
-	b = appendJSONEnd(b, state.Status, max(state.Time, latch.Time))
+	b = append(b, `,"safeState":`...)
+	b = appendJSONString(b, safe.Text)
+	b = appendJSONEnd(b, state.Status, max(state.Time, latch.Time, safe.Time))
 	return f.publish(f.stateMessage(b))
 }
 

@@ -86,12 +86,53 @@ func TestStateIsUncertainWithoutTheServer(t *testing.T) {
 	})
 }
 
+// Req: E-05
+func TestSafeStateIsPublishedWithoutNotification(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		for _, safe := range []string{"Unknown", "True", "False", ""} {
+			// Readings get too old without any event.
+			s.with(func() { s.unit.SafeState = safe })
+			after(checkPeriod + batchTime)
+			assert.Equal(t, strings.TrimSpace(safe+" Good"), s.history.Current("SafeState"))
+			if s.settings.Format == v1alpha1.PublishJSON {
+				assert.Contains(t, s.consumer.State(), `"safeState":"`+safe+`"`)
+			}
+		}
+	})
+}
+
+// Req: E-05
+func TestSafeStateEndsWithItsRuntime(t *testing.T) {
+	for name, end := range map[string]func(*site){
+		"stop":        func(s *site) { s.Stop() },
+		"replacement": func(s *site) { s.setUnit(func(u *Unit) { u.Writer = false }) },
+		"lost socket": func(s *site) { s.with(func() { _ = s.sockets[0].Close() }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, func(t *testing.T, s *site) {
+				s.setUnit(func(u *Unit) { u.SafeState = "True" })
+				s.start()
+				require.Equal(t, "True Good", s.history.Current("SafeState"))
+				end(s)
+				after(firstPause / 2)
+				if s.settings.Format == v1alpha1.PublishJSON {
+					assert.JSONEq(t, `{"online":false}`, s.consumer.State())
+				} else {
+					assert.NotEmpty(t, s.history.Of("NDEATH"))
+				}
+			})
+		})
+	}
+}
+
 // Req: R-02
 func TestJSONServesLateSubscribers(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.settings.Format = v1alpha1.PublishJSON
 		s.start("pump/speed")
-		assert.JSONEq(t, `{"online":true,"state":"Running","heldByRuntime":false,"quality":"Good","time":946684800100}`, s.consumer.State())
+		assert.JSONEq(t, `{"online":true,"state":"Running","heldByRuntime":false,"safeState":"","quality":"Good","time":946684800100}`,
+			s.consumer.State())
 		for range 3 {
 			s.consumer.TakeKinds()
 			after(time.Minute)

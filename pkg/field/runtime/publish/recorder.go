@@ -150,6 +150,7 @@ func (r *recorder) recordUnit(u Unit) {
 	r.setWriter(u.Writer)
 	r.note(statePlace, &state)
 	r.note(latchPlace, &latch)
+	r.note(safeStatePlace, &queue.Sample{Time: now, Kind: reading.KindString, Text: u.SafeState})
 }
 
 func (r *recorder) setWriter(writer bool) {

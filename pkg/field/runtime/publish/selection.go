@@ -82,6 +82,7 @@ func deadbandOf(deadbands []v1alpha1.Deadband, path string) float64 {
 const (
 	statePlace = iota
 	latchPlace
+	safeStatePlace
 	firstTagPlace
 )
 
@@ -118,6 +119,7 @@ func unitLayout() *layout {
 	l := &layout{groups: []group{{}}, places: map[uint32]int32{}, lastID: bdSeqAlias}
 	l.add("", metric{name: "State", declared: typeString})
 	l.add("", metric{name: "HeldByRuntime", declared: typeBoolean})
+	l.add("", metric{name: "SafeState", declared: typeString})
 	return l
 }
 

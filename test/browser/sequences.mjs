@@ -56,7 +56,7 @@ await run(async page => {
   await check('not-safe')
 
   await go('unit/leaking?do=RESET')
-  await page.locator('.review', { hasText: 'The equipment does not show its safe state: leaking/flow is not below 1.' }).waitFor()
+  await page.locator('.review', { hasText: 'supervision of the safe state, but leaking/flow is not below 1.' }).waitFor()
   await page.getByText('Ignore these problems').click()
   await page.getByLabel('Why is that safe?').fill('the pump is locked out')
   await page.getByRole('button', { name: 'RESET anyway' }).waitFor()

@@ -45,11 +45,14 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 
 // describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2."
 func describeSafeState(safe *metav1.Condition) string {
-	label := units.SafeStateLabel(safe)
-	if safe.Status == metav1.ConditionUnknown {
-		label = "safe state " + label
+	switch {
+	case safe.Status == metav1.ConditionFalse:
+		return sentence(units.SafeStateLabel(safe) + ": " + safe.Message)
+	case safe.Status == metav1.ConditionUnknown && safe.Reason != physical.ReasonNotSupervised:
+		return sentence("safe state not confirmed: " + safe.Message)
+	default:
+		return sentence(safe.Message)
 	}
-	return sentence(label + ": " + safe.Message)
 }
 
 // causesOfUnsafe returns the alarms of failed devices that hold a Unit, if these explain why its equipment is not safe.

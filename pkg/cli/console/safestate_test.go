@@ -118,9 +118,9 @@ func TestPageShowsSafeStateAsReported(t *testing.T) {
 		repeats     bool
 	}{
 		physical.ReasonConfirmed:     {metav1.ConditionTrue, "safe", "", false},
-		physical.ReasonNothingToStop: {metav1.ConditionTrue, "nothing to stop", "Nothing to stop: see plc.", false},
+		physical.ReasonNothingToStop: {metav1.ConditionTrue, "nothing to stop", "See plc.", false},
 		physical.ReasonPending:       {metav1.ConditionUnknown, "not confirmed", "Safe state not confirmed: see plc.", false},
-		physical.ReasonNotSupervised: {metav1.ConditionUnknown, "not supervised", "Safe state not supervised: see plc.", true},
+		physical.ReasonNotSupervised: {metav1.ConditionUnknown, "not supervised", "See plc.", true},
 		physical.ReasonNotReached:    {metav1.ConditionFalse, "NOT SAFE", "NOT SAFE: see plc.", true},
 	} {
 		condition := plugintest.UnitCondition(physical.ConditionSafeState, want.status, reason, "see plc")

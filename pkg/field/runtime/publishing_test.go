@@ -72,6 +72,7 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 		assert.Equal(t, "Holding Uncertain", history.Current("State"))
 		assert.Equal(t, "true Good", history.Current("HeldByRuntime"))
 		assert.Equal(t, "0 Good", history.Current("m/pump"))
+		assert.Equal(t, "True Good", history.Current("SafeState"))
 	})
 }
 

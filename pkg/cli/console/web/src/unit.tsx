@@ -143,9 +143,7 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
       </p>
       {command.steps && <Planned command={command.name} steps={command.steps} />}
       {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
-      {unsafe && (
-        <p class="warning">The equipment does not show its safe state: {unit.safeState?.message}. After RESET, nothing stops it.</p>
-      )}
+      {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
       {command.starts &&
         (obstacles.length ? (
           <>

@@ -128,9 +128,6 @@ func Active(s State) bool {
 // because a unit with a failed device must be able to come to rest.
 func Holdable(s State) bool { return s == Starting || s == Restarting || s == Running }
 
-// InRun reports whether a run has begun and can still go on.
-func InRun(s State) bool { return Holdable(s) || HoldOf(s) == Held }
-
 // AcceptsParameters reports whether users may write parameters in a state in which they may write nothing else.
 func AcceptsParameters(s State) bool { return s == Idle || s == Held }
 

@@ -12,28 +12,26 @@ import (
 // expected repeats the table by hand. Each cell is the next state; "–" is refused, "no-op" is allowed and changes nothing. The column SC
 // (state complete) is the next state without a command.
 const expected = `
-state       START    PAUSE    RESUME   HOLD     RESTART     STOP      ABORT     RESET      SC
-Idle        Starting –        –        –        –           Stopping  Aborting  –          –
-Starting    –        –        –        Holding  –           Stopping  Aborting  –          Running
-Running     –        Pausing  –        Holding  –           Stopping  Aborting  –          Completing
-Pausing     –        –        –        Holding  –           Stopping  Aborting  –          Paused
-Paused      –        –        Running  Holding  –           Stopping  Aborting  –          –
-Holding     –        –        –        no-op    –           Stopping  Aborting  –          Held
-Held        –        –        –        no-op    Restarting  Stopping  Aborting  –          –
-Restarting  –        –        –        Holding  –           Stopping  Aborting  –          Running
-Completing  –        –        –        Holding  –           Stopping  Aborting  –          Complete
-Complete    –        –        –        –        –           –         –         Resetting  –
-Stopping    –        –        –        –        –           no-op     Aborting  –          Stopped
-Stopped     –        –        –        –        –           no-op     Aborting  Resetting  –
-Aborting    –        –        –        –        –           –         no-op     –          Aborted
-Aborted     –        –        –        –        –           –         no-op     Resetting  –
-Resetting   –        –        –        Holding  –           Stopping  Aborting  –          Idle
+state       START    HOLD     RESTART     STOP      ABORT     RESET      SC
+Idle        Starting –        –           Stopping  Aborting  –          –
+Starting    –        Holding  –           Stopping  Aborting  –          Running
+Running     –        Holding  –           Stopping  Aborting  –          Completing
+Holding     –        no-op    –           Stopping  Aborting  –          Held
+Held        –        no-op    Restarting  Stopping  Aborting  –          –
+Restarting  –        Holding  –           Stopping  Aborting  –          Running
+Completing  –        Holding  –           Stopping  Aborting  –          Complete
+Complete    –        –        –           Stopping  Aborting  Resetting  –
+Stopping    –        –        –           no-op     Aborting  –          Stopped
+Stopped     –        –        –           no-op     Aborting  Resetting  –
+Aborting    –        –        –           –         no-op     –          Aborted
+Aborted     –        –        –           –         no-op     Resetting  –
+Resetting   –        Holding  –           Stopping  Aborting  –          Idle
 `
 
 // Req: P-16
 func TestTableHasExpectedStates(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(expected), "\n")
-	commands := strings.Fields(lines[0])[1:9]
+	commands := strings.Fields(lines[0])[1:7]
 	cells := 0
 	completions := 0
 	var states []State
@@ -56,8 +54,8 @@ func TestTableHasExpectedStates(t *testing.T) {
 			assert.Equal(t, wantOK, ok, "%s in %s", name, state)
 			assert.Equal(t, wantOK, slices.Contains(Allowed(state), Command(name)), "%s in %s", name, state)
 		}
-		want := State(row[9])
-		wantOK := row[9] != "–"
+		want := State(row[7])
+		wantOK := row[7] != "–"
 		if !wantOK {
 			want = ""
 		} else {
@@ -67,8 +65,8 @@ func TestTableHasExpectedStates(t *testing.T) {
 		assert.Equal(t, want, got, state)
 		assert.Equal(t, wantOK, ok, state)
 	}
-	assert.Equal(t, 15*8, cells)
-	assert.Equal(t, 9, completions)
+	assert.Equal(t, 13*6, cells)
+	assert.Equal(t, 8, completions)
 	assert.Equal(t, States(), states, "want the states of the table")
 	var all []string
 	for _, c := range Commands() {
@@ -86,8 +84,6 @@ func TestStateProperties(t *testing.T) {
 		{state: Idle},
 		{state: Starting, holdable: true, active: true, transient: true},
 		{state: Running, holdable: true, active: true},
-		{state: Pausing, holdable: true, active: true, transient: true},
-		{state: Paused, holdable: true, active: true},
 		{state: Holding, active: true, transient: true},
 		{state: Held, active: true},
 		{state: Restarting, holdable: true, active: true, transient: true},
@@ -107,22 +103,21 @@ func TestStateProperties(t *testing.T) {
 }
 
 // Req: E-02, E-03
-func TestStatesOfRunsHoldValuesAndParameters(t *testing.T) {
+func TestStatesOfHoldValuesAndParameters(t *testing.T) {
 	where := func(is func(State) bool) []State {
 		return slices.DeleteFunc(States(), func(s State) bool { return !is(s) })
 	}
-	assert.Equal(t, []State{Starting, Running, Pausing, Paused, Holding, Held, Restarting}, where(InRun))
 	assert.Equal(t, []State{Holding, Held, Completing, Complete, Stopping, Stopped, Aborting, Aborted}, where(Holds))
 	assert.Equal(t, []State{Idle, Held}, where(AcceptsParameters))
 }
 
 // Req: P-16
-func TestOnlyStartResumeRestartLeadToRunning(t *testing.T) {
+func TestOnlyStartAndRestartLeadToRunning(t *testing.T) {
 	for _, state := range States() {
 		for _, command := range Commands() {
 			next, ok := Next(state, command)
 			leads := ok && next != state && (next == Running || next == Starting || next == Restarting)
-			want := command == Start && state == Idle || command == Resume && state == Paused || command == Restart && state == Held
+			want := (command == Start && state == Idle) || (command == Restart && state == Held)
 			assert.Equal(t, want, leads, "%s in %s leads to %s", command, state, next)
 		}
 		if next, ok := Completed(state); ok {
@@ -135,8 +130,8 @@ func TestUnknownStatesAndCommandsAreRefused(t *testing.T) {
 	next, ok := Next("Unknown", Start)
 	require.False(t, ok, "START in an unknown state")
 	assert.Empty(t, next, "START in an unknown state")
-	next, ok = Next(Idle, "AUTOMATIC")
-	require.False(t, ok, "AUTOMATIC in Idle")
-	assert.Empty(t, next, "AUTOMATIC in Idle")
+	next, ok = Next(Idle, "PAUSE")
+	require.False(t, ok, "PAUSE in Idle")
+	assert.Empty(t, next, "PAUSE in Idle")
 	assert.Empty(t, Allowed("Unknown"), "unknown state")
 }

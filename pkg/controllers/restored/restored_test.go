@@ -99,7 +99,7 @@ func (w *world) writes() []string {
 func unitIn(state physical.UnitState, edits ...func(*physical.Unit)) *physical.Unit {
 	unit := &physical.Unit{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "reactor"},
-		Status:     physical.UnitStatus{State: state, Mode: physical.UnitModeManual, LastTransitionTime: &earlier},
+		Status:     physical.UnitStatus{State: state, LastTransitionTime: &earlier},
 	}
 	for _, edit := range edits {
 		edit(unit)
@@ -129,7 +129,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 		isa88.Idle: stays, isa88.Complete: stays, isa88.Stopped: stays, isa88.Aborted: stays,
 		// These states end without a command, but never in Running.
 		isa88.Completing: stays, isa88.Stopping: stays, isa88.Aborting: stays, isa88.Resetting: stays,
-		isa88.Running: isHeld, isa88.Pausing: isHeld, isa88.Paused: isHeld, isa88.Restarting: isHeld, "Improvising": isHeld,
+		isa88.Running: isHeld, isa88.Restarting: isHeld, "Improvising": isHeld,
 		isa88.Starting: isHeld, isa88.Holding: staysHeld, isa88.Held: staysHeld,
 	}
 	for _, state := range append(isa88.States(), "Improvising") {
@@ -139,12 +139,12 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			before := unitIn(physical.UnitState(state))
 			if rule == staysHeld {
 				before.Status.Hold = &physical.UnitHold{
-					Cause:         physical.HoldCauseIOModuleFault,
+					Cause:         physical.HoldCauseDevice,
 					Modules:       []string{"plc"},
 					Since:         &earlier,
 					PreviousState: physical.UnitRunning,
 					Episode:       "former",
-					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseIOModuleFault, Module: "plc", At: &earlier}},
+					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", At: &earlier}},
 				}
 			}
 			before.Status.Overridden = []physical.OverriddenModule{{Module: "plc"}}
@@ -153,7 +153,9 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 
 			wanted := before.DeepCopy().Status
 			wantEvents := 1
-			restored := physical.UnitHoldCause{Cause: physical.HoldCauseRestored, At: ptr.To(metav1.NewTime(now)), Message: explained}
+			restored := physical.UnitHoldCause{
+				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, At: ptr.To(metav1.NewTime(now)), Message: explained,
+			}
 			switch rule {
 			case stays:
 				wantEvents = 0
@@ -162,7 +164,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.LastTransitionTime = ptr.To(metav1.NewTime(now))
 				wanted.Overridden = nil
 				wanted.Hold = &physical.UnitHold{
-					Cause: physical.HoldCauseRestored, Since: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
+					Cause: physical.HoldCauseSystem, Since: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
 					Episode: "episode-1", Causes: []physical.UnitHoldCause{restored},
 				}
 			case staysHeld:
@@ -245,7 +247,7 @@ func TestCrashDuringRestoreIsRepeated(t *testing.T) {
 				hold := w.unit(t, name).Status.Hold
 				require.NotNil(t, hold, name)
 				require.Len(t, hold.Causes, 1, name)
-				assert.Equal(t, physical.HoldCauseRestored, hold.Causes[0].Cause, name)
+				assert.Equal(t, physical.HoldCauseSystem, hold.Causes[0].Cause, name)
 			}
 			m := w.machine(t, "machine-1")
 			assert.False(t, *m.Spec.Approved, m)
@@ -292,7 +294,7 @@ func TestEachRestoreAddsOneCause(t *testing.T) {
 	causes := full.Status.Hold.Causes
 	require.Len(t, causes, maxCauses)
 	assert.Equal(t, physical.HoldCauseOperator, causes[0].Cause)
-	assert.Equal(t, physical.HoldCauseRestored, causes[maxCauses-1].Cause)
+	assert.Equal(t, physical.HoldCauseSystem, causes[maxCauses-1].Cause)
 }
 
 // Req: A-02

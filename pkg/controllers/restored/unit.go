@@ -69,7 +69,7 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 		changed = true
 		if message != "" {
 			klog.FromContext(ctx).Info("Hold", "unit", klog.KObj(unit), "episode", unit.Status.Hold.Episode,
-				"cause", v1alpha1.HoldCauseSystem, "object", v1alpha1.ObjectStore, "reason", message)
+				"cause", v1alpha1.HoldCauseSystem, "causedBy", v1alpha1.ObjectStore, "reason", message)
 			p.sendEvent("Unit", unit, v1alpha1.SchemeGroupVersion.String(), message)
 		}
 		return nil

@@ -54,7 +54,9 @@ type fakeDevice struct {
 	ignored   map[string]bool
 	onIgnored func()
 	identity  driver.Identity
-	onWrite   func(address string, value any)
+	// answer is the result of a check.
+	answer  driver.Answer
+	onWrite func(address string, value any)
 }
 
 func newFake() *fakeDevice {
@@ -103,7 +105,9 @@ func (f *fakeDevice) leave() {
 func (f *fakeDevice) Check(ctx context.Context) (driver.Answer, error) {
 	defer f.leave()
 	err := f.enter(ctx, func() chan struct{} { f.checks++; return f.hangs })
-	return driver.Answer{}, err
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.answer, err
 }
 
 func (f *fakeDevice) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {

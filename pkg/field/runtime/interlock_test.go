@@ -160,62 +160,6 @@ func TestBypassEndsWithoutServer(t *testing.T) {
 }
 
 // Req: E-03
-func TestRunCompletesOnlyAfterConditionWasFalse(t *testing.T) {
-	logic := `"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[` + write("command", "10") + `]}`
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(logic, time.Second)
-		// The condition is false only before the run.
-		after(time.Minute)
-		plc.set("level", uint16(17))
-		for range 2 {
-			s.next(isa88.Running)
-			after(time.Minute)
-			require.Nil(t, s.Report().Latch)
-			require.Empty(t, s.Report().ArmedCompletion)
-			plc.set("level", uint16(6))
-			after(time.Second)
-			assert.Equal(t, "m/level is 17", s.Report().ArmedCompletion)
-			plc.set("level", uint16(17))
-			after(1100 * time.Millisecond)
-			assert.Equal(t, "command=10 "+holdValues, plc.writes(), "without the server")
-			assert.Equal(t, "m/level is 17 %", s.Report().Latch.Completion)
-
-			s.next(isa88.Completing)
-			after(time.Second)
-			assert.True(t, s.Report().Applied)
-			assert.NotContains(t, plc.writes(), "command")
-			s.next(isa88.Complete)
-			s.next(isa88.Resetting)
-			s.next(isa88.Idle)
-		}
-	})
-}
-
-// Req: E-03
-func TestSuccessorCompletesArmedRun(t *testing.T) {
-	for name, tc := range map[string]struct {
-		level uint16
-		want  string
-	}{"met later": {6, "command=10 " + holdValues}, "met before: the former runtime may have run the steps": {17, holdValues}} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				plc := s.equip(
-					`"completeWhen":{"tag":"m/level","in":["17"]},"sequences":{"complete":[`+write("command", "10")+`]}`,
-					time.Second,
-				)
-				plc.set("level", tc.level)
-				s.replacePod()
-				s.next(isa88.Running, func(o *runtimeapi.Order) { o.ArmedCompletion = "m/level is 17" })
-				after(3 * time.Second)
-				plc.set("level", uint16(17))
-				after(3 * time.Second)
-				assert.Equal(t, tc.want, plc.writes())
-			})
-		})
-	}
-}
-
-// Req: E-03
 func TestTimeOfHoldDoesNotCompleteRun(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"completeWhen":{"tag":"m/level","unchangedFor":"10s"}`, time.Second)
@@ -334,7 +278,7 @@ func TestTimeWithoutDeviceDoesNotCompleteRun(t *testing.T) {
 		plc.set("level", uint16(81))
 		after(2 * time.Second)
 		plc.cut()
-		after(time.Minute)
+		after(2 * time.Second)
 		plc.restore()
 		after(19 * time.Second)
 		assert.Nil(t, s.Report().Latch)

@@ -26,8 +26,6 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 		{name: "only the server lost", state: isa88.Running, serverAway: true},
 		{name: "only a device lost", state: isa88.Running, deviceLost: true},
 		{name: "both, in Running", state: isa88.Running, serverAway: true, deviceLost: true, latched: true},
-		{name: "both, in Pausing", state: isa88.Pausing, serverAway: true, deviceLost: true, latched: true},
-		{name: "both, in Paused", state: isa88.Paused, serverAway: true, deviceLost: true, latched: true},
 		{name: "both, in Restarting", state: isa88.Restarting, serverAway: true, deviceLost: true, latched: true},
 		{name: "both, in Idle", state: isa88.Idle, serverAway: true, deviceLost: true},
 		{name: "both, in Held", state: isa88.Held, serverAway: true, deviceLost: true},
@@ -137,8 +135,7 @@ func TestLatchStaysUntilAcknowledged(t *testing.T) {
 		report = s.putOrder(runtimeapi.Order{Revision: 6, State: isa88.Holding, Episode: "e2", LatchAcknowledged: latch.ID})
 		assert.Nil(t, report.Latch, "%s", inJSON(report))
 		after(time.Second)
-		assert.Equal(t, ioHolds, io.writes(), "the hold by the server")
-		assert.Equal(t, driveHolds, drive.writes(), "the hold by the server")
+		assert.Empty(t, io.writes()+drive.writes(), "it is the same hold")
 		assert.True(t, s.Report().Applied, "the hold by the server")
 		s.order(7, isa88.Held, "e2")
 		s.order(8, isa88.Restarting, "")

@@ -367,7 +367,7 @@ func TestWritesFromBeforeHoldAreRefusedAfterRestart(t *testing.T) {
 		for _, revision := range []int64{11, 14, 15} {
 			assert.Nil(t, write(revision), "write of revision %d", revision)
 		}
-		for i, away := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting, isa88.Pausing, isa88.Idle} {
+		for i, away := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting, isa88.Idle} {
 			began := int64(100 * (i + 1))
 			s.order(began, away, "e")
 			after(time.Second)

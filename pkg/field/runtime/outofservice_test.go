@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -56,7 +57,10 @@ func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 		assert.True(t, r.Applied, "want an applied order")
 		assert.Len(t, r.Outstanding, 1)
 		drive.with(func(f *fakeDevice) { delete(f.ignored, "speed") })
-		after(4 * time.Second)
-		assert.Equal(t, "speed=0", drive.writes())
+		after(time.Minute)
+		assert.Empty(t, drive.writes(), "people may work on it")
+		s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Held, Episode: "e", Command: "again"})
+		after(time.Minute)
+		assert.Equal(t, "speed=0", drive.writes(), "one attempt for a user's command")
 	})
 }

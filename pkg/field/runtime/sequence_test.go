@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,7 +111,7 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 
 				s.next(isa88.HoldOf(state), func(o *runtimeapi.Order) { o.Command = "again" })
 				after(time.Minute)
-				assert.Equal(t, holdValues, plc.writes(), "a repeated command")
+				assert.Equal(t, "command=4 "+holdValues, sortedWrites(plc), "a repeated command")
 				assert.Equal(t, string(name)+" sequence done", s.sequence())
 			})
 		})
@@ -124,8 +125,8 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 		spoil         func(*fakeDevice)
 		writes, cause string
 	}{
-		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "pump=false " + holdValues, "step 2 of 3: wait until"},
-		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "pump=false " + holdValues, "no good value"},
+		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "command=4 pump=false " + holdValues, "step 2 of 3: wait until"},
+		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "command=4 pump=false " + holdValues, "no good value"},
 		"refused":     {func(f *fakeDevice) { f.refused["command"] = refusal }, "pump=false " + holdValues, "step 3 of 3"},
 		"no response": {func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} }, "pump=false " + holdValues, "may or may not"},
 	} {
@@ -136,7 +137,7 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 				plc.with(tc.spoil)
 				s.next(isa88.Holding)
 				after(5100 * time.Millisecond)
-				assert.Equal(t, tc.writes, plc.writes())
+				assert.Equal(t, tc.writes, sortedWrites(plc))
 				assert.Contains(t, s.sequence(), "failed")
 				assert.Contains(t, s.sequence(), tc.cause)
 				after(time.Second)
@@ -144,6 +145,11 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+// sortedWrites returns the writes since the last call, for a test in which stop commands and hold values have no order.
+func sortedWrites(plc *fakeDevice) string {
+	return strings.Join(slices.Sorted(strings.FieldsSeq(plc.writes())), " ")
 }
 
 // threeSteps returns sequences that each write their number and 1, wait, and write their number and 2.
@@ -159,6 +165,26 @@ func threeSteps() string {
 // commands returns the values of the command register since the last call, and H for the hold values.
 func commands(plc *fakeDevice) string {
 	return strings.NewReplacer("command=", "", holdValues, "H").Replace(plc.writes())
+}
+
+// outline returns the values of the command register since the last call. It ends with H if the hold values came last, and otherwise
+// with R: they did not wait for the commands, so these were a repetition.
+func outline(plc *fakeDevice) string {
+	var values []string
+	end := ""
+	for _, w := range strings.Fields(plc.writes()) {
+		value, isCommand := strings.CutPrefix(w, "command=")
+		switch {
+		case w == "valve=0":
+			end = "H"
+		case isCommand && end != "":
+			end = "R"
+		}
+		if isCommand {
+			values = append(values, value)
+		}
+	}
+	return strings.Join(append(values, end), " ")
 }
 
 // Req: E-02
@@ -180,7 +206,7 @@ func TestWhichCommandEndsWhichSequence(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.equip(threeSteps(), time.Second)
 				s.next(tc.from)
-				after(time.Second)
+				after(5 * time.Second)
 				plc.writes()
 				s.next(tc.first)
 				after(time.Second)
@@ -194,30 +220,30 @@ func TestWhichCommandEndsWhichSequence(t *testing.T) {
 }
 
 // Req: E-02
-func TestNewRuntimeRepeatsNoStep(t *testing.T) {
+func TestNewRuntimeRepeatsOnlyStopCommands(t *testing.T) {
 	for _, tc := range []struct {
-		from, state     isa88.State
-		samePod, newPod string
+		from, state isa88.State
+		want        string
 	}{
-		{isa88.Idle, isa88.Starting, "11 21 22 H", "11 H"},
-		{isa88.Held, isa88.Restarting, "31 21 22 H", "31 H"},
-		{isa88.Stopped, isa88.Resetting, "71 21 22 H", "71 H"},
-		{isa88.Running, isa88.Holding, "21 H", "21 H"},
-		{isa88.Running, isa88.Stopping, "41 H", "41 H"},
-		{isa88.Running, isa88.Aborting, "51 H", "51 H"},
+		{isa88.Idle, isa88.Starting, "11 21 22 R"},
+		{isa88.Held, isa88.Restarting, "31 21 22 R"},
+		{isa88.Stopped, isa88.Resetting, "71 21 22 R"},
+		{isa88.Running, isa88.Holding, "21 21 22 R"},
+		{isa88.Running, isa88.Stopping, "41 41 42 R"},
+		{isa88.Running, isa88.Aborting, "51 51 52 R"},
 	} {
-		for want, kill := range map[*string]func(*site){&tc.samePod: (*site).restartProgram, &tc.newPod: (*site).replacePod} {
+		for _, kill := range []func(*site){(*site).restartProgram, (*site).replacePod} {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.equip(threeSteps(), time.Second)
 				s.next(tc.from)
-				after(time.Second)
+				after(5 * time.Second)
 				plc.writes()
 				s.next(tc.state)
 				after(time.Second)
 				kill(s)
 				s.next(tc.state)
 				after(time.Minute)
-				assert.Equal(t, *want, commands(plc), "%s in %s", s.pod, tc.state)
+				assert.Equal(t, tc.want, outline(plc), "%s in %s", s.pod, tc.state)
 				assert.Contains(t, inJSON(s.Report()), "a former runtime may have begun it")
 			})
 		}
@@ -233,14 +259,14 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 	}{
 		"the writer, without the server": {func(_ *site, trip func()) { after(time.Hour); trip() }, "21 22 H"},
 		"its next program":               {func(s *site, trip func()) { s.restartProgram(); trip() }, "21 22 H"},
-		"not twice":                      {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 H"},
+		"not twice as a whole":           {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 21 22 R"},
 		"not a successor for the same trip": {
-			func(s *site, trip func()) { trip(); s.replacePod(); s.next(isa88.Running) }, "21 H",
+			func(s *site, trip func()) { trip(); s.replacePod(); s.next(isa88.Running) }, "21 21 22 R",
 		},
 		"a successor for a later trip": {
 			func(s *site, trip func()) { s.replacePod(); s.next(isa88.Running); after(2 * time.Second); trip() }, "21 22 H",
 		},
-		"not beside a former runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "H"},
+		"beside a former runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "21 22 H"},
 		"a command beside a former runtime": {
 			func(s *site, _ func()) { s.next(isa88.Running, doubled); s.next(isa88.Holding, doubled) }, "21 22 H",
 		},
@@ -254,7 +280,7 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 					after(1100 * time.Millisecond)
 				})
 				after(time.Minute)
-				assert.Equal(t, tc.want, commands(plc))
+				assert.Equal(t, tc.want, outline(plc))
 			})
 		})
 	}
@@ -269,7 +295,7 @@ func TestInterlockWhileCompletingExecutesHoldSteps(t *testing.T) {
 		after(time.Second)
 		plc.set("flow", uint16(8))
 		after(500 * time.Millisecond)
-		s.next(isa88.Completing, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsBegun })
+		s.next(isa88.Completing)
 		plc.set("level", uint16(93))
 		after(time.Minute)
 		assert.Equal(t, "61 21 22 H", commands(plc))
@@ -287,8 +313,8 @@ func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
 		after(5 * time.Second)
 		assert.Empty(t, plc.writes())
 		s.next(isa88.Holding)
-		after(time.Second)
-		assert.Equal(t, "H", commands(plc))
+		after(5 * time.Second)
+		assert.Equal(t, "21 22 R", outline(plc))
 	})
 }
 
@@ -297,7 +323,6 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 	const completeWhen = `"completeWhen":{"tag":"m/flow","above":1,"for":"5s"}`
 	handover := func(o *runtimeapi.Order) { o.Handover = true }
 	other := func(o *runtimeapi.Order) { o.Writer = "other" }
-	fault := func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsAfterFault }
 	set := func(s *site, address string, value uint16) {
 		s.device("uid-plc").set(address, value)
 		after(1100 * time.Millisecond)
@@ -307,26 +332,22 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 		want string
 	}{
 		"HOLD in the same order":     {func(s *site) { s.next(isa88.Holding, handover) }, "21 22 H"},
-		"a fault in the same order":  {func(s *site) { s.next(isa88.Holding, handover, fault) }, "21 22 H"},
-		"the former runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "H"},
-		"an interlock before it":     {func(s *site) { set(s, "level", 93); s.next(isa88.Running, handover) }, "H"},
-		"a hold for that interlock":  {func(s *site) { set(s, "level", 93); s.next(isa88.Holding, handover, fault) }, "H"},
+		"the former runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "21 22 R"},
+		"an interlock before it":     {func(s *site) { set(s, "level", 93); s.next(isa88.Running, handover) }, "21 22 R"},
 		"a restart in the sequence": {func(s *site) {
 			s.next(isa88.Holding, handover)
 			after(time.Second)
 			require.NoError(s.t, os.Remove(s.state))
 			s.restartProgram()
 			s.next(isa88.Holding, handover)
-		}, "21 H"},
-		"a handover to a third runtime": {func(s *site) { s.next(isa88.Holding, handover, other); s.next(isa88.Holding) }, "H"},
+		}, "21 21 22 R"},
+		"a handover to a third runtime": {func(s *site) { s.next(isa88.Holding, handover, other); s.next(isa88.Holding) }, "21 22 R"},
 		"completeWhen is true, but not for long enough": {func(s *site) {
 			set(s, "flow", 8)
 			s.restartProgram()
 			s.next(isa88.Running, other)
 			after(time.Second)
-			s.next(isa88.Running, handover, func(o *runtimeapi.Order) {
-				o.ArmedCompletion = s.Config().Logic.CompleteWhen.Describe()
-			})
+			s.next(isa88.Running, handover)
 		}, "61 62 H"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -336,8 +357,9 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 				s.next(isa88.Running, other)
 				after(2 * time.Second)
 				tc.play(s)
+				defer s.keepAlive()()
 				after(time.Minute)
-				assert.Equal(t, tc.want, commands(plc))
+				assert.Equal(t, tc.want, outline(plc))
 			})
 		})
 	}
@@ -381,48 +403,6 @@ func TestStepObeysRangeOfTag(t *testing.T) {
 		assert.Equal(t, "H", commands(plc))
 		assert.Contains(t, s.Report().Latch.Sequence.Message, "outside the range")
 	})
-}
-
-// Req: E-02, E-04
-func TestWatchdogStopsAfterMissedCommand(t *testing.T) {
-	for flow, fed := range map[uint16]bool{0: true, 8: false} {
-		bubble(t, func(t *testing.T, s *site) {
-			plc := s.equip(`"sequences":{"hold":`+closeGently+`}`, time.Second,
-				tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))
-			plc.set("flow", uint16(8))
-			s.next(isa88.Running)
-			s.next(isa88.Holding)
-			after(time.Second)
-			plc.writes()
-			after(2 * time.Second)
-			assert.Contains(t, plc.writes(), "alive", "during the sequence")
-			plc.set("flow", flow)
-			after(5 * time.Second)
-			plc.writes()
-			after(5 * time.Second)
-			assert.Equal(t, fed, strings.Contains(plc.writes(), "alive"))
-		})
-	}
-}
-
-// Req: E-02, E-04
-func TestAbortWithoutStepsReportsMissedCommand(t *testing.T) {
-	for tag, missed := range map[string]bool{"command": true, "valve": false} {
-		bubble(t, func(t *testing.T, s *site) {
-			plc := s.equip(`"sequences":{"hold":[{"wait":"5s"},`+write(tag, "4")+`]}`, time.Second,
-				tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))
-			s.next(isa88.Running)
-			s.next(isa88.Holding)
-			after(time.Second)
-			s.next(isa88.Aborting)
-			after(time.Second)
-			assert.Contains(t, plc.writes(), holdValues)
-			after(10 * time.Second)
-			assert.Equal(t, missed, plc.writes() == "", "the watchdog stops")
-			assert.Equal(t, missed, strings.Contains(s.sequence(), "the Unit has no abort sequence"))
-			assert.True(t, s.Report().Applied)
-		})
-	}
 }
 
 // Req: E-02
@@ -521,7 +501,7 @@ func TestDelayedOrderBeginsNoStartSteps(t *testing.T) {
 }
 
 // Req: E-02
-func TestFailedDiskRepeatsNoStep(t *testing.T) {
+func TestFailedDiskRepeatsOnlyStopCommands(t *testing.T) {
 	for name, hold := range map[string]func(*site, *fakeDevice) (resume func()){
 		"interlock": func(_ *site, plc *fakeDevice) func() {
 			plc.set("level", uint16(93))
@@ -529,7 +509,7 @@ func TestFailedDiskRepeatsNoStep(t *testing.T) {
 		},
 		"command": func(s *site, _ *fakeDevice) func() {
 			s.next(isa88.Holding)
-			return func() { s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsBegun }) }
+			return func() { s.next(isa88.Holding) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -542,7 +522,7 @@ func TestFailedDiskRepeatsNoStep(t *testing.T) {
 				s.restartProgram()
 				resume()
 				after(time.Minute)
-				assert.Equal(t, "21 H", commands(plc))
+				assert.Equal(t, "21 21 22 R", outline(plc))
 			})
 		})
 	}

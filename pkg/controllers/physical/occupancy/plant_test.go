@@ -202,7 +202,7 @@ func otherRuntime(node string, phase corev1.PodPhase, age time.Duration) change 
 }
 
 func blind(d time.Duration) change {
-	return failing(v1alpha1.ConditionRuntimeDevicesConnected, v1alpha1.ReasonDevicesLost, d)
+	return failing(v1alpha1.ConditionEquipmentHealthy, v1alpha1.ReasonDeviceLost, d)
 }
 
 func noRoom(d time.Duration) change {
@@ -248,7 +248,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 			changes{connections(2), runtimeOnOld, selectsNodes, otherRuntime("new", running, 0)}, moving, false,
 		},
 		"device lost just now":        {changes{blind(0)}, moving, false},
-		"device lost for long":        {changes{blind(time.Hour)}, "DevicesLost", false},
+		"device lost for long":        {changes{blind(time.Hour)}, "DeviceLost", false},
 		"no room just now":            {changes{runtimeOnOld, noRoom(0)}, moving, false},
 		"no room for long":            {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
 		"successor does not start":    {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
@@ -386,7 +386,7 @@ func TestSafeNeedsObservedHoldValues(t *testing.T) {
 			for _, outcome := range []v1alpha1.CommandOutcome{v1alpha1.CommandDone, v1alpha1.CommandAccepted} {
 				s := newSite()
 				s.unit.Status.State = v1alpha1.UnitState(unitState)
-				s.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: written}}
+				s.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: written}}
 				s.unit.Status.LastCommand = &v1alpha1.UnitCommandRecord{Outcome: outcome}
 				want := unitState == isa88.Held && written == metav1.ConditionTrue && outcome == v1alpha1.CommandDone
 				assert.Equal(t, want, s.plant(t).On("old").Units[0].Safe, "%s %s %s", unitState, written, outcome)
@@ -410,7 +410,7 @@ func hold(t *testing.T, unitState isa88.State, response error) (sent []v1alpha1.
 
 // Req: L-03
 func TestHoldInterruptsNoStateThatEndsSafely(t *testing.T) {
-	held := []isa88.State{isa88.Starting, isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting}
+	held := []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting}
 	for _, unitState := range isa88.States() {
 		var want []v1alpha1.UnitCommandSpec
 		if slices.Contains(held, unitState) {

@@ -48,7 +48,7 @@ func TestUnitStartsHoldsAndRestarts(t *testing.T) {
 		p.module("flow", v1alpha1.ModuleFault)
 		unit = p.want("reactor", isa88.Held)
 		hold := unit.Status.Hold
-		assert.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause)
+		assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
 		assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 		assert.Equal(t, []string{"flow"}, hold.Modules)
 		assert.Equal(t, "episode-1", hold.Episode)
@@ -56,7 +56,7 @@ func TestUnitStartsHoldsAndRestarts(t *testing.T) {
 		assert.EqualValues(t, "False", c.Status)
 		assert.Equal(t, v1alpha1.ReasonModuleFault, c.Reason)
 		assert.Contains(t, c.Message, "flow is Fault")
-		got := p.events.With("Warning " + v1alpha1.ReasonHeldByFault)
+		got := p.events.With("Warning " + v1alpha1.ReasonHeldByDevice)
 		require.Len(t, got, 1)
 		assert.Contains(t, got[0], "flow is Fault")
 		assert.Contains(t, got[0], hold.Episode)
@@ -137,7 +137,7 @@ func TestFlappingModuleMakesOneHold(t *testing.T) {
 		require.Len(t, hold.Causes, 1)
 		assert.Equal(t, 1, p.episodes)
 		assert.GreaterOrEqual(t, hold.Causes[0].At.Sub(hold.Since.Time), 100*time.Second)
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByFault), 1)
+		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 1)
 	})
 }
 
@@ -146,7 +146,7 @@ func TestNewLeaderHoldsOnEarlierFault(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Idle, "flow")
-		p.unit("mixer", isa88.Paused, "flow")
+		p.unit("mixer", isa88.Running, "flow")
 		l := p.lead()
 		p.send("reactor", v1alpha1.CommandStart, false)
 		p.want("reactor", isa88.Running)
@@ -212,7 +212,7 @@ func TestFaultAtEveryStepHoldsStartingUnit(t *testing.T) {
 	for _, from := range []struct {
 		state   isa88.State
 		command v1alpha1.UnitCommandName
-	}{{isa88.Held, v1alpha1.CommandRestart}, {isa88.Idle, v1alpha1.CommandStart}, {isa88.Paused, v1alpha1.CommandResume}} {
+	}{{isa88.Held, v1alpha1.CommandRestart}, {isa88.Idle, v1alpha1.CommandStart}} {
 		steps := 0
 		for step := 1; ; step++ {
 			reached := false
@@ -273,7 +273,7 @@ func disturbances() []disturbance {
 		{"a fault", isa88.Running, func(p *plant) { p.module("flow", v1alpha1.ModuleFault) }, []isa88.State{isa88.Held}, 1},
 		{"a fault in Restarting", isa88.Restarting, func(p *plant) { p.module("flow", v1alpha1.ModuleFault) }, []isa88.State{isa88.Held},
 			1},
-		{"a missing module", isa88.Paused, func(p *plant) { p.deleteModule("flow") }, []isa88.State{isa88.Held}, 1},
+		{"a missing module", isa88.Running, func(p *plant) { p.deleteModule("flow") }, []isa88.State{isa88.Held}, 1},
 		{"two faults", isa88.Running, func(p *plant) {
 			p.module("flow", v1alpha1.ModuleFault)
 			p.module("level", v1alpha1.ModuleOffline)
@@ -288,10 +288,6 @@ func disturbances() []disturbance {
 			0},
 		{"RESTART and a fault", isa88.Held, func(p *plant) {
 			p.send("reactor", v1alpha1.CommandRestart, false)
-			p.module("flow", v1alpha1.ModuleFault)
-		}, []isa88.State{isa88.Held}, 1},
-		{"PAUSE and a fault", isa88.Running, func(p *plant) {
-			p.send("reactor", v1alpha1.CommandPause, false)
 			p.module("flow", v1alpha1.ModuleFault)
 		}, []isa88.State{isa88.Held}, 1},
 	}
@@ -464,8 +460,8 @@ func TestTagWithoutModuleHoldsUnit(t *testing.T) {
 		p.tags("unit-named", "unit-named", "flow", "nowhere")
 		for _, name := range []string{"unit-deleted", "unit-named"} {
 			unit := p.want(name, isa88.Held)
-			assert.Equal(t, v1alpha1.HoldCauseIOModuleMissing, unit.Status.Hold.Cause)
-			assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByMissingModule), 2)
+			assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause)
+			assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 2)
 		}
 		p.want("unit-other", isa88.Running)
 		p.send("unit-deleted", v1alpha1.CommandRestart, false)
@@ -536,7 +532,7 @@ func TestUnknownHoldsInTimeDespiteClockChanges(t *testing.T) {
 				time.Sleep(tc.runs - time.Since(begun))
 				p.want("reactor", isa88.Running)
 				time.Sleep(tc.held - time.Since(begun))
-				assert.Equal(t, v1alpha1.HoldCauseIOModuleUnknown, p.want("reactor", isa88.Held).Status.Hold.Cause)
+				assert.Equal(t, v1alpha1.HoldCauseDevice, p.want("reactor", isa88.Held).Status.Hold.Cause)
 			})
 		})
 	}
@@ -595,7 +591,7 @@ func TestManyUnitsAndManyModulesAreHeld(t *testing.T) {
 		for i := range 50 {
 			p.want(fmt.Sprintf("unit-%d", i), isa88.Held)
 		}
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByFault), 50)
+		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 50)
 		p.want("large", isa88.Running)
 		for _, name := range modules {
 			p.module(name, v1alpha1.ModuleFault)
@@ -660,8 +656,8 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
-		assert.Equal(t, v1alpha1.HoldCauseRuntime, unit.Status.Hold.Cause)
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByRuntime), 1)
+		assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause)
+		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 1)
 		for _, o := range p.runtimes.orders("reactor") {
 			if isa88.Holdable(o.State) {
 				assert.Empty(t, o.LatchAcknowledged, "have an early acknowledgement in order %+v", o)

@@ -40,13 +40,13 @@ func unitIn(state isa88.State) *v1alpha1.Unit {
 			UnknownHoldAfter: &metav1.Duration{Duration: time.Minute}, HoldTimeout: &metav1.Duration{Duration: 30 * time.Second},
 		},
 		Status: v1alpha1.UnitStatus{
-			State: v1alpha1.UnitState(state), Mode: v1alpha1.UnitModeAutomatic, LastTransitionTime: at(-5 * time.Second),
+			State: v1alpha1.UnitState(state), LastTransitionTime: at(-5 * time.Second),
 		},
 	}
 	if state == isa88.Holding || state == isa88.Held || state == isa88.Restarting {
 		unit.Status.Hold = &v1alpha1.UnitHold{
 			Cause: v1alpha1.HoldCauseOperator, Since: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
-			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, At: at(-time.Minute), Actor: "alice"}},
+			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, At: at(-time.Minute), Object: "alice"}},
 		}
 	}
 	return unit
@@ -122,15 +122,15 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 		alarms bool
 	}{
 		"Online":                         {online, "", "True " + v1alpha1.ReasonModulesOnline, false},
-		"Fault":                          {fault, v1alpha1.HoldCauseIOModuleFault, "False " + v1alpha1.ReasonModuleFault, true},
-		"Offline":                        {offline, v1alpha1.HoldCauseIOModuleFault, "False " + v1alpha1.ReasonModuleOffline, true},
+		"Fault":                          {fault, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleFault, true},
+		"Offline":                        {offline, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleOffline, true},
 		"Unknown for a moment":           {unknown, "", "Unknown " + v1alpha1.ReasonModuleUnknown, true},
-		"Unknown for a minute, stored":   {long, v1alpha1.HoldCauseIOModuleUnknown, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
-		"Unknown for a minute, observed": {seenLong, v1alpha1.HoldCauseIOModuleUnknown, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
-		"missing":                        {missing, v1alpha1.HoldCauseIOModuleMissing, "False " + v1alpha1.ReasonModuleMissing, true},
+		"Unknown for a minute, stored":   {long, v1alpha1.HoldCauseDevice, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
+		"Unknown for a minute, observed": {seenLong, v1alpha1.HoldCauseDevice, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
+		"missing":                        {missing, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleMissing, true},
 	}
 	// holds are the states that become Holding, adds the states that get another cause.
-	holds := []isa88.State{isa88.Starting, isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting}
+	holds := []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting}
 	adds := []isa88.State{isa88.Holding, isa88.Held}
 	for name, m := range modules {
 		for _, state := range isa88.States() {
@@ -288,7 +288,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 				case name == isa88.Hold && ok && state != want:
 					require.NotNil(t, hold)
 					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
-					assert.Equal(t, "alice", hold.Causes[0].Actor)
+					assert.Equal(t, "alice", hold.Causes[0].Object)
 					assert.Contains(t, hold.Causes[0].Message, "batch 7")
 					assert.Contains(t, reasons(d), v1alpha1.ReasonHeldByOperator)
 				}
@@ -297,18 +297,6 @@ func TestEveryCommandInEveryState(t *testing.T) {
 				assert.Equal(t, outcome, next.status.LastCommand.Outcome)
 				assert.Empty(t, next.events)
 			})
-		}
-		for mode, name := range map[v1alpha1.UnitMode]v1alpha1.UnitCommandName{
-			v1alpha1.UnitModeManual: v1alpha1.CommandManual, v1alpha1.UnitModeAutomatic: v1alpha1.CommandAutomatic,
-		} {
-			unit := unitIn(state)
-			unit.Status.LastCommand = command(name)
-			f := factsOf(unit)
-			f.runtime.report.Order = nil
-			d := decide(f)
-			assert.Equal(t, mode, d.status.Mode, "%s in %s", name, state)
-			assert.Equal(t, state, isa88.State(d.status.State), name)
-			assert.Equal(t, v1alpha1.CommandDone, d.status.LastCommand.Outcome, "%s in %s", name, state)
 		}
 	}
 	unit := unitIn(isa88.Running)
@@ -321,24 +309,24 @@ func TestEveryCommandInEveryState(t *testing.T) {
 // Req: P-16, P-16c
 func TestObstaclesRefuseCommandsUnlessOverridden(t *testing.T) {
 	ways := map[v1alpha1.UnitCommandName]struct{ from, to isa88.State }{
-		v1alpha1.CommandStart: {isa88.Idle, isa88.Running}, v1alpha1.CommandResume: {isa88.Paused, isa88.Running},
+		v1alpha1.CommandStart:   {isa88.Idle, isa88.Running},
 		v1alpha1.CommandRestart: {isa88.Held, isa88.Restarting},
 	}
 	for _, tc := range []struct {
 		name    string
 		module  func(*module)
 		runtime func(*runtime)
-		// holds: a Paused Unit is held before RESUME. never: an override does not help.
-		holds, never bool
-		want         string
+		// never: an override does not help.
+		never bool
+		want  string
 	}{
 		{name: "fault", module: func(m *module) {
 			m.state = v1alpha1.ModuleFault
 			m.reason = "Timeout"
-		}, holds: true, want: "flow is Fault (Timeout)"},
-		{name: "Offline module", module: func(m *module) { m.state = v1alpha1.ModuleOffline }, holds: true, want: "flow is Offline"},
+		}, want: "flow is Fault (Timeout)"},
+		{name: "Offline module", module: func(m *module) { m.state = v1alpha1.ModuleOffline }, want: "flow is Offline"},
 		{name: "Unknown module", module: func(m *module) { m.state = v1alpha1.ModuleUnknown }, want: "flow is Unknown"},
-		{name: "missing module", module: func(m *module) { *m = module{name: "flow"} }, holds: true, want: "flow does not exist"},
+		{name: "missing module", module: func(m *module) { *m = module{name: "flow"} }, want: "flow does not exist"},
 		{
 			name:   "module not measured after its specification changed",
 			module: func(m *module) { m.outdated = true },
@@ -360,14 +348,12 @@ func TestObstaclesRefuseCommandsUnlessOverridden(t *testing.T) {
 		{
 			name:    "latch",
 			runtime: func(r *runtime) { r.report.Latch = &runtimeapi.Latch{ID: "l", Modules: []string{"flow"}} },
-			holds:   true,
 			never:   true,
-			want:    "it lost flow while the server was away",
+			want:    "flow failed while the server was away",
 		},
 		{
 			name:    "latch of a runtime that had to end",
 			runtime: func(r *runtime) { r.report.Latch = &runtimeapi.Latch{ID: "l"} },
-			holds:   true,
 			never:   true,
 			want:    "it had to end without a successor",
 		},
@@ -390,9 +376,6 @@ func TestObstaclesRefuseCommandsUnlessOverridden(t *testing.T) {
 					d := decide(f)
 					got := d.status.LastCommand
 					switch {
-					case tc.holds && way.from == isa88.Paused:
-						assert.Equal(t, v1alpha1.UnitHolding, d.status.State, got.Message)
-						assert.Equal(t, v1alpha1.CommandSuperseded, got.Outcome)
 					case override && !tc.never:
 						assert.Equal(t, way.to, isa88.State(d.status.State))
 						assert.Equal(t, v1alpha1.CommandDone, got.Outcome)
@@ -491,7 +474,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		{nil, v1alpha1.CommandExpired},
 	} {
 		for name, from := range map[v1alpha1.UnitCommandName]isa88.State{
-			v1alpha1.CommandStart: isa88.Idle, v1alpha1.CommandResume: isa88.Paused, v1alpha1.CommandRestart: isa88.Held,
+			v1alpha1.CommandStart: isa88.Idle, v1alpha1.CommandRestart: isa88.Held,
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
@@ -502,7 +485,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		}
 		for name, from := range map[v1alpha1.UnitCommandName]isa88.State{
 			v1alpha1.CommandHold: isa88.Running, v1alpha1.CommandStop: isa88.Running, v1alpha1.CommandAbort: isa88.Held,
-			v1alpha1.CommandPause: isa88.Running, v1alpha1.CommandReset: isa88.Stopped, v1alpha1.CommandManual: isa88.Running,
+			v1alpha1.CommandReset: isa88.Stopped,
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
@@ -523,15 +506,12 @@ func TestFaultAndCommandAtSameTime(t *testing.T) {
 		want    isa88.State
 		outcome v1alpha1.CommandOutcome
 	}{
-		{"PAUSE is superseded", isa88.Running, v1alpha1.CommandPause, isa88.Holding, v1alpha1.CommandSuperseded},
-		{"RESUME is superseded", isa88.Paused, v1alpha1.CommandResume, isa88.Holding, v1alpha1.CommandSuperseded},
 		{"RESTART is refused", isa88.Held, v1alpha1.CommandRestart, isa88.Held, v1alpha1.CommandRefused},
 		{"START is refused", isa88.Idle, v1alpha1.CommandStart, isa88.Idle, v1alpha1.CommandRefused},
 		{"second RESTART is superseded", isa88.Restarting, v1alpha1.CommandRestart, isa88.Holding, v1alpha1.CommandSuperseded},
 		{"STOP is done", isa88.Running, v1alpha1.CommandStop, isa88.Stopping, v1alpha1.CommandDone},
-		{"ABORT is done", isa88.Paused, v1alpha1.CommandAbort, isa88.Aborting, v1alpha1.CommandDone},
+		{"ABORT is done", isa88.Starting, v1alpha1.CommandAbort, isa88.Aborting, v1alpha1.CommandDone},
 		{"HOLD holds once", isa88.Running, v1alpha1.CommandHold, isa88.Holding, v1alpha1.CommandDone},
-		{"MANUAL changes nothing", isa88.Running, v1alpha1.CommandManual, isa88.Holding, v1alpha1.CommandDone},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			unit := unitIn(tc.state)
@@ -663,14 +643,6 @@ func TestOverrideEndsWhenModuleChanges(t *testing.T) {
 		f.modules[0] = moduleIn("flow", v1alpha1.ModuleFault)
 		assert.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
 	})
-	t.Run("RESUME without override is refused", func(t *testing.T) {
-		f := running()
-		f.unit.Status.State = v1alpha1.UnitPaused
-		f.unit.Status.LastCommand = command(v1alpha1.CommandResume)
-		d := decide(f)
-		assert.Equal(t, v1alpha1.UnitPaused, d.status.State)
-		assert.Equal(t, v1alpha1.CommandRefused, d.status.LastCommand.Outcome)
-	})
 	t.Run("module missing in the cache", func(t *testing.T) {
 		f := running()
 		f.live = false
@@ -700,7 +672,7 @@ func TestModuleMissingInCacheIsReadFromStore(t *testing.T) {
 // Req: P-16b
 func TestRuntimeReportEndsTransientState(t *testing.T) {
 	completes := map[isa88.State]isa88.State{
-		isa88.Pausing: isa88.Paused, isa88.Holding: isa88.Held, isa88.Restarting: isa88.Running, isa88.Completing: isa88.Complete,
+		isa88.Holding: isa88.Held, isa88.Restarting: isa88.Running, isa88.Completing: isa88.Complete,
 		isa88.Stopping: isa88.Stopped, isa88.Aborting: isa88.Aborted, isa88.Resetting: isa88.Idle, isa88.Starting: isa88.Running,
 	}
 	for _, tc := range []struct {
@@ -763,19 +735,19 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			name:   "fault",
 			module: func(m *module) { m.state = v1alpha1.ModuleFault },
 			want:   isa88.Holding,
-			cause:  v1alpha1.HoldCauseIOModuleFault,
+			cause:  v1alpha1.HoldCauseDevice,
 		},
 		{
 			name:   "missing",
 			module: func(m *module) { *m = module{name: "flow"} },
 			want:   isa88.Holding,
-			cause:  v1alpha1.HoldCauseIOModuleMissing,
+			cause:  v1alpha1.HoldCauseDevice,
 		},
 		{
 			name:   "Unknown for a moment",
 			module: func(m *module) { m.state = v1alpha1.ModuleUnknown },
 			want:   isa88.Holding,
-			cause:  v1alpha1.HoldCauseIOModuleUnknown,
+			cause:  v1alpha1.HoldCauseDevice,
 		},
 		{
 			name:   "not measured since this leader started",
@@ -837,9 +809,9 @@ func TestLatchBecomesHold(t *testing.T) {
 		f = storedFacts(f, d)
 		after := orderOf(f.unit, f.runtime)
 		switch state {
-		case isa88.Starting, isa88.Running, isa88.Pausing, isa88.Paused, isa88.Restarting:
+		case isa88.Starting, isa88.Running, isa88.Restarting:
 			assert.Equal(t, v1alpha1.UnitHolding, d.status.State, state)
-			assert.Equal(t, v1alpha1.HoldCauseRuntime, d.status.Hold.Cause, state)
+			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause, state)
 			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules, state)
 			assert.Empty(t, before, state)
 			assert.Equal(t, "latch", after.LatchAcknowledged, state)
@@ -906,7 +878,7 @@ func TestTransientStateTimeoutOnlyAlarms(t *testing.T) {
 }
 
 // Req: P-16b
-func TestHoldValuesWrittenCondition(t *testing.T) {
+func TestSafeStateCondition(t *testing.T) {
 	write := func(name string, unreachable bool, reason string) runtimeapi.HoldWrite {
 		return runtimeapi.HoldWrite{ControlModule: "dosing", Name: name, IOModule: "valve", Unreachable: unreachable, Reason: reason}
 	}
@@ -916,8 +888,8 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 		outstanding []runtimeapi.HoldWrite
 		want, tells string
 	}{
-		{"all hold values written", true, nil, "True " + v1alpha1.ReasonHoldValuesTaken, ""},
-		{"hold values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonHoldValuesPending, ""},
+		{"all hold values written", true, nil, "True " + v1alpha1.ReasonConfirmed, ""},
+		{"hold values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonPending, ""},
 		{"device lost", true, []runtimeapi.HoldWrite{write("open", true, "Timeout")}, "False " + v1alpha1.ReasonHoldValuesUnreachable,
 			"dosing/open of valve"},
 		{"hold value refused", false, []runtimeapi.HoldWrite{write("open", false, "IllegalAddress"), write("rate", true, "")},
@@ -934,6 +906,7 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 			f := factsOf(unitIn(state))
 			f.holdPlan = "plan"
 			f.runtime.report.HoldPlan = "plan"
+			f.runtime.report.Confirmed = 1
 			f.runtime.report.Outstanding = tc.outstanding
 			f.runtime.report.Applied = tc.applied
 			if isa88.Transient(state) {
@@ -949,8 +922,8 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 			}, state) {
 				want = tc.want
 			}
-			assert.Equal(t, want, condition(d, v1alpha1.ConditionHoldValuesWritten), "%s in %s", tc.name, state)
-			if c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionHoldValuesWritten); want != "" {
+			assert.Equal(t, want, condition(d, v1alpha1.ConditionSafeState), "%s in %s", tc.name, state)
+			if c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState); want != "" {
 				assert.Contains(t, c.Message, tc.tells, tc.name)
 			}
 		}
@@ -960,17 +933,17 @@ func TestHoldValuesWrittenCondition(t *testing.T) {
 	f.runtime.report.Applied = true
 	f.runtime.report.Outstanding = []runtimeapi.HoldWrite{write("open", true, "Timeout")}
 	d := decide(f)
-	got := condition(d, v1alpha1.ConditionHoldValuesWritten)
+	got := condition(d, v1alpha1.ConditionSafeState)
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
 	assert.Equal(t, "False "+v1alpha1.ReasonHoldValuesUnreachable, got)
 	f = factsOf(unitIn(isa88.Restarting), moduleIn("flow", v1alpha1.ModuleFault))
 	f.runtime.report.Applied = true
-	assert.Equal(t, "Unknown "+v1alpha1.ReasonHoldValuesPending, condition(decide(f), v1alpha1.ConditionHoldValuesWritten), "new hold")
+	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(decide(f), v1alpha1.ConditionSafeState), "new hold")
 	f = factsOf(unitIn(isa88.Holding))
 	f.runtime.report.Applied = true
 	f.runtime.report.Order.Episode = "another"
 	d = decide(f)
-	assert.Equal(t, "Unknown "+v1alpha1.ReasonHoldValuesPending, condition(d, v1alpha1.ConditionHoldValuesWritten), "order of another hold")
+	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(d, v1alpha1.ConditionSafeState), "order of another hold")
 }
 
 // Req: P-16b
@@ -978,26 +951,26 @@ func TestLostDeviceAlarmsAtOnce(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline))
 	f.modules[0].connection = connection{connected: true, answers: true}
 	d := decide(f)
-	assert.Equal(t, "True "+v1alpha1.ReasonDevicesConnected, condition(d, v1alpha1.ConditionRuntimeDevicesConnected))
+	assert.Equal(t, "True "+v1alpha1.ReasonModulesOnline, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Equal(t, "True "+v1alpha1.ReasonRuntimeInContact, condition(d, v1alpha1.ConditionRuntimeReady))
 	assert.Equal(t, pod, d.status.RuntimePodName)
 	f = storedFacts(f, d)
 	f.modules[0].connection = connection{lost: true, reason: "Timeout"}
 	d = decide(f)
-	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDevicesConnected)
+	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 	assert.Equal(t, v1alpha1.UnitRunning, d.status.State, d.events)
-	assert.Equal(t, v1alpha1.ReasonDevicesLost, c.Reason)
+	assert.Equal(t, v1alpha1.ReasonDeviceLost, c.Reason)
 	assert.Contains(t, c.Message, "flow (Timeout)")
-	assert.Equal(t, []string{v1alpha1.ReasonDevicesLost}, reasons(d))
+	assert.Equal(t, []string{v1alpha1.ReasonDeviceLost}, reasons(d))
 	f = storedFacts(f, d)
 	f.modules[0].connection = connection{}
 	d = decide(f)
-	assert.Equal(t, "True "+v1alpha1.ReasonDevicesConnected, condition(d, v1alpha1.ConditionRuntimeDevicesConnected),
+	assert.Equal(t, "True "+v1alpha1.ReasonModulesOnline, condition(d, v1alpha1.ConditionEquipmentHealthy),
 		"no verdict: have conditions %+v", d.status.Conditions)
 	f.runtime.inContact = false
 	d = decide(f)
 	assert.Equal(t, "False "+v1alpha1.ReasonRuntimeUnreachable, condition(d, v1alpha1.ConditionRuntimeReady))
-	assert.Equal(t, "Unknown "+v1alpha1.ReasonRuntimeUnreachable, condition(d, v1alpha1.ConditionRuntimeDevicesConnected))
+	assert.Equal(t, "Unknown "+v1alpha1.ReasonRuntimeUnreachable, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Equal(t, v1alpha1.UnitRunning, d.status.State)
 	assert.Equal(t, []string{v1alpha1.ReasonRuntimeUnreachable}, reasons(d))
 }
@@ -1029,7 +1002,6 @@ func TestRuntimeStaysReadyWhenControllersStart(t *testing.T) {
 func TestNewUnitIsIdle(t *testing.T) {
 	d := decide(factsOf(&v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "reactor", UID: "u", Generation: 3}}))
 	assert.Equal(t, v1alpha1.UnitIdle, d.status.State)
-	assert.Equal(t, v1alpha1.UnitModeAutomatic, d.status.Mode)
 	assert.EqualValues(t, 3, d.status.ObservedGeneration)
 	assert.Equal(t, "True "+v1alpha1.ReasonNoModules, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Empty(t, d.events)
@@ -1043,7 +1015,7 @@ func TestHoldWithoutCauseGetsOne(t *testing.T) {
 	hold := d.status.Hold
 	require.NotNil(t, hold)
 	assert.NotEmpty(t, hold.Episode)
-	assert.Equal(t, v1alpha1.HoldCauseIOModuleFault, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
 }
 

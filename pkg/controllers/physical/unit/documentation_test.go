@@ -53,9 +53,8 @@ func TestEveryCauseAndOutcomeIsDocumented(t *testing.T) {
 		scenarios += string(content)
 	}
 	for _, cause := range []v1alpha1.HoldCause{
-		v1alpha1.HoldCauseIOModuleFault, v1alpha1.HoldCauseIOModuleMissing, v1alpha1.HoldCauseIOModuleUnknown,
-		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseRuntime, v1alpha1.HoldCauseDeviceLost, v1alpha1.HoldCauseRestored,
-		v1alpha1.HoldCauseRuntimeLost, v1alpha1.HoldCauseOutputOverwritten, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequenceFailed,
+		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseDevice, v1alpha1.HoldCauseSequence,
+		v1alpha1.HoldCauseSystem,
 	} {
 		assert.Contains(t, text, "| `"+string(cause)+"` |", "docs/reference/units.md does not explain cause %s", cause)
 		assert.Contains(t, scenarios, string(cause), "no scenario has cause %s", cause)

@@ -61,8 +61,8 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.setState(isa88.Holding)
 }
 
-// addCause adds a cause to the hold and reports whether it is new. A known cause keeps the message with which it began,
-// except for a user who repeats HOLD.
+// addCause adds a cause to the hold and reports whether it is new. A device that fails again and a user who repeats HOLD get
+// the new time. Only the user gets a new message: the others keep the one that explains the hold.
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
@@ -88,10 +88,12 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
-	case cause.Cause == v1alpha1.HoldCauseOperator && cause.At != nil && !cause.At.Equal(hold.Causes[i].At):
+	case cause.Cause != v1alpha1.HoldCauseInterlock && hold.Causes[i].At.Before(cause.At):
 		hold.Causes = slices.Clone(hold.Causes)
 		hold.Causes[i].At = cause.At
-		hold.Causes[i].Message = cause.Message
+		if cause.Cause == v1alpha1.HoldCauseOperator {
+			hold.Causes[i].Message = cause.Message
+		}
 	}
 	return false
 }

@@ -35,7 +35,7 @@ func logHold(ctx context.Context, before *v1alpha1.Unit, hold *v1alpha1.UnitHold
 			continue
 		}
 		klog.FromContext(ctx).Info("Hold", "unit", klog.KObj(before), "episode", hold.Episode, "cause", cause.Cause,
-			"object", cause.Object, "reason", cause.Message)
+			"causedBy", cause.Object, "reason", cause.Message)
 	}
 }
 

@@ -36,8 +36,8 @@ func TestCommandsHoldsAndAlarmsAreLoggedOnce(t *testing.T) {
 			{"Alarm ended", `tag="tank/`},
 			{"Command finished", `command="HOLD" id="id" user="alice" reason="batch 7" outcome="Done"`},
 			{"Command finished", `outcome="Refused" message="flow is Fault`},
-			{"Hold", `cause="Operator" module="" user="alice" reason="HOLD by alice: batch 7"`},
-			{"Hold", `cause="IOModuleFault" module="flow"`},
+			{"Hold", `cause="Operator" causedBy="alice" reason="HOLD by alice: batch 7"`},
+			{"Hold", `cause="Device" causedBy="flow"`},
 		} {
 			count := 0
 			for line := range strings.Lines(log) {

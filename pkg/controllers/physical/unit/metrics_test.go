@@ -59,9 +59,9 @@ func TestLatencyOfHoldsCountsFromDetection(t *testing.T) {
 			`fieldplane_unit_hold_latency_seconds_bucket{le="0.25"} 0`,
 			`fieldplane_unit_hold_latency_seconds_bucket{le="0.5"} 2`,
 			`fieldplane_unit_hold_latency_seconds_count 2`,
-			`fieldplane_unit_holds_total{cause="IOModuleFault"} 3`,
+			`fieldplane_unit_holds_total{cause="Device"} 3`,
 			`fieldplane_unit_holds_total{cause="Operator"} 1`,
-			`fieldplane_unit_holds_total{cause="RuntimeLost"} 0`,
+			`fieldplane_unit_holds_total{cause="System"} 0`,
 		} {
 			assert.Contains(t, page.Body.String(), want+"\n")
 		}

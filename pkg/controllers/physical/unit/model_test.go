@@ -28,7 +28,7 @@ import (
 //  1. If only the controllers continue, they come to an end. Then no Unit is in a state that a fault can hold (isa88.Holdable) while a
 //     required module is in a state that holds, the runtime reports a latch, or the runtime is silent for too long. Overridden modules are
 //     exempt until they change.
-//  2. Only START, RESUME and RESTART run a Unit, each of them once. All modules were read after the command and are Online and measured, or
+//  2. Only START and RESTART run a Unit, each of them once. All modules were read after the command and are Online and measured, or
 //     the command overrides them. Nothing else overrides a module.
 //  3. A hold begins in a Holdable state, and keeps its episode until it ends.
 //  4. Every change of state is in the table of package isa88.
@@ -440,7 +440,6 @@ func (m *model) write(w *world, d decided) bool {
 		}
 		switch {
 		case to == isa88.Running && from == isa88.Idle && sent == isa88.Start,
-			to == isa88.Running && from == isa88.Paused && sent == isa88.Resume,
 			to == isa88.Restarting && from == isa88.Held && sent == isa88.Restart:
 			if d.next.command != 0 {
 				m.fail(*w, "%s is executed, and still pending", sent)
@@ -965,9 +964,9 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		breaks func(*model)
 		want   string
 	}{
-		{name: "a Paused Unit is not held", want: "despite m0", decide: func(f facts) decision {
+		{name: "a Running Unit is not held", want: "despite m0", decide: func(f facts) decision {
 			d := decide(f)
-			if f.unit.Status.State == v1alpha1.UnitPaused && d.status.State == v1alpha1.UnitHolding {
+			if f.unit.Status.State == v1alpha1.UnitRunning && d.status.State == v1alpha1.UnitHolding {
 				return decision{status: f.unit.Status}
 			}
 			return d
@@ -1037,7 +1036,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		}},
 		{name: "a module that recovers resumes the Unit", want: "without a command", decide: func(f facts) decision {
 			d := decide(f)
-			if d.status.State == v1alpha1.UnitPaused && f.modules[0].state == v1alpha1.ModuleOnline && f.unit.Status.LastCommand == nil {
+			if d.status.State == v1alpha1.UnitHeld && f.modules[0].state == v1alpha1.ModuleOnline && f.unit.Status.LastCommand == nil {
 				d.status.State = v1alpha1.UnitRunning
 			}
 			return d

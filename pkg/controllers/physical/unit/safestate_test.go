@@ -19,23 +19,24 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 		return func(f *facts) { f.runtime.report.Outstanding = []runtimeapi.HoldWrite{w} }
 	}
 	for want, change := range map[string]func(*facts){
-		"True HoldValuesTaken":       func(*facts) {},
+		"True Confirmed":             func(*facts) {},
 		"True HoldValuesSent":        func(f *facts) { f.runtime.report.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
 		"False HoldValuesNotKept":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonNotKept}),
 		"False HoldValuesSkipped":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonSkipped, Unreachable: true}),
 		"False HoldValuesRefused":    outstanding(runtimeapi.HoldWrite{Reason: "OfANewerVersion"}),
 		"False HoldPlanOutdated":     func(f *facts) { f.holdPlan = "another" },
 		"Unknown RuntimeUnreachable": func(f *facts) { f.runtime.inContact = false },
-		"Unknown HoldValuesPending":  func(f *facts) { f.unit.Status.LastCommand = command(v1alpha1.CommandHold) },
+		"Unknown Pending":            func(f *facts) { f.unit.Status.LastCommand = command(v1alpha1.CommandHold) },
 	} {
 		f := factsOf(unitIn(isa88.Held))
 		f.holdPlan = "plan"
 		f.runtime.report.HoldPlan = "plan"
 		f.runtime.report.Applied = true
+		f.runtime.report.Confirmed = 1
 		f = storedFacts(f, decide(f))
 		change(&f)
 		d := decide(f)
-		assert.Equal(t, want, condition(d, v1alpha1.ConditionHoldValuesWritten))
+		assert.Equal(t, want, condition(d, v1alpha1.ConditionSafeState))
 		assert.Equal(t, v1alpha1.UnitHeld, d.status.State, want)
 	}
 }
@@ -61,16 +62,16 @@ func TestLeavingOutputsHoldTheUnit(t *testing.T) {
 	f.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionRuntimeDeployed, Reason: v1alpha1.ReasonOutputsLeaving}}
 	hold := decide(f).status.Hold
 	require.NotNil(t, hold)
-	assert.Equal(t, v1alpha1.HoldCauseOutputRemoved, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseSystem, hold.Cause)
 }
 
 // Req: S-15
 func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 	for problem, cause := range map[runtimeapi.DeviceProblem]v1alpha1.HoldCause{
 		runtimeapi.DeviceWithoutValues: "",
-		runtimeapi.DeviceUnreadable:    v1alpha1.HoldCauseDeviceUnreadable,
-		runtimeapi.DeviceExchanged:     v1alpha1.HoldCauseDeviceExchanged,
-		"OfANewerVersion":              v1alpha1.HoldCauseDeviceUnreadable,
+		runtimeapi.DeviceUnreadable:    v1alpha1.HoldCauseDevice,
+		runtimeapi.DeviceExchanged:     v1alpha1.HoldCauseDevice,
+		"OfANewerVersion":              v1alpha1.HoldCauseDevice,
 	} {
 		m := moduleIn("flow", v1alpha1.ModuleOnline)
 		m.connection = connectionOf(runtimeapi.ModuleConnection{Known: true, Connected: true, Answers: true, Problem: problem}, m)

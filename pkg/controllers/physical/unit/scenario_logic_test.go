@@ -20,6 +20,14 @@ func logicEvents() []phrase[eventFunc] {
 		report.Sequence = &v1alpha1.SequenceStatus{Name: s.unit.Status.State.Sequence(), Phase: phase, Step: 1, Steps: 1}
 		return report
 	}
+	equipment := func(state runtimeapi.EquipmentState) eventFunc {
+		return func(s *scene, _ []string) {
+			s.runtime().Report.Equipment = &runtimeapi.Equipment{State: state, Message: "plc/state is not 11"}
+		}
+	}
+	permissive := func(result *runtimeapi.Permissive) eventFunc {
+		return func(s *scene, _ []string) { s.permissive = result }
+	}
 	return []phrase[eventFunc]{
 		{"has an interlock", func(s *scene, _ []string) {
 			s.unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "overfill", TagCondition: level}}
@@ -48,10 +56,25 @@ func logicEvents() []phrase[eventFunc] {
 			s.unit.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "broken sensor", Until: *at(s.now + duration(args[0]))}
 		}},
 		{"tag of the interlock missing", func(s *scene, _ []string) { s.invalidLogic = []string{"tank/level does not exist"} }},
-		{"completeWhen false", func(s *scene, _ []string) { s.runtime().Report.ArmedCompletion = level.Describe() }},
 		{"completeWhen true", func(s *scene, _ []string) {
 			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
 		}},
+		{"completeWhen has no value", func(s *scene, _ []string) {
+			trip := v1alpha1.TrippedInterlock{Name: v1alpha1.ObjectCompleteWhen, Message: "tank/level has had no good value for 4s"}
+			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &trip}
+		}},
+		{"has safeWhen", func(s *scene, _ []string) {
+			s.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"11"}}}
+			s.holdPlan = "plan"
+			s.runtime().Report.HoldPlan = s.holdPlan
+		}},
+		{"equipment stops", equipment(runtimeapi.EquipmentPending)},
+		{"equipment safe", equipment(runtimeapi.EquipmentSafe)},
+		{"equipment not safe", equipment(runtimeapi.EquipmentNotSafe)},
+		{"equipment unsupervised", equipment(runtimeapi.EquipmentUnsupervised)},
+		{"permissive not read yet", permissive(nil)},
+		{"permissive met", permissive(&runtimeapi.Permissive{})},
+		{"permissive fails", permissive(&runtimeapi.Permissive{Blockers: []string{"tank/level has no good value"}})},
 		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
 		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
@@ -67,7 +90,7 @@ func logicEvents() []phrase[eventFunc] {
 func logicExpectations() []phrase[expectationFunc] {
 	steps := func(s *scene, _ []string) string {
 		texts := map[runtimeapi.StepPolicy]string{
-			runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired", runtimeapi.StepsBegun: "steps begun",
+			runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired",
 		}
 		return cmp.Or(texts[s.runtime().Report.Order.Steps], "steps allowed")
 	}
@@ -75,7 +98,6 @@ func logicExpectations() []phrase[expectationFunc] {
 		{"steps allowed", steps},
 		{"no steps", steps},
 		{"steps expired", steps},
-		{"steps begun", steps},
 		{"sequence: TEXT", func(s *scene, _ []string) string {
 			if sequence := s.unit.Status.Sequence; sequence != nil {
 				return "sequence: " + string(sequence.Name) + " " + string(sequence.Phase)

@@ -30,7 +30,7 @@ import (
 
 const scenarioFolder = "testdata/scenarios"
 
-// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03
+// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, S-19
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -69,8 +69,8 @@ func TestScenarioReadmeListsEveryPhrase(t *testing.T) {
 func TestScenarioProblemsNameTheLine(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"wrong state", "A fault.\n  Running; pump Fault → Running", "x.txt:2: A fault.\n  want: Running\n  got:  Holding"},
-		{"wrong cause", "A fault.\n  Running; pump Fault → Holding because IOModuleFault valve",
-			"x.txt:2: A fault.\n  want: Holding because IOModuleFault valve\n  got:  Holding because IOModuleFault pump"},
+		{"wrong cause", "A fault.\n  Running; pump Fault → Holding because Device valve",
+			"x.txt:2: A fault.\n  want: Holding because Device valve\n  got:  Holding because Device pump"},
 		{"unexpected refusal", "START.\n  Idle; pump Fault; START → Idle", "x.txt:2: START.\n  want: done\n  got:  refused: pump is Fault"},
 		{"wrong reason of a refusal", "START.\n  Idle; pump Fault; START → Idle; refused: valve",
 			"x.txt:2: START.\n  want: refused: valve\n  got:  refused: pump is Fault"},
@@ -160,6 +160,9 @@ type scene struct {
 	// runtimeLostFor is the time without any runtime that answers.
 	runtimeLostFor time.Duration
 	episodes       int
+	holdPlan       string
+	// permissive is how runtimes answer a check, or nil if they do not.
+	permissive *runtimeapi.Permissive
 
 	// commanded and alarms belong to the current line.
 	commanded bool
@@ -173,6 +176,7 @@ func newScene(state isa88.State) *scene {
 		s.devices[i].connection = connection{connected: true, answers: true}
 	}
 	s.unit.Status.LastTransitionTime = at(0)
+	s.permissive = &runtimeapi.Permissive{}
 	s.startRuntime("runtime")
 	s.settle()
 	return s
@@ -251,6 +255,7 @@ func (s *scene) facts(live bool) facts {
 	}}
 	f.runtime = runtimeOf(s.runtimes, s.unit, false)
 	f.runtime.lostFor = s.runtimeLostFor
+	f.holdPlan = s.holdPlan
 	f.runtime.stepsExpired = stepsExpired(s.unit, s.inState, f.now.Time)
 	for _, m := range s.devices {
 		if !live {
@@ -272,18 +277,22 @@ func (s *scene) facts(live bool) facts {
 func (s *scene) tellRuntimes(order runtimeapi.Order) (changed bool) {
 	for i := range s.runtimes {
 		r := &s.runtimes[i]
+		if order.Check != "" && s.permissive != nil && r.Report.Permissive == nil {
+			r.Report.Permissive = &runtimeapi.Permissive{Check: order.Check, Blockers: s.permissive.Blockers}
+			changed = true
+		}
 		former := r.Report.Order
 		if !r.InContact || former != nil && *former == order {
 			continue
 		}
 		changed = true
-		r.Report.Applied = r.Report.Applied && former.State == order.State && former.Episode == order.Episode
+		r.Report.Applied = r.Report.Applied && (former.State == order.State || isa88.HoldOf(former.State) == order.State) &&
+			former.Episode == order.Episode
 		r.Report.StoodDown = r.Report.StoodDown || order.StandsDown(string(r.UID), former)
 		r.Report.Order = &order
 		r.Report.IsWriter = order.Writer == string(r.UID)
 		if former != nil && former.State != order.State && order.State != isa88.HoldOf(former.State) {
 			r.Report.Sequence = nil
-			r.Report.ArmedCompletion = ""
 		}
 		if latch := r.Report.Latch; latch != nil && latch.ID == order.LatchAcknowledged {
 			r.Report.Latch = nil
@@ -347,7 +356,7 @@ type phrase[F any] struct {
 // find returns the phrase that a text matches, and the text of each placeholder.
 func find[F any](all []phrase[F], text string) (*phrase[F], []string) {
 	for i := range all {
-		pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|STATES|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|MODE|TEXT)\b`).
+		pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|STATES|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|TEXT)\b`).
 			ReplaceAllStringFunc(all[i].words, func(placeholder string) string {
 				switch placeholder {
 				case "DEVICE":
@@ -356,7 +365,7 @@ func find[F any](all []phrase[F], text string) (*phrase[F], []string) {
 					return "([0-9]+[smh])"
 				case "COMMAND":
 					return "([A-Z]+)"
-				case "STATE", "CONDITION", "STATUS", "REASON", "MODE":
+				case "STATE", "CONDITION", "STATUS", "REASON":
 					return "([A-Z][A-Za-z]+)"
 				default:
 					return "(.+)"
@@ -426,6 +435,10 @@ func scenarioEvents() []phrase[eventFunc] {
 		}},
 		{"DEVICE refuses its hold value", outstanding(runtimeapi.HoldWrite{Reason: "IllegalAddress"})},
 		{"DEVICE does not get its hold value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
+		{"DEVICE halted", func(s *scene, args []string) {
+			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
+		}},
+		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 
 		{"runtime done", func(s *scene, _ []string) { s.runtime().Report.Applied = true }},
 		{"runtime silent", func(s *scene, _ []string) { s.runtime().InContact = false }},
@@ -464,10 +477,10 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"store restored", func(s *scene, _ []string) {
 			now := at(s.now)
 			s.unit.Status.Hold = &v1alpha1.UnitHold{
-				Cause:   v1alpha1.HoldCauseRestored,
+				Cause:   v1alpha1.HoldCauseSystem,
 				Since:   now,
 				Episode: "restored",
-				Causes:  []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseRestored, At: now}},
+				Causes:  []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: now}},
 			}
 			meta.SetStatusCondition(&s.unit.Status.Conditions, metav1.Condition{
 				Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "FromSnapshot",
@@ -535,7 +548,10 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			var causes []string
 			if s.unit.Status.Hold != nil {
 				for _, c := range s.unit.Status.Hold.Causes {
-					causes = append(causes, strings.TrimSpace(string(c.Cause)+" "+c.Module))
+					if c.Cause == v1alpha1.HoldCauseOperator {
+						c.Object = ""
+					}
+					causes = append(causes, strings.TrimSpace(string(c.Cause)+" "+c.Object))
 				}
 			}
 			return state(s) + " because " + strings.Join(causes, ", ")
@@ -577,7 +593,6 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			}
 			return "overridden: " + cmp.Or(strings.Join(all, ", "), "none")
 		}},
-		{"mode MODE", func(s *scene, _ []string) string { return "mode " + string(s.unit.Status.Mode) }},
 		{"CONDITION is STATUS REASON", func(s *scene, args []string) string {
 			c := meta.FindStatusCondition(s.unit.Status.Conditions, args[0])
 			if c == nil {

@@ -25,17 +25,3 @@ func TestFaultAfterCompleteSequenceHoldsNothing(t *testing.T) {
 		assert.Equal(t, v1alpha1.UnitCompleting, s.unit.Status.State)
 	}
 }
-
-// Req: E-02
-func TestSuccessorSkipsHoldStepsOfFormerLatch(t *testing.T) {
-	s := newScene(isa88.Running)
-	require.Empty(t, s.apply([]string{"has sequences", "has an interlock", "another runtime starts"}))
-	require.Equal(t, "successor", s.unit.Status.RuntimePodName)
-	// The interlock tripped just before the former writer stood down.
-	s.runtimes[0].Report.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &v1alpha1.TrippedInterlock{Name: "overfill"}}
-	f := s.facts(true)
-	s.unit.Status = decide(f).status
-	order := orderOf(s.unit, f.runtime)
-	assert.Equal(t, isa88.Holding, order.State)
-	assert.Equal(t, runtimeapi.StepsBegun, order.Steps)
-}

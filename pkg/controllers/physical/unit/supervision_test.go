@@ -71,7 +71,6 @@ func TestFailedDependencyStopsOrders(t *testing.T) {
 				p.wantOrder("reactor", isa88.Running)
 
 				p.tracker.Set(object, source, bug)
-				p.send("reactor", v1alpha1.CommandPause, false)
 				conditions := p.want("reactor", isa88.Running).Status.Conditions
 				assert.True(t, meta.IsStatusConditionFalse(conditions, v1alpha1.ConditionReady), "have %+v, want Ready False", conditions)
 				p.send("reactor", v1alpha1.CommandHold, false)

@@ -65,6 +65,30 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 	})
 }
 
+// Req: S-19
+func TestFirstStartWarnsAboutUnwatchedPrograms(t *testing.T) {
+	started := v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStart, Outcome: v1alpha1.CommandDone}
+	refused := v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStart, Outcome: v1alpha1.CommandRefused}
+	for name, tc := range map[string]struct {
+		change func(*facts)
+		warns  bool
+	}{
+		"neither mode nor heartbeat": {func(*facts) {}, true},
+		"a mode":                     {func(f *facts) { f.modules[0].connection.reportsMode = true }, false},
+		"a heartbeat":                {func(f *facts) { f.withoutHeartbeat = nil }, false},
+		"the second start":           {func(f *facts) { f.unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{started} }, false},
+		"after a refused start":      {func(f *facts) { f.unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{refused} }, true},
+	} {
+		f := factsOf(unitIn(isa88.Idle), moduleIn("plc", v1alpha1.ModuleOnline))
+		f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
+		f.modules[0].connection = connection{connected: true, answers: true}
+		f.withoutHeartbeat = []string{"plc"}
+		tc.change(&f)
+		message := decide(f).status.LastCommand.Message
+		assert.Equal(t, tc.warns, strings.HasSuffix(message, "a stopped program would go unnoticed in: plc"), "%s: %s", name, message)
+	}
+}
+
 func TestAllWarningsFitIntoMessage(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
@@ -75,13 +99,14 @@ func TestAllWarningsFitIntoMessage(t *testing.T) {
 		for range 100 {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
-			d.modules = append(d.modules, module{name: name, faultTime: time.Hour})
+			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
 			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Name: name})
 			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
 		}
+		d.withoutHeartbeat = []string{name}
 		d.writtenElsewhere = d.withoutHoldValue
-		message := d.withWarnings(strings.Repeat(name, 8))
+		message := d.withWarnings(strings.Repeat(name, 8), command(v1alpha1.CommandStart))
 		require.LessOrEqual(t, len(message), notice.Max)
-		require.Equal(t, 5, strings.Count(message, "; warning: "))
+		require.Equal(t, 6, strings.Count(message, "; warning: "))
 	}
 }

@@ -26,9 +26,9 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 	mixer := unitNamed("mixer")
 	started := next(mixer, func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitRunning })
 	started.Generation = mixer.Generation
-	paused := next(started, func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitPaused })
-	paused.Generation = mixer.Generation
-	paused.ResourceVersion = "3"
+	restarting := next(started, func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitRestarting })
+	restarting.Generation = mixer.Generation
+	restarting.ResourceVersion = "3"
 	inlet := controlModule("inlet", "mixer", "flow")
 	resolved := next(inlet, func(*v1alpha1.ControlModule) {})
 	resolved.Generation = inlet.Generation
@@ -60,7 +60,7 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 	}{
 		{name: "new Unit", source: 0, after: mixer, want: []string{"mixer"}},
 		{name: "Unit started", source: 0, before: mixer, after: started, want: []string{"mixer"}},
-		{name: "changed status of an active Unit", source: 0, before: started, after: paused},
+		{name: "changed status of an active Unit", source: 0, before: started, after: restarting},
 		{name: "deleted Unit wakes Units with shared devices", source: 0, before: mixer, want: []string{"boiler", "mixer"}},
 		{
 			name:   "deleted Unit, missed event",

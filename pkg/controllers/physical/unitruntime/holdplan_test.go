@@ -66,7 +66,7 @@ func TestFormerHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 				unit := unitNamed("mixer")
 				unit.Status.State = c.state
 				if c.written != "" {
-					unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionHoldValuesWritten, Status: c.written}}
+					unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: c.written}}
 				}
 				p.put(unit, module, dosing)
 				former := plan()

@@ -140,6 +140,31 @@ func TestOnlyUnitsThatHoldGetEarlySuccessors(t *testing.T) {
 	}
 }
 
+// Req: E-06
+func TestConditionsAreBlindForFiveSeconds(t *testing.T) {
+	for name, tc := range map[string]struct {
+		state v1alpha1.UnitState
+		spec  v1alpha1.UnitSpec
+		early bool
+	}{
+		"interlock":    {v1alpha1.UnitRunning, v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{Name: "overfill"}}}, true},
+		"completeWhen": {v1alpha1.UnitStarting, v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{}}, true},
+		"at rest":      {v1alpha1.UnitIdle, v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{Name: "overfill"}}}, false},
+		"neither":      {v1alpha1.UnitRunning, v1alpha1.UnitSpec{}, false},
+	} {
+		c := newCluster(t, tc.state, "a")
+		c.unit = c.unit.DeepCopy()
+		c.unit.Spec.Interlocks = tc.spec.Interlocks
+		c.unit.Spec.CompleteWhen = tc.spec.CompleteWhen
+		c.put(c.unit)
+		c.hang()
+		c.run(5 * time.Second)
+		assert.Len(t, c.pods(), 1, name)
+		c.run(2 * time.Second)
+		assert.Equal(t, tc.early, c.writerAnswers(), name)
+	}
+}
+
 // Req: S-17
 func TestSuccessorFindsLivingNodeInTime(t *testing.T) {
 	for _, tc := range []struct{ nodes, dead []string }{

@@ -1,0 +1,50 @@
+package runtimelink
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/types"
+	clocktesting "k8s.io/utils/clock/testing"
+
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// Req: E-06
+func TestSuccessorGetsDelaysOfFormerWriter(t *testing.T) {
+	clock := clocktesting.NewFakeClock(time.Now())
+	known := &delays{clock: clock, byUnit: map[types.NamespacedName]reportedDelays{}}
+	changes := 0
+	newSession := func() *session {
+		return &session{
+			unit: mixer(), clock: clock, delays: known, order: &runtimeapi.Order{}, changed: func(types.NamespacedName) { changes++ },
+		}
+	}
+	former, successor := newSession(), newSession()
+	sent := func() string {
+		order, _ := successor.beginOrder(nil)
+		return order.Delays
+	}
+	soak := func(elapsed time.Duration) []runtimeapi.Delay {
+		return []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}
+	}
+	former.receive(runtimeapi.Report{IsWriter: true, Delays: soak(time.Second)})
+	former.receive(runtimeapi.Report{IsWriter: true, Delays: soak(time.Minute)})
+	assert.Equal(t, 1, changes, "the progress of a delay needs no reconcile")
+
+	clock.Step(7 * time.Second)
+	successor.receive(runtimeapi.Report{Delays: soak(0)})
+	var got runtimeapi.FormerDelays
+	require.NoError(t, json.Unmarshal([]byte(sent()), &got))
+	assert.Equal(t, runtimeapi.FormerDelays{Age: 7 * time.Second, Delays: soak(time.Minute)}, got)
+
+	clock.Step(goneFor)
+	known.forgetOld()
+	assert.Empty(t, sent(), "after a long time")
+	former.receive(runtimeapi.Report{IsWriter: true, Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
+	assert.Empty(t, sent(), "too large")
+}

@@ -1,0 +1,473 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// States of the machine of commandMachine.
+const (
+	executes = uint16(6)
+	stopped  = uint16(11)
+)
+
+const safeWhenStopped = `"safeWhen":[{"tag":"m/state","in":["11"]}],"safeWithin":"8s"`
+
+// stopsWith returns sequences that all stop with the same steps.
+func stopsWith(steps ...string) string {
+	list := "[" + strings.Join(steps, ",") + "]"
+	return `"sequences":{"hold":` + list + `,"stop":` + list + `,"abort":` + list + `}`
+}
+
+// commandMachine runs a Unit whose machine executes until it gets the command 4. Its state is read only once an hour by schedule.
+func (s *site) commandMachine(logic string, moreTags ...string) *fakeDevice {
+	s.device("uid-plc").set("state", executes)
+	plc := s.equip(safeWhenStopped+","+logic, time.Second, append(moreTags,
+		tagEntry("m/state", "plc", `"period":"1h"`), tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))...)
+	obey(plc, true)
+	s.next(isa88.Running)
+	after(time.Second)
+	plc.writes()
+	return plc
+}
+
+// obey sets whether the machine reacts to the command 4.
+func obey(plc *fakeDevice, obeys bool) {
+	plc.with(func(f *fakeDevice) {
+		f.onWrite = func(address string, value any) {
+			if obeys && address == "command" && value == uint16(4) {
+				f.values["state"] = stopped
+			}
+		}
+	})
+}
+
+// observed is what a plant engineer sees of a Unit that holds.
+type observed struct {
+	commands  int
+	safeState string
+	alarm     bool
+	fed       bool
+}
+
+// observeFor waits, and returns the commands of that time and the state at its end.
+func (s *site) observeFor(d time.Duration, plc *fakeDevice) observed {
+	const last = 1500 * time.Millisecond
+	after(d - last)
+	before := plc.writes()
+	after(last)
+	writes := plc.writes()
+	report := s.Report()
+	return observed{
+		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.Standing().SafeState,
+		alarm: strings.Contains(inJSON(report.Alarms), "not in its safe state"), fed: strings.Contains(writes, "alive"),
+	}
+}
+
+func safeAfter(commands int) observed {
+	return observed{commands: commands, safeState: "True", fed: true}
+}
+func notSafeAfter(commands int) observed {
+	return observed{commands: commands, safeState: "False", alarm: true}
+}
+
+func repeatedCommand(o *runtimeapi.Order) { o.Command = fmt.Sprint("command-", o.Revision) }
+
+// Req: E-05
+func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
+	busy := &driver.Error{Reason: driver.ReasonDeviceBusy, Answered: true}
+	outages := map[string]func(*fakeDevice){
+		"lost packets": func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} },
+		"busy":         func(f *fakeDevice) { f.refused["command"] = busy },
+		"cable":        func(f *fakeDevice) { f.link = linkDown },
+	}
+	random := rand.New(rand.NewPCG(36, 1))
+	for name, spoil := range outages {
+		for _, state := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting} {
+			duration := 2*time.Second + time.Duration(random.Int64N(int64(2*time.Minute)))
+			t.Run(fmt.Sprintf("%s for %s in %s", name, duration, state), func(t *testing.T) {
+				bubble(t, func(t *testing.T, s *site) {
+					plc := s.commandMachine(stopsWith(write("command", "4")))
+					plc.with(spoil)
+					s.next(state)
+					got := s.observeFor(duration+2*time.Second, plc)
+					assert.Equal(t, notSafeAfter(0), got, "during the outage")
+					plc.with(func(f *fakeDevice) {
+						f.ignored = nil
+						f.link = nil
+						clear(f.refused)
+					})
+					assert.Equal(t, safeAfter(1), s.observeFor(8*time.Second, plc))
+					assert.Equal(t, safeAfter(0), s.observeFor(time.Minute, plc))
+				})
+			})
+		}
+	}
+}
+
+// Req: E-05
+func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		obey(plc, false)
+		s.next(isa88.Holding)
+		assert.Equal(t, observed{commands: 1, safeState: "Unknown", fed: true}, s.observeFor(7900*time.Millisecond, plc))
+		assert.False(t, s.Report().Applied, "the machine still has time")
+		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
+		assert.True(t, s.Report().Applied, "the state ends")
+		assert.Equal(t, "m/state is not 11", s.Report().Equipment.Message)
+		assert.Equal(t, notSafeAfter(2), s.observeFor(time.Hour, plc))
+
+		s.next(isa88.Held, repeatedCommand)
+		assert.Equal(t, observed{commands: 1, safeState: "Unknown", alarm: true}, s.observeFor(5*time.Second, plc), "a repeated HOLD")
+		assert.Equal(t, notSafeAfter(3), s.observeFor(time.Hour, plc))
+
+		plc.cut()
+		after(time.Minute)
+		obey(plc, true)
+		plc.restore()
+		assert.Equal(t, safeAfter(1), s.observeFor(15*time.Second, plc), "a reconnect")
+	})
+}
+
+// Req: E-05
+func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("code", "4"), write("command", "4")),
+			tagEntry("m/code", "plc", `"dataType":"uint16","access":"Write"`))
+		plc.with(func(f *fakeDevice) {
+			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		})
+		s.next(isa88.Holding)
+		assert.Equal(t, notSafeAfter(0), s.observeFor(2*time.Second, plc), "the strobe waits for its code")
+		assert.Contains(t, s.Report().Equipment.Message, "plc does not take its stop command")
+		plc.with(func(f *fakeDevice) { clear(f.refused) })
+		assert.Equal(t, safeAfter(1), s.observeFor(7*time.Second, plc))
+	})
+}
+
+// Req: E-05
+func TestLostSafeStateIsRegainedAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		s.next(isa88.Holding)
+		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
+		for range 5 {
+			plc.set("state", executes)
+			assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc), "a local Unhold now and then")
+			after(time.Minute)
+		}
+		for range 3 {
+			plc.set("state", executes)
+			assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc))
+		}
+		plc.set("state", executes)
+		assert.Equal(t, notSafeAfter(0), s.observeFor(4*time.Second, plc), "the runtime does not fight a person")
+		plc.set("state", stopped)
+		assert.Equal(t, safeAfter(0), s.observeFor(4*time.Second, plc))
+	})
+}
+
+// Req: E-05
+func TestBlindFeedbackClaimsNothing(t *testing.T) {
+	for name, spoil := range map[string]func(*fakeDevice){
+		"bad": func(f *fakeDevice) {
+			f.refused["state"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		},
+		"wrong type": func(f *fakeDevice) { f.values["state"] = true },
+		"slow":       func(f *fakeDevice) { f.delay = time.Hour },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(stopsWith(write("command", "4")))
+				s.next(isa88.Holding)
+				require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
+				obey(plc, false)
+				plc.with(spoil)
+				after(7100 * time.Millisecond)
+				assert.Equal(t, runtimeapi.EquipmentNotSafe, s.Report().Equipment.State)
+				assert.Contains(t, s.Report().Equipment.Message, "m/state has no good value")
+			})
+		})
+	}
+}
+
+// Req: E-05
+func TestEarlierReadingDoesNotShowSafeState(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		plc.set("state", stopped)
+		plc.with(func(f *fakeDevice) {
+			f.delay = 300 * time.Millisecond
+			// A start that was on its way takes effect.
+			f.onWrite = func(address string, _ any) {
+				if address == "command" {
+					f.values["state"] = executes
+				}
+			}
+		})
+		s.replacePod()
+		s.next(isa88.Holding)
+		for range 100 {
+			after(50 * time.Millisecond)
+			require.NotEqual(t, runtimeapi.EquipmentSafe, s.Report().Equipment.State)
+		}
+	})
+}
+
+// Req: E-05
+func TestRepetitionOpensNoValve(t *testing.T) {
+	flush := stopsWith(write("valve", "50"), `{"until":{"tag":"m/level","above":99,"timeout":"2s"}}`, write("command", "4"))
+	for name, tc := range map[string]struct {
+		before func(*site)
+		opens  int
+	}{
+		"the runtime that begins the state": {func(s *site) { s.next(isa88.Holding) }, 1},
+		"a successor":                       {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
+		"a runtime that may be a former one": {func(s *site) {
+			after(runtimeapi.Contact)
+			s.device("uid-plc").set("level", uint16(93))
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(overfill + "," + flush)
+				obey(plc, false)
+				tc.before(s)
+				after(time.Hour)
+				writes := plc.writes()
+				assert.Equal(t, tc.opens, strings.Count(writes, "valve=50"))
+				assert.Equal(t, 4, strings.Count(writes, "command=4"), "although the until times out")
+			})
+		})
+	}
+}
+
+// Req: E-05
+func TestHoldKeepsItsOrderWithoutServer(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill+","+stopsWith(write("pump", "false"), `{"wait":"3s"}`, write("valve", "0.0")), time.Second)
+		s.next(isa88.Running)
+		after(time.Minute)
+		plc.set("level", uint16(93))
+		after(2 * time.Second)
+		assert.Equal(t, "pump=false", plc.writes())
+		after(3 * time.Second)
+		assert.Equal(t, "hold sequence done", s.sequence())
+	})
+}
+
+// Req: E-05
+func TestLateSuccessorGivesNoNewTime(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		obey(plc, false)
+		s.replacePod()
+		s.next(isa88.Held)
+		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
+	})
+}
+
+// Req: E-05
+func TestStopTakesThePlaceOfComplete(t *testing.T) {
+	for name, tc := range map[string]struct {
+		complete string
+		state    uint16
+		replaced bool
+		// early and late are the commands within safeWithin and after it.
+		early, late string
+	}{
+		"the machine has stopped":      {write("command", "10"), stopped, false, "10", ""},
+		"it ignores the command":       {write("command", "10"), executes, false, "10", "4"},
+		"no sequence":                  {"", executes, false, "4", ""},
+		"no sequence, and it has done": {"", stopped, false, "", ""},
+		"a successor":                  {write("command", "10"), stopped, true, "4", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(`"completeWhen":{"tag":"m/level","above":60},` +
+					`"sequences":{"stop":[` + write("command", "4") + `],"complete":[` + tc.complete + `]}`)
+				plc.set("state", tc.state)
+				plc.set("level", uint16(61))
+				if tc.replaced {
+					s.replacePod()
+					s.next(isa88.Running)
+				}
+				sent := func() string { return strings.TrimRight(outline(plc), " HR") }
+				after(5 * time.Second)
+				assert.Equal(t, tc.early, sent())
+				after(time.Minute)
+				assert.Equal(t, tc.late, sent())
+				assert.Equal(t, "True", s.outputs.Standing().SafeState)
+			})
+		})
+	}
+}
+
+// Req: E-05
+func TestStopFromIdleSendsOwnCommands(t *testing.T) {
+	for skipped, want := range map[string]observed{
+		"": safeAfter(1),
+		`[{"controlModule":"m","name":"command"}]`: {safeState: "Unknown", fed: true},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.commandMachine(stopsWith(write("valve", "50"), write("command", "4")))
+			s.next(isa88.Idle)
+			s.next(isa88.Stopping, func(o *runtimeapi.Order) {
+				o.Steps = runtimeapi.StepsNone
+				o.Skipped = skipped
+			})
+			assert.Equal(t, want, s.observeFor(2*time.Second, plc))
+			assert.True(t, s.Report().Applied)
+		})
+	}
+}
+
+// Req: E-05, S-12
+func TestDeviceOutOfServiceGetsOneAttempt(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		inService := string(s.Config().File)
+		s.apply(strings.Replace(inService, `"protocol"`, `"outOfService":{"reason":"seal","until":"2100-01-01T00:00:00Z"},"protocol"`, 1))
+		s.next(isa88.Holding)
+		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
+		obey(plc, false)
+		plc.set("state", executes)
+		unsupervised := observed{safeState: "Unknown", fed: true}
+		assert.Equal(t, unsupervised, s.observeFor(time.Minute, plc), "people work on it")
+		assert.Equal(t, runtimeapi.EquipmentUnsupervised, s.Report().Equipment.State)
+
+		s.replacePod()
+		s.next(isa88.Held)
+		after(time.Minute)
+		assert.NotRegexp(t, "command|pump|valve", plc.writes(), "a new runtime")
+		s.next(isa88.Held, repeatedCommand)
+		unsupervised.commands = 1
+		assert.Equal(t, unsupervised, s.observeFor(time.Minute, plc))
+
+		obey(plc, true)
+		s.apply(inService)
+		assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc), "back in service")
+	})
+}
+
+// Req: E-05
+func TestPulseIsAlwaysEnded(t *testing.T) {
+	pulse := write("button", "true") + `,{"wait":"4s"},` + write("button", "false")
+	logic := `"sequences":{"start":[` + pulse + `],"hold":[` + write("command", "4") + `],"abort":[` + write("command", "4") + `]}`
+	for name, interrupt := range map[string]func(*site, *fakeDevice){
+		"HOLD":    func(s *site, _ *fakeDevice) { s.next(isa88.Holding) },
+		"ABORT":   func(s *site, _ *fakeDevice) { s.next(isa88.Aborting) },
+		"crash":   func(s *site, _ *fakeDevice) { s.restartProgram(); s.next(isa88.Starting) },
+		"new pod": func(s *site, _ *fakeDevice) { s.replacePod(); s.next(isa88.Holding) },
+		"cable":   func(_ *site, plc *fakeDevice) { plc.cut(); after(time.Minute); plc.restore() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(logic, tagEntry("m/button", "plc", `"dataType":"bool","access":"Write"`))
+				s.next(isa88.Idle)
+				s.next(isa88.Starting)
+				after(time.Second)
+				require.Contains(t, plc.writes(), "button=true")
+				interrupt(s, plc)
+				after(time.Minute)
+				writes := plc.writes()
+				assert.Equal(t, 1, strings.Count(writes, "button"), writes)
+				assert.Regexp(t, "button=false.*command=4", writes)
+				assert.Equal(t, "True", s.outputs.Standing().SafeState)
+			})
+		})
+	}
+}
+
+// Req: E-05
+func TestPulseThatCannotEndIsNotSafe(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[`+write("command", "1")+`,{"wait":"4s"},`+write("command", "0")+`]}`, time.Second)
+		s.next(isa88.Starting)
+		after(time.Second)
+		plc.with(func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} })
+		s.next(isa88.Holding)
+		after(5 * time.Second)
+		assert.Contains(t, s.Report().Equipment.Message, "the pulse of m/command has not ended")
+		assert.Len(t, s.Report().Alarms, 1)
+		plc.with(func(f *fakeDevice) { f.ignored = nil })
+		after(5 * time.Second)
+		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+		assert.Empty(t, s.Report().Alarms)
+	})
+}
+
+// Req: E-05, S-11
+func TestStopOfFormerRuntimeIsNoticed(t *testing.T) {
+	doubled := func(o *runtimeapi.Order) { o.Doubled = true }
+	for name, tc := range map[string]struct {
+		play    func(s *site, stop func())
+		noticed bool
+	}{
+		"while it may live":   {func(s *site, stop func()) { s.next(isa88.Running, doubled); after(time.Minute); stop() }, true},
+		"before the takeover": {func(s *site, stop func()) { stop(); s.replacePod(); s.next(isa88.Running, doubled) }, true},
+		"no former runtime":   {func(_ *site, stop func()) { stop() }, false},
+		"a slow restart": {func(s *site, stop func()) {
+			stop()
+			s.next(isa88.Held, doubled)
+			s.next(isa88.Running, doubled)
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(stopsWith(write("command", "4")))
+				s.apply(strings.Replace(string(s.Config().File), `"period":"1h"`, `"period":"1s"`, 1))
+				tc.play(s, func() { plc.set("state", stopped) })
+				after(5 * time.Second)
+				assert.Equal(t, tc.noticed, len(s.Report().Overwritten) > 0)
+			})
+		})
+	}
+}
+
+// Req: E-05
+func TestProgramEndsOnlyWhenEquipmentIsSafe(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		obey(plc, false)
+		s.next(isa88.Holding)
+		time.AfterFunc(5*time.Second, func() { obey(plc, true) })
+		began := time.Now()
+		s.AwaitEnd(context.Background())
+		assert.InDelta(t, 9, time.Since(began).Seconds(), 1.1, "after the first repetition")
+	})
+}
+
+// Req: S-19
+func TestHaltedDeviceConfirmsNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		s.apply(strings.Replace(string(s.Config().File), `"protocol":"modbus","modbus"`, `"protocol":"ethernetip","ethernetip"`, 1))
+		plc.with(func(f *fakeDevice) { f.answer = driver.Answer{Mode: driver.ModeStop} })
+		after(5 * time.Second)
+		s.next(isa88.Holding)
+		after(12 * time.Second)
+		assert.Regexp(t, "command=4.*"+holdValues, plc.writes())
+		report := s.Report()
+		assert.Zero(t, report.Confirmed)
+		assert.True(t, report.Applied)
+		assert.Equal(t, runtimeapi.EquipmentNotSafe, report.Equipment.State)
+
+		plc.with(func(f *fakeDevice) { f.answer = driver.Answer{Mode: driver.ModeRun} })
+		after(8 * time.Second)
+		assert.Regexp(t, "pump=false.*valve=0", plc.writes(), "the program may have loaded initial values")
+		assert.Equal(t, "True", s.outputs.Standing().SafeState)
+	})
+}

@@ -248,9 +248,12 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	if !s.takesWrites(point) || s.outOfService() {
 		return
 	}
-	since := latest(s.lastWrite(s.now, isStartWrite), s.unit.holdBegan.Add(-s.slack))
-	if point == equipment.Command {
-		since = latest(since, s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()))
+	since := latest(s.lastWrite(s.now, isStartWrite), s.causesOf(s.unit.holdBegan, 0).From)
+	writes := 1 + maxRewrites
+	if rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()); point == equipment.Command && rested.After(since) {
+		// Only the repetitions count from zero again.
+		since = rested
+		writes = maxRewrites
 	}
 	sent := s.stopWrites(point, since)
 	bound := notice + s.stopTime()
@@ -263,7 +266,7 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 			bound += max(s.safeWithin(), rewritePause)
 		}
 	}
-	if len(sent) <= maxRewrites {
+	if len(sent) < writes {
 		report(bound, "%s, after %d writes to stop that", problem, len(sent))
 	}
 }

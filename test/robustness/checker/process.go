@@ -113,11 +113,17 @@ func (s site) troubled(span history.Span) bool {
 	return s.faulted(span) || happened(s.Disturbances, span, func(d history.Disturbance) bool { return d.Kind != history.Drained })
 }
 
-// healthy reports whether all has worked for some time. Work on equipment that is out of service is no problem.
+// healthy reports whether the PLC and the runtime have worked for some time. A planned move and a lost server are no problem, unless they
+// come together. Neither is work on equipment that is out of service.
 func (s site) healthy() bool {
 	span := s.last(aftermath)
+	failed := happened(s.Faults, span, func(f history.Fault) bool { return f.Device == 0 && f.Kind != history.HasNoValue })
+	lost := happened(s.Disturbances, span, func(d history.Disturbance) bool {
+		planned := d.Kind == history.Drained || d.Kind == history.Deleted && d.Program == history.Runtime
+		return d.Program != history.Server && (!planned || s.disturbed(span, history.Server))
+	})
 	unsupervised := s.outOfService() && !s.edited(s.last(configTime))
-	return !s.troubled(span) && (unsupervised || !s.ever(span, isDefiant))
+	return !failed && !lost && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
 }
 
 func (s site) lastEdit() (last time.Time) {

@@ -306,6 +306,10 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 // holdSpan returns the span in which an output must get its hold value: since the last command, or since the last step that wrote it.
 func (m *moment) holdSpan(u *unit, t *tag) history.Span {
 	span := m.since(u.holdBegan)
+	if u.holdBegan.Equal(u.phaseBegan) {
+		// The runtime can have begun the hold while the server was away.
+		span.From = m.causesOf(u.holdBegan, 0).From
+	}
 	for _, a := range u.arrivals {
 		if a.target() == t.devicePoint && a.At.After(span.From) && !m.mayStraggle(a.At) && !m.hasNamesake(u) {
 			span.From = a.At.Add(1)

@@ -219,7 +219,7 @@ func (e *Equipment) scanMachine(runs bool) {
 		s.Defiant = s.Defiant || command == process.Hold
 	}
 	s.State = m.state
-	s.Safe = slices.Contains(SafeStates(), m.state)
+	s.Safe = !m.moving
 	s.Driven = runs && (m.state == process.Starting || m.state == process.Execute)
 	s.Flowing = runs && !s.Safe && m.state != process.Starting
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/process"
 )
 
-// startingTime is how long the machine starts. As in PackML, it ignores Hold in that time.
-const startingTime = 500 * time.Millisecond
+// actingTime is how long the machine starts, or changes between two states of rest. As in PackML, it ignores Hold while it starts.
+const actingTime = 500 * time.Millisecond
 
 // SafeStates returns the states in which the machine is at rest.
 func SafeStates() []process.MachineState {
@@ -23,6 +23,7 @@ type machine struct {
 	next      process.MachineState
 	remaining time.Duration
 
+	moving   bool
 	pressed  bool
 	watchdog float64
 	starved  time.Duration
@@ -50,18 +51,20 @@ func (m *machine) start() {
 	if m.in(process.Idle, process.Held) {
 		m.state = process.Starting
 		m.next = process.Execute
-		m.remaining = startingTime
+		m.remaining = actingTime
+		m.moving = true
 	}
 }
 
-// stop does not begin the stopping time again.
+// stop does not begin the stopping time again. As in PackML, a machine at rest also passes through the state during.
 func (m *machine) stop(during, end process.MachineState) {
-	if m.in(SafeStates()...) {
-		m.state = end
+	switch {
+	case m.in(end):
 		return
-	}
-	if m.in(process.Starting, process.Execute) {
+	case m.in(process.Starting, process.Execute):
 		m.remaining = m.stoppingTime
+	case !m.moving:
+		m.remaining = actingTime
 	}
 	m.state = during
 	m.next = end
@@ -90,5 +93,6 @@ func (m *machine) advance() {
 	if m.next != 0 && m.remaining <= 0 {
 		m.state = m.next
 		m.next = 0
+		m.moving = m.in(process.Execute)
 	}
 }

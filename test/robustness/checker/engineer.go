@@ -357,8 +357,10 @@ func healthyEquipmentStarts(s site, report suspect) {
 				state == v1alpha1.UnitStopped && !sample.Safe
 		})
 		failedReset := state == v1alpha1.UnitHeld && s.unit.stateBefore() == v1alpha1.UnitResetting
-		if !blocked && !failedReset && !s.troubled(span) && !s.drained(span) && !s.edited(span) && !s.outOfService() &&
-			!s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh) {
+		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })
+		wasHigh := s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh)
+		unsettled := s.troubled(span) || s.drained(span) || s.edited(span) || s.outOfService()
+		if !blocked && !failedReset && !superseded && !wasHigh && !unsettled {
 			report(0, "%s has no effect, but the plant is healthy", command.Event)
 		}
 	}

@@ -14,7 +14,7 @@ type ChannelListOptions struct {
 	Limit int64
 	// The continue value of the previous page. It requests the next page.
 	Continue string
-	// Return only channels whose name matches, where * matches any text.
+	// Return only channels whose name or address matches, where * matches any text.
 	Filter string
 	// Read the values of the channels from the device. The page then has at most 200 channels.
 	Values bool

@@ -19,7 +19,7 @@ type ChannelListOptions struct {
 	// +optional
 	// +k8s:optional
 	Continue string `json:"continue,omitempty" protobuf:"bytes,2,opt,name=continue"`
-	// Return only channels whose name matches, where * matches any text.
+	// Return only channels whose name or address matches, where * matches any text.
 	// +optional
 	// +k8s:optional
 	Filter string `json:"filter,omitempty" protobuf:"bytes,3,opt,name=filter"`

@@ -225,6 +225,12 @@ func TestHeartbeatOfAnyFrequencyTripsNothing(t *testing.T) {
 				assert.Nil(t, s.Report().Latch)
 				after(6100 * time.Millisecond)
 				assert.NotNil(t, s.Report().Latch, "the program stops")
+				after(time.Duration(random.Int64N(int64(time.Minute/cycle))) * cycle)
+				for i := range int(15 * time.Second / (cycle / 2)) {
+					plc.set("level", uint16(i%2))
+					time.Sleep(cycle / 2)
+				}
+				assert.Empty(t, s.Report().Interlocks, "it runs again")
 			})
 		})
 	}

@@ -280,6 +280,34 @@ func TestLateSuccessorGivesNoNewTime(t *testing.T) {
 }
 
 // Req: E-05
+func TestOwnCommandRaisesNoAlarm(t *testing.T) {
+	for name, send := range map[string]func(*site){
+		"a new runtime":      func(s *site) { s.replacePod(); s.next(isa88.Held) },
+		"a repeated command": func(s *site) { s.next(isa88.Held, repeatedCommand) },
+		"STOP after HOLD":    func(s *site) { s.next(isa88.Stopping) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.commandMachine(stopsWith(write("command", "4")))
+				s.next(isa88.Holding)
+				s.next(isa88.Held)
+				require.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc))
+				obey(plc, false)
+				send(s)
+				// The machine passes through Stopping after its next scan.
+				time.AfterFunc(600*time.Millisecond, func() { plc.set("state", uint16(7)) })
+				time.AfterFunc(4*time.Second, func() { plc.set("state", stopped) })
+				for range 60 {
+					after(100 * time.Millisecond)
+					require.NotEqual(t, runtimeapi.EquipmentNotSafe, s.Report().Equipment.State)
+				}
+				assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc))
+			})
+		})
+	}
+}
+
+// Req: E-05
 func TestStopTakesThePlaceOfComplete(t *testing.T) {
 	for name, tc := range map[string]struct {
 		complete string

@@ -106,6 +106,7 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 				plc.set("flow", uint16(0))
 				after(time.Second)
 				assert.Equal(t, "command=4 "+holdValues, plc.writes())
+				after(time.Second)
 				assert.True(t, s.Report().Applied)
 				assert.Equal(t, "100", *s.tag("m/valve").BeforeHold)
 
@@ -140,7 +141,7 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 				assert.Equal(t, tc.writes, sortedWrites(plc))
 				assert.Contains(t, s.sequence(), "failed")
 				assert.Contains(t, s.sequence(), tc.cause)
-				after(time.Second)
+				after(2 * time.Second)
 				assert.True(t, s.Report().Applied)
 			})
 		})
@@ -258,7 +259,7 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 		want string
 	}{
 		"the writer, without the server": {func(_ *site, trip func()) { after(time.Hour); trip() }, "21 22 H"},
-		"its next program":               {func(s *site, trip func()) { s.restartProgram(); trip() }, "21 22 H"},
+		"its next program":               {func(s *site, trip func()) { s.restartProgram(); after(2 * time.Second); trip() }, "21 22 H"},
 		"not twice as a whole":           {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 21 22 R"},
 		"not a successor for the same trip": {
 			func(s *site, trip func()) { trip(); s.replacePod(); s.next(isa88.Running) }, "21 21 22 R",

@@ -43,7 +43,8 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		reason, text := describeOutstanding(output)
 		texts[reason] = append(texts[reason], text)
 	}
-	equipment := notice.Printable(ptr.Deref(report.Equipment, runtimeapi.Equipment{}).Message, notice.Max)
+	equipment := ptr.Deref(report.Equipment, runtimeapi.Equipment{})
+	equipment.Message = notice.Printable(equipment.Message, notice.Max)
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
 	switch observed := report.SafeState(); {
@@ -53,16 +54,19 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	case report.Sequence != nil && report.Sequence.Phase == v1alpha1.SequenceRunning:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
-	case observed == metav1.ConditionFalse && !trying:
-		reason, message = describeNotSafe(report, texts, equipment)
+	case observed == metav1.ConditionFalse && (!trying || equipment.State == runtimeapi.EquipmentNotSafe):
+		reason, message = describeNotSafe(texts, equipment)
 		return metav1.ConditionFalse, reason, message
 	case !report.Applied || report.BeforeHoldValues:
-		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment, "the runtime is stopping the equipment")
+		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
 	case report.HoldPlan != d.holdPlan:
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
 			"the runtime holds with a former configuration: " + cmp.Or(d.planObstacle(), "it is loading the new one")
 	case observed != metav1.ConditionTrue:
-		unknown := slices.DeleteFunc(append(texts[v1alpha1.ReasonNotSupervised], equipment), func(text string) bool { return text == "" })
+		unknown := texts[v1alpha1.ReasonNotSupervised]
+		if equipment.Message != "" {
+			unknown = append(unknown, equipment.Message)
+		}
 		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, "equipment is not supervised: " + joinSome(unknown)
 	}
 	reason, message = describeSafe(report)
@@ -75,13 +79,13 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 }
 
 // describeNotSafe names all that is missing. outputs has the texts of describeOutstanding by reason.
-func describeNotSafe(report *runtimeapi.Report, outputs map[string][]string, equipment string) (reason, message string) {
+func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment) (reason, message string) {
 	var parts []string
 	reason, failed := mostSevere(outputs, v1alpha1.ReasonHoldValuesRefused, v1alpha1.ReasonHoldValuesNotKept,
 		v1alpha1.ReasonHoldValuesUnreachable, v1alpha1.ReasonHoldValuesSkipped)
-	if report.Equipment != nil && report.Equipment.State == runtimeapi.EquipmentNotSafe {
+	if equipment.State == runtimeapi.EquipmentNotSafe {
 		reason = v1alpha1.ReasonNotReached
-		parts = append(parts, "the equipment does not show its safe state: "+equipment)
+		parts = append(parts, "the equipment does not show its safe state: "+equipment.Message)
 	}
 	if len(failed) > 0 {
 		parts = append(parts, "hold values are missing: "+joinSome(failed))

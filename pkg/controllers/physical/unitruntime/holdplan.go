@@ -53,9 +53,20 @@ type planNeeds struct {
 
 func planNeedsOf(unit *v1alpha1.Unit) planNeeds {
 	state := isa88.State(cmp.Or(unit.Status.State, v1alpha1.UnitIdle))
-	result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-	tried := result != nil && (result.Status != metav1.ConditionUnknown || result.Reason == v1alpha1.ReasonNotSupervised)
-	return planNeeds{allOutputs: isa88.Active(state) && !tried, completePlan: state != isa88.Idle}
+	return planNeeds{allOutputs: isa88.Active(state) && !triedOutputs(unit), completePlan: state != isa88.Idle}
+}
+
+// triedOutputs reports whether the runtime has tried to hold each output.
+func triedOutputs(unit *v1alpha1.Unit) bool {
+	switch result := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState); {
+	case result == nil:
+		return false
+	case result.Reason == v1alpha1.ReasonNotReached:
+		// This result does not wait for the outputs.
+		return !isa88.Transient(isa88.State(unit.Status.State))
+	default:
+		return result.Status != metav1.ConditionUnknown || result.Reason == v1alpha1.ReasonNotSupervised
+	}
 }
 
 func describeTags(names []string) string {

@@ -60,7 +60,7 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		return driver.CauseOf(d.Exchanged())
 	case d.Halted() != nil:
 		return driver.CauseOf(d.Halted())
-	case w.unusable:
+	case w.unusable, !w.met() && d.State().Failing && !d.ProbeAway():
 		return m.problem(w)
 	}
 	period := FeedbackPeriod

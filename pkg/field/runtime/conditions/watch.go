@@ -147,7 +147,7 @@ func (w *watch) due(retry time.Duration) time.Time {
 func (w *watch) nextSample() time.Time {
 	window := min(w.condition.Delay()/2, sampleWindow)
 	end := w.since.Add(w.condition.Delay())
-	last := latest(w.requestedAt, w.readAt)
+	last := w.requestedAt
 	// Multiples of the golden ratio match no frequency.
 	_, fraction := math.Modf(float64(w.requests) * math.Phi)
 	after := func(mean time.Duration) time.Time { return last.Add(time.Duration(float64(mean) * (0.5 + fraction))) }

@@ -56,8 +56,10 @@ func (d *delivery) due(s situation) bool {
 
 func (d *delivery) refused() bool { return d.failure != problem{} && d.silences == 0 }
 
-// undeliverable reports whether the device refuses the commands, or keeps silent.
-func (d *delivery) undeliverable() bool { return d.refused() || d.silences >= failureThreshold }
+// undeliverable reports whether the device refuses the commands, or keeps silent. lost is as in situation.
+func (d *delivery) undeliverable(lost bool) bool {
+	return d.refused() || d.silences >= failureThreshold || (lost && d.silences > 0)
+}
 
 // record records the end of an attempt. result is that of the step with an index: the last command, or the one that failed.
 func (d *delivery) record(at time.Time, index int, result writeResult) {

@@ -63,11 +63,12 @@ func (s *stops) assumePulses(m mandate, p *plan) {
 // openPulses reports whether a pulse has not ended, and describes those that cannot be ended. The caller holds the lock.
 func (s *stops) openPulses(p *plan) (open bool, stuck []string) {
 	for _, tag := range slices.Sorted(maps.Keys(s.pulses)) {
-		if _, d, _ := p.source(tag); d != nil && d.OutOfService() {
+		_, d, _ := p.source(tag)
+		if d != nil && d.OutOfService() {
 			continue
 		}
 		open = true
-		if begun := s.pulses[tag]; begun.undeliverable() {
+		if begun := s.pulses[tag]; begun.undeliverable(isLost(d)) {
 			stuck = append(stuck, fmt.Sprintf("the pulse of %s has not ended (%s)", tag, begun.failure.reason))
 		}
 	}

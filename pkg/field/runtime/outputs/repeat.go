@@ -72,7 +72,7 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	case r.failed && isLost(d):
 		return now.Sub(r.ended) >= lostRetry
 	case readAt.Before(readAfter) && r.began.Before(readAfter):
-		return true
+		return !now.Before(readAfter)
 	default:
 		// If the tag's own period is short enough, its scheduled read comes first.
 		return now.Sub(readAt) > pause+tick && now.Sub(r.ended) >= pause

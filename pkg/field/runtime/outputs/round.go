@@ -49,11 +49,13 @@ type round struct {
 	// deliveries has the commanded devices by the name of their module.
 	deliveries map[string]*delivery
 
-	// since is the begin of the time to stop. late is true if that time was over before this runtime came.
+	// since is the begin of the time to stop. late is true if that time was over before this runtime came, until a command.
 	since time.Time
 	late  bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
 	wroteAt time.Time
+	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for it.
+	responded bool
 	// safeSince is zero unless the equipment is safe. failed is true from when it should be safe until it is.
 	safeSince time.Time
 	failed    bool
@@ -86,6 +88,7 @@ func (r *round) creditSequence(m mandate, c *config.Config, now time.Time) {
 	if e == nil || e.goalNumber != m.goalNumber {
 		e = &execution{}
 	}
+	r.responded = e.Phase == v1alpha1.SequenceDone && e.steps[len(e.steps)-1].Write == nil
 	if m.goal == v1alpha1.SequenceComplete {
 		if !m.inherited() && e.Phase != v1alpha1.SequenceFailed {
 			r.creditCompletion(commandedModules(c, e.steps), now)
@@ -125,11 +128,25 @@ func (r *round) creditCompletion(commanded []string, now time.Time) {
 	}
 }
 
+// readAfter returns the time from which a reading can show the safe state. A PLC shows the effect of a command only after its next scan.
+func (r *round) readAfter() time.Time {
+	if r.responded || len(r.deliveries) == 0 {
+		return r.wroteAt
+	}
+	return r.wroteAt.Add(settleTime)
+}
+
 // record records the end of an attempt for a device.
 func (r *round) record(module string, index int, result writeResult, now time.Time) {
 	d := r.deliveries[module]
 	if d.owed || result.response == accepted {
 		r.wroteAt = now
+		r.responded = r.failed
+	}
+	if result.response == accepted {
+		// The equipment may pass through states that are not safe, such as Stopping.
+		r.safeSince = time.Time{}
+		r.late = false
 	}
 	if d.answers == 0 && result.response == accepted {
 		r.since = now

@@ -154,7 +154,7 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 	if forHold {
 		// A silent device must not keep the others from their hold values for long.
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(driver.ForHold(ctx), 2*d.HoldCallTime(0))
+		ctx, cancel = context.WithTimeout(driver.ForHold(ctx), stepTime(d, m))
 		defer cancel()
 	} else {
 		limits = d.Range(ctx, t)
@@ -187,6 +187,14 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 		o.stops.recordPulse(remaining, result)
 	}
 	return result
+}
+
+// stepTime returns how long the write of a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
+func stepTime(d *values.Device, m mandate) time.Duration {
+	if knownLost(d) && m.executes() {
+		return 2 * driver.MinHoldTimeout
+	}
+	return 2 * d.HoldCallTime(0)
 }
 
 // onlyStops reports whether a step writes a hold value, a stop command or the end of a pulse. Any runtime may send these twice.

@@ -146,10 +146,10 @@ func (s *stops) compare(p *plan, skipped []string) assessment {
 	unsupervised, supervised := s.splitFeedback(p, feedback, skipped)
 	shown := summarize(supervised)
 	if len(supervised) == 0 {
-		shown.readAt = now
+		shown.readAt = r.readAfter()
 	}
 
-	var owed, awaited bool
+	var owed bool
 	var failures []string
 	for _, module := range slices.Sorted(maps.Keys(r.deliveries)) {
 		d := r.deliveries[module]
@@ -157,14 +157,14 @@ func (s *stops) compare(p *plan, skipped []string) assessment {
 		if p.outOfService(module) {
 			continue
 		}
-		awaited = awaited || d.needed
-		if d.undeliverable() && (!shown.met || len(feedback) == 0) {
+		if d.undeliverable(isLost(p.devices[module])) && (!shown.met || len(feedback) == 0) {
 			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
 		}
 	}
 	open, stuck := s.openPulses(p)
 	failures = append(failures, stuck...)
-	timeOver := !awaited && now.Sub(r.since) >= p.config.Logic.TimeToStop()
+	r.responded = r.responded || shown.contradicted
+	timeOver := !owed && now.Sub(r.since) >= p.config.Logic.TimeToStop()
 
 	switch wasSafe := !r.safeSince.IsZero(); {
 	case len(failures) > 0, !shown.met && (wasSafe || timeOver || (r.late && shown.contradicted)):
@@ -172,14 +172,17 @@ func (s *stops) compare(p *plan, skipped []string) assessment {
 		r.failed = true
 		s.raiseAlarm(shown.firstUnmet, now)
 	case wasSafe:
-	case shown.met && !shown.readAt.Before(r.wroteAt) && !owed && !open:
+	case shown.met && !shown.readAt.Before(r.readAfter()) && !owed && !open:
 		r.safeSince = now
 		r.failed = false
 		s.alarm = nil
 	}
 
-	result := assessment{alarm: s.alarm, round: r, readAfter: r.wroteAt}
-	result.due = r.dueCommands(p, situation{now: now, safe: shown.met, unsafe: shown.contradicted || timeOver})
+	result := assessment{alarm: s.alarm, round: r, readAfter: r.readAfter()}
+	// A late runtime looks first. After its command, it could not tell equipment that has failed to stop from equipment that responds.
+	if !r.late || shown.contradicted || !shown.readAt.IsZero() {
+		result.due = r.dueCommands(p, situation{now: now, safe: shown.met, unsafe: shown.contradicted || timeOver})
+	}
 	result.equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentSafe}
 	switch others := summarize(unsupervised); {
 	case r.failed:

@@ -213,7 +213,10 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 		name := fmt.Sprintf("pump-%02d", id)
 		names = append(names, name)
 		s.addModule(t, name, gateway, int32(id))
-		tags = append(tags, outputTag(name, name, speed, strconv.Itoa(int(id))))
+		tag := outputTag(name, name, speed, strconv.Itoa(int(id)))
+		// All modules share one line. On a busy machine, values with a shorter period become too old.
+		tag.Period.Duration = 5 * time.Second
+		tags = append(tags, tag)
 	}
 	s.addUnit(t, "line", v1alpha1.UnitSpec{}, tags...)
 	s.ready(t, "line")

@@ -258,7 +258,7 @@ func TestInvalidCommandChangesNothing(t *testing.T) {
 		"what is no JSON":             {"mixer", "{", http.StatusBadRequest, ""},
 		"an override of another type": {"mixer", body(fields{"command": "START", "override": "yes"}), http.StatusBadRequest, "override"},
 		"HOLD of what is idle": {"mixer", body(fields{"command": "HOLD"}), http.StatusConflict,
-			"HOLD is not allowed in state Idle; send STOP to write the hold values"},
+			"HOLD is not allowed in state Idle; send STOP to stop the equipment"},
 	} {
 		text, ok := tc.body.(string)
 		if !ok {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -128,6 +129,17 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	machine := e.plant.Equipment().Packer
 	assert.Equal(t, process.Complete, machine.State)
 	assert.Equal(t, size, machine.Cartons)
+
+	// A new runtime sends Stop. The machine passes through Stopping, which is no reason for an alarm.
+	versions := harness.RecordObject[*v1alpha1.Unit](t, e.unit, e.units().Watch)
+	former := e.runtimePod(t, e.unit)
+	require.NoError(t, env.Host().CoreV1().Pods(e.name).Delete(t.Context(), former.Name, metav1.DeleteOptions{}))
+	e.waitForSuccessor(t, e.unit, former)
+	e.waitForMachine(process.Stopped)
+	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
+	for _, version := range versions.All() {
+		assert.Empty(t, version.Object.Status.Alarms)
+	}
 	e.commandMachine("reset", process.Idle)
 }
 

@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -8,8 +9,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical"
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -84,8 +87,14 @@ func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorLis
 		return field.ErrorList{field.Forbidden(path.Child("safeWithin"), "must be absent without safeWhen: add safeWhen, or remove it")}
 	}
 	errs := validateDuration(path.Child("safeWithin"), spec.SafeWithin, minSafeWithin, maxSafeWithin)
+	within := ptr.Deref(spec.SafeWithin, metav1.Duration{Duration: v1alpha1.DefaultSafeWithin}).Duration
 	for i := range spec.SafeWhen {
-		errs = append(errs, validateCondition(&spec.SafeWhen[i], path.Child("safeWhen").Index(i))...)
+		condition := &spec.SafeWhen[i]
+		errs = append(errs, validateCondition(condition, path.Child("safeWhen").Index(i))...)
+		if delay := cmp.Or(condition.For, condition.UnchangedFor); len(errs) == 0 && delay != nil && delay.Duration >= within {
+			errs = append(errs, field.Invalid(path.Child("safeWithin"), within.String(),
+				fmt.Sprintf("must be longer than the delay of safeWhen[%d], %s. Otherwise each hold raises an alarm", i, delay.Duration)))
+		}
 	}
 	return errs
 }

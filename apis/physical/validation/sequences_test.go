@@ -135,6 +135,7 @@ func TestParameterIsWritableAndNothingElse(t *testing.T) {
 
 // Req: E-05
 func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
+	settled := []physical.TagCondition{{Tag: "drive/position", UnchangedFor: lasting(10 * time.Second)}}
 	safeWhen := []physical.TagCondition{{Tag: "a/b", In: []string{"1"}}}
 	for _, tc := range []struct {
 		spec physical.UnitSpec
@@ -145,6 +146,8 @@ func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
 		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(10 * time.Minute)}, ""},
 		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(time.Second - 1)}, "spec.safeWithin: Invalid"},
 		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(10*time.Minute + 1)}, "spec.safeWithin: Invalid"},
+		{physical.UnitSpec{SafeWhen: settled, SafeWithin: lasting(11 * time.Second)}, ""},
+		{physical.UnitSpec{SafeWhen: settled}, "spec.safeWithin: Invalid"},
 		{physical.UnitSpec{SafeWithin: lasting(time.Second)}, "spec.safeWithin: Forbidden: must be absent without safeWhen"},
 	} {
 		assertOnlyError(t, tc.want, validateLogic(&tc.spec, field.NewPath("spec")))

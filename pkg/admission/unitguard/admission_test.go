@@ -739,20 +739,24 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 		{"IOModule with the endpoint of another", moved,
 			changed(moved, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.1:502" }), true},
 	} {
-		for _, state := range []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitIdle} {
+		for _, running := range []string{"mixer", "other", "neither"} {
+			states := map[string]v1alpha1.UnitState{"mixer": v1alpha1.UnitIdle, "other": v1alpha1.UnitIdle}
+			states[running] = v1alpha1.UnitRunning
 			p := &plant{reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false), objects: []runtime.Object{
-				servedUnit("mixer", state), servedUnit("other", v1alpha1.UnitIdle), press, spare, writer("drive", "mixer", "press"),
+				servedUnit("mixer", states["mixer"]), servedUnit("other", states["other"]), press, spare,
+				writer("drive", "mixer", "press"),
 				writer("reserve", "other", "spare"),
 			}}
 			want := int32(http.StatusOK)
-			if tc.refused && state == v1alpha1.UnitRunning {
+			if tc.refused && running != "neither" {
 				want = http.StatusForbidden
 			}
 			err := p.write(t, tc.stored, tc.updated, "ada", true)
-			assert.Equal(t, want, code(err), "%s while the Unit is %s", tc.name, state)
-			assert.False(t,
-				err != nil && !(strings.Contains(err.Error(), "tag drive/t0") && strings.Contains(err.Error(), `Unit "mixer" is Running`)),
-				"%s while the Unit is %s: %v", tc.name, state, err)
+			assert.Equal(t, want, code(err), "%s while %s runs", tc.name, running)
+			if err != nil {
+				assert.ErrorContains(t, err, "tag drive/t0", tc.name)
+				assert.ErrorContains(t, err, `Unit "`+running+`" is Running`, tc.name)
+			}
 		}
 	}
 }

@@ -65,8 +65,9 @@ func TestDiagnosisOfOnlineDevices(t *testing.T) {
 	}{
 		{name: "works", module: meter(), values: valuesOf(v1alpha1.QualityGood)},
 		{
-			name: "stopped program", module: meter(inState(v1alpha1.ModuleOnline, "ProgramStopped")), values: valuesOf(v1alpha1.QualityGood),
-			want: "state: ProgramStopped: what happened",
+			name: "stopped program", module: meter(inState(v1alpha1.ModuleOnline, "ProgramStopped")),
+			values: valuesOf(v1alpha1.QualityGood),
+			want:   "state: ProgramStopped: what happened",
 		},
 		{
 			name: "major fault",

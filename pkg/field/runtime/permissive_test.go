@@ -82,6 +82,17 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 	}
 }
 
+// Req: E-06
+func TestDelayThatEndedInIdleRefusesNothing(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.equip(`"completeWhen":{"tag":"m/level","above":40,"for":"10s"}`, time.Second)
+		after(time.Minute)
+		s.next(isa88.Idle, func(o *runtimeapi.Order) { o.Check = "start" })
+		after(time.Millisecond)
+		assert.Empty(t, s.Report().Permissive.Blockers)
+	})
+}
+
 // Req: E-03, E-06
 func TestRunEndsInEachStateThatRuns(t *testing.T) {
 	for name, tc := range map[string]struct {

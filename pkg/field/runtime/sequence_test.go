@@ -126,7 +126,7 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 		spoil         func(*fakeDevice)
 		writes, cause string
 	}{
-		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "command=4 pump=false " + holdValues, "step 2 of 3: wait until"},
+		"timeout":     {func(f *fakeDevice) { f.values["flow"] = uint16(8) }, "command=4 pump=false " + holdValues, "step 2 of 3"},
 		"bad value":   {func(f *fakeDevice) { f.refused["flow"] = refusal }, "command=4 pump=false " + holdValues, "no good value"},
 		"refused":     {func(f *fakeDevice) { f.refused["command"] = refusal }, "pump=false " + holdValues, "step 3 of 3"},
 		"no response": {func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} }, "pump=false " + holdValues, "may or may not"},

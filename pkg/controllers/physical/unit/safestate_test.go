@@ -42,6 +42,29 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 }
 
 // Req: S-16
+func TestStuckHoldPlanIsNeverSafe(t *testing.T) {
+	f := factsOf(unitIn(isa88.Held))
+	f.holdPlan = "new"
+	f.runtime.report.HoldPlan = "former"
+	f.runtime.report.Applied = true
+	f.runtime.report.Runtime.ConfigError = "unknown field"
+	assert.Equal(t, "False HoldPlanOutdated", condition(decide(f), v1alpha1.ConditionSafeState))
+}
+
+// Req: S-15
+func TestOverriddenDeviceHoldsWhenExchanged(t *testing.T) {
+	m := moduleIn("flow", v1alpha1.ModuleOnline)
+	m.connection = connection{lost: true}
+	f := factsOf(unitIn(isa88.Idle), m)
+	f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
+	f.unit.Status.LastCommand.Override = true
+	f = storedFacts(f, decide(f))
+	require.Equal(t, v1alpha1.UnitRunning, f.unit.Status.State)
+	f.modules[0].connection = connection{answers: true, problem: runtimeapi.DeviceExchanged}
+	assert.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
+}
+
+// Req: S-16
 func TestUnitWaitsForTheExpectedHoldPlan(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Idle, isa88.Restarting, isa88.Holding, isa88.Stopping, isa88.Aborting} {
 		f := factsOf(unitIn(state))

@@ -110,7 +110,7 @@ func (m *Monitor) Apply(set *values.Set) {
 	}
 	safeWhen := make([]*watch, len(logic.SafeWhen))
 	for n := range logic.SafeWhen {
-		safeWhen[n] = new(newWatch(&logic.SafeWhen[n], now))
+		safeWhen[n] = new(newPolledWatch(&logic.SafeWhen[n], now))
 		if n < len(m.safeWhen) && unchanged(m.safeWhen[n], &logic.SafeWhen[n]) {
 			safeWhen[n] = m.safeWhen[n]
 		}

@@ -17,7 +17,7 @@ type Step struct {
 func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.step = &Step{monitor: m, watch: newWatch(condition, m.clock.Now()), met: make(chan struct{})}
+	m.step = &Step{monitor: m, watch: newPolledWatch(condition, m.clock.Now()), met: make(chan struct{})}
 	return m.step
 }
 

@@ -38,6 +38,8 @@ type watch struct {
 	key       runtimeapi.TagKey
 	// countsGaps is true if time without readings counts for the delay.
 	countsGaps bool
+	// polled is true if the tag is read at least once in each FeedbackPeriod, whatever its own period is.
+	polled bool
 	// began is the time before which readings do not count.
 	began time.Time
 	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
@@ -61,9 +63,15 @@ func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 	return watch{condition: condition, key: runtimeapi.ParseTagKey(condition.Tag), began: now}
 }
 
+func newPolledWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
+	w := newWatch(condition, now)
+	w.polled = true
+	return w
+}
+
 // restart forgets all readings.
 func (w *watch) restart(now time.Time) {
-	*w = watch{condition: w.condition, key: w.key, countsGaps: w.countsGaps, began: now}
+	*w = watch{condition: w.condition, key: w.key, countsGaps: w.countsGaps, polled: w.polled, began: now}
 }
 
 // record records a reading. It returns false if the reading does not count.
@@ -77,13 +85,17 @@ func (w *watch) record(r values.Reading) bool {
 		return true
 	}
 	changed := w.condition.UnchangedFor != nil && w.value.Exists() && r.Value != w.value
+	period := r.Tag.Period
+	if w.polled {
+		period = min(period, FeedbackPeriod)
+	}
 	switch gap := r.At.Sub(w.readAt); {
 	case !matches:
 		w.since = time.Time{}
 	case changed || w.since.IsZero():
 		w.since = r.At
-	case gap > max(gapPeriods*r.Tag.Period, minGap) && !w.countsGaps:
-		w.since = w.since.Add(gap - r.Tag.Period)
+	case gap > max(gapPeriods*period, minGap) && !w.countsGaps:
+		w.since = w.since.Add(gap - period)
 	}
 	w.wasFalse = w.wasFalse || !matches || changed
 	w.value = r.Value

@@ -2,13 +2,15 @@ package outputs
 
 import (
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 )
 
 // delivery is the history of the stop commands of one device, or of the end of one pulse.
 type delivery struct {
 	// next is the index of the step at which the commands go on. It is 0 unless one has failed.
 	next int
-	// owed is true until the first attempt has ended. needed is true until the device has answered; then only safeWhen makes them due.
+	// owed is true until the first attempt has ended. needed is true until the device has accepted them; then only safeWhen makes them due.
 	owed, needed bool
 	// triedAt is the end of the last attempt. failure is set if that one failed.
 	triedAt time.Time
@@ -70,12 +72,12 @@ func (d *delivery) record(at time.Time, index int, result writeResult) {
 	d.next = index
 	if result.response == accepted {
 		d.next = 0
+		d.needed = false
 	}
 	if result.response == notSent || result.response == unanswered {
 		d.silences++
 		return
 	}
-	d.needed = false
 	d.silences = 0
 	d.answers++
 }
@@ -94,11 +96,16 @@ func (d *delivery) recordSafe(duration time.Duration) {
 	}
 }
 
-// recordRecovery records that the device works again after a failure or a halt that ended at a time. It may have lost the commands.
-func (d *delivery) recordRecovery(at time.Time) {
-	if at.After(d.recovered) {
-		d.recovered = at
-		d.next = 0
-		d.answers = min(d.answers, 1)
+// recordRecovery records if a device works again after a failure or a halt. It may have lost the commands. The device may be nil.
+func (d *delivery) recordRecovery(device *values.Device) {
+	if device == nil {
+		return
+	}
+	for _, at := range []time.Time{device.RecoveredFrom(), device.ResumedAt()} {
+		if at.After(d.recovered) {
+			d.recovered = at
+			d.next = 0
+			d.answers = min(d.answers, 1)
+		}
 	}
 }

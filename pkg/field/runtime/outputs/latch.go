@@ -49,7 +49,7 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 	if writer && m.commandsEquipment() {
 		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
 	}
-	quiet := writer && latch == nil && m.latch == nil
+	quiet := writer && m.config != nil && latch == nil && m.latch == nil
 	witness := m.witness || (quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.order.State)))
 	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.

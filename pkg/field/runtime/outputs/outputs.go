@@ -7,7 +7,7 @@
 //	                               ├─▶ compare ─▶ what is due: writes, reads, stop commands, alarms, the end of watchdogs
 //	readings, results of writes ───┘
 //
-// Each device has its own goroutine for hold values, so that none delays another. Stop commands have one, because their order spans devices.
+// Each device has its own goroutine for hold values, so that none delays another. Stop commands share one: their order spans devices.
 package outputs
 
 import (

@@ -15,6 +15,8 @@ import (
 type pulse struct {
 	// end is that later step.
 	end v1alpha1.Step
+	// goalNumber is that of the goal in which this runtime began it, or 0.
+	goalNumber int
 	delivery
 }
 
@@ -33,12 +35,13 @@ func pulseOf(remaining []v1alpha1.Step) *pulse {
 }
 
 // recordPulse records the result of the first of the remaining steps of a sequence, which writes a command.
-func (s *stops) recordPulse(remaining []v1alpha1.Step, result writeResult) {
+func (s *stops) recordPulse(m mandate, remaining []v1alpha1.Step, result writeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tag := remaining[0].Write.Tag
 	switch begun := pulseOf(remaining); {
 	case begun != nil && (result.response == accepted || result.response == unanswered):
+		begun.goalNumber = m.goalNumber
 		s.pulses[tag] = begun
 	case result.response == accepted:
 		delete(s.pulses, tag)
@@ -75,16 +78,17 @@ func (s *stops) openPulses(p *plan) (open bool, stuck []string) {
 	return open, stuck
 }
 
-// duePulses returns the pulses whose end is due, and whether any pulse is open. It forgets those whose tag an edit has removed.
+// duePulses returns the pulses whose end is due, and whether any pulse is open. It forgets those whose tag is no longer a command.
 func (s *stops) duePulses(p *plan) (due []*pulse, open bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, tag := range slices.Sorted(maps.Keys(s.pulses)) {
 		t := p.config.Tag(runtimeapi.ParseTagKey(tag))
-		if t == nil {
+		if t == nil || t.HoldValue != nil {
 			delete(s.pulses, tag)
 			continue
 		}
+		s.pulses[tag].recordRecovery(p.devices[t.IOModule])
 		now := situation{now: s.options.Clock.Now(), lost: isLost(p.devices[t.IOModule]), outOfService: p.outOfService(t.IOModule)}
 		if s.pulses[tag].due(now) {
 			due = append(due, s.pulses[tag])
@@ -93,18 +97,33 @@ func (s *stops) duePulses(p *plan) (due []*pulse, open bool) {
 	return due, len(s.pulses) > 0
 }
 
+// recordEnd records an attempt to end a pulse.
+func (s *stops) recordEnd(m mandate, p *plan, begun *pulse, result writeResult) {
+	defer s.options.Changes.Notify()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	begun.record(s.options.Clock.Now(), 0, result)
+	t := p.config.Tag(runtimeapi.ParseTagKey(begun.end.Write.Tag))
+	if result.response != accepted || begun.goalNumber == m.goalNumber || s.round == nil || t == nil {
+		return
+	}
+	// A start button that was still pressed may have undone the stop commands.
+	if d := s.round.deliveries[t.IOModule]; d != nil && !p.outOfService(t.IOModule) {
+		d.owed = true
+		d.next = 0
+	}
+}
+
 // endPulses tries to end the pulses that are due. It reports whether any pulse was open.
 func (o *Outputs) endPulses(ctx context.Context, m mandate) bool {
-	due, open := o.stops.duePulses(o.plan.Load())
+	p := o.plan.Load()
+	due, open := o.stops.duePulses(p)
 	for _, begun := range due {
 		result := o.writeStep(ctx, m, v1alpha1.SequenceHold, []v1alpha1.Step{begun.end})
 		if ctx.Err() != nil {
 			break
 		}
-		o.stops.mu.Lock()
-		begun.record(o.options.Clock.Now(), 0, result)
-		o.stops.mu.Unlock()
-		o.options.Changes.Notify()
+		o.stops.recordEnd(m, p, begun, result)
 	}
 	return open
 }

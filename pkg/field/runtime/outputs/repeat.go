@@ -5,12 +5,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // sendDueCommands ends pulses and repeats stop commands if that is due. It returns the time until its next call.
@@ -57,82 +51,4 @@ func (o *Outputs) repeat(ctx context.Context, m mandate, r *round, due map[strin
 			delete(due, module)
 		}
 	}
-}
-
-// feedbackRead is the last attempt to read the tags of safeWhen from a device.
-type feedbackRead struct {
-	began, ended time.Time
-	failed       bool
-}
-
-// due reports whether to read again. readAt is the time of the oldest value, and only values since readAfter count.
-func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bool {
-	pause := max(conditions.FeedbackPeriod, d.Pace().Period, r.ended.Sub(r.began))
-	switch {
-	case r.failed && isLost(d):
-		return now.Sub(r.ended) >= lostRetry
-	case readAt.Before(readAfter) && r.began.Before(readAfter):
-		return !now.Before(readAfter)
-	default:
-		// If the tag's own period is short enough, its scheduled read comes first.
-		return now.Sub(readAt) > pause+tick && now.Sub(r.ended) >= pause
-	}
-}
-
-// followFeedback reads the tags of safeWhen on any path while the Unit holds, until ctx ends.
-func (o *Outputs) followFeedback(ctx context.Context) {
-	ordered, cancel := o.mandates.Subscribe()
-	defer cancel()
-	reads := map[*values.Device]feedbackRead{}
-	var reported runtimeapi.Equipment
-	for ctx.Err() == nil {
-		m := o.mandate()
-		now := o.stops.assess(m, o.plan.Load())
-		wait := idleWait
-		if now.equipment == nil {
-			clear(reads)
-		} else {
-			wait = tick
-		}
-		if now.round != nil {
-			during, end := m.bind(ctx)
-			o.readFeedback(during, reads, now.readAfter)
-			end()
-			now = o.stops.assess(m, o.plan.Load())
-		}
-		if now.equipment != nil && *now.equipment != reported {
-			reported = *now.equipment
-			o.options.Changes.Notify()
-		}
-		notify.Wait(ctx, o.options.Clock, wait, ordered)
-	}
-}
-
-// readFeedback makes the reads that are due, and records them.
-func (o *Outputs) readFeedback(ctx context.Context, reads map[*values.Device]feedbackRead, readAfter time.Time) {
-	var keys []runtimeapi.TagKey
-	for _, f := range o.options.Conditions.Feedback() {
-		if f.Device != nil && reads[f.Device].due(f.Device, f.ReadAt, readAfter, o.options.Clock.Now()) {
-			keys = append(keys, f.Tag)
-		}
-	}
-	for d, tags := range o.plan.Load().byDevice(keys) {
-		read := feedbackRead{began: o.options.Clock.Now()}
-		read.failed = !readNow(ctx, d, tags, true)
-		read.ended = o.options.Clock.Now()
-		if ctx.Err() == nil {
-			reads[d] = read
-		}
-	}
-}
-
-// byDevice groups the tags that can be read by their device.
-func (p *plan) byDevice(keys []runtimeapi.TagKey) map[*values.Device][]*config.Tag {
-	tags := map[*values.Device][]*config.Tag{}
-	for _, key := range keys {
-		if t, d, err := p.source(key.Path()); err == nil && t.Readable() && !slices.Contains(tags[d], t) {
-			tags[d] = append(tags[d], t)
-		}
-	}
-	return tags
 }

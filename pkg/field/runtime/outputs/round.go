@@ -33,19 +33,68 @@ func commandedModules(c *config.Config, steps []v1alpha1.Step) []string {
 
 // commandsEquipment reports whether the Unit has stop commands.
 func (m mandate) commandsEquipment() bool {
-	modules := commandedModules(m.config, m.stepsOf(v1alpha1.SequenceHold))
-	return slices.ContainsFunc(modules, func(module string) bool { return module != "" })
+	return stopPlan{modules: commandedModules(m.config, m.stepsOf(v1alpha1.SequenceHold))}.hasCommands()
+}
+
+// stopPlan has the stop commands of a goal. It does not change.
+type stopPlan struct {
+	// steps are those of the stop sequence.
+	steps []v1alpha1.Step
+	// modules and addresses have, for each step, where its command goes, or "".
+	modules, addresses []string
+	// skipped are the modules that get no commands, because one of their outputs belongs to another Unit.
+	skipped []string
+}
+
+func stopPlanOf(m mandate, c *config.Config) stopPlan {
+	p := stopPlan{steps: c.Logic.Sequences.Steps(stopSequence(m.goal))}
+	p.modules = commandedModules(c, p.steps)
+	p.addresses = make([]string, len(p.steps))
+	for i, module := range p.modules {
+		if module == "" {
+			continue
+		}
+		key := runtimeapi.ParseTagKey(p.steps[i].Write.Tag)
+		p.addresses[i] = c.Tag(key).Address
+		if m.skipped[key] {
+			p.skipped = append(p.skipped, module)
+		}
+	}
+	for i, module := range p.modules {
+		if slices.Contains(p.skipped, module) {
+			p.modules[i] = ""
+		}
+	}
+	return p
+}
+
+func (p stopPlan) hasCommands() bool {
+	return slices.ContainsFunc(p.modules, func(module string) bool { return module != "" })
+}
+
+func (p stopPlan) equal(other stopPlan) bool {
+	sameStep := func(a, b v1alpha1.Step) bool { return a.Describe() == b.Describe() }
+	sameTargets := slices.Equal(p.modules, other.modules) && slices.Equal(p.addresses, other.addresses)
+	return sameTargets && slices.Equal(p.skipped, other.skipped) && slices.EqualFunc(p.steps, other.steps, sameStep)
+}
+
+// cutsPulse reports whether a pulse of a module has begun before the step with an index, and has not ended.
+func (p stopPlan) cutsPulse(module string, index int) bool {
+	for i := range index {
+		if p.modules[i] == module && pulseOf(p.steps[i:]) != nil && pulseOf(p.steps[i:index]) == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // round is the pursuit of safeWhen for one goal, from the end of its sequence or from a repeated command.
 type round struct {
+	stopPlan
 	goalNumber int
 	// command and revision are from the order at the begin.
 	command  string
 	revision int64
-	// steps are those of the stop sequence, and modules is the result of commandedModules. They do not change.
-	steps   []v1alpha1.Step
-	modules []string
 	// deliveries has the commanded devices by the name of their module.
 	deliveries map[string]*delivery
 
@@ -62,12 +111,12 @@ type round struct {
 }
 
 // newRound returns a round in which all commands are due.
-func newRound(m mandate, steps []v1alpha1.Step, modules []string, now time.Time) *round {
+func newRound(m mandate, p stopPlan, now time.Time) *round {
 	r := &round{
 		goalNumber: m.goalNumber, command: m.order.Command, revision: m.order.Revision,
-		steps: steps, modules: modules, deliveries: map[string]*delivery{}, since: now, wroteAt: now,
+		stopPlan: p, deliveries: map[string]*delivery{}, since: now, wroteAt: now,
 	}
-	for _, module := range modules {
+	for _, module := range p.modules {
 		if module != "" {
 			r.deliveries[module] = &delivery{owed: true, needed: true, recovered: now}
 		}
@@ -75,11 +124,23 @@ func newRound(m mandate, steps []v1alpha1.Step, modules []string, now time.Time)
 	return r
 }
 
-// continues reports whether the round is still the right one.
-func (r *round) continues(m mandate, steps []v1alpha1.Step, modules []string) bool {
-	repeated := m.order.Command != "" && m.order.Command != r.command
-	sameStep := func(a, b v1alpha1.Step) bool { return a.Describe() == b.Describe() }
-	return r.goalNumber == m.goalNumber && !repeated && slices.Equal(r.modules, modules) && slices.EqualFunc(r.steps, steps, sameStep)
+// edited returns the round with other commands. An edit is no command: only a false safeWhen makes new ones due.
+func (r *round) edited(p stopPlan, now time.Time) *round {
+	next := *r
+	next.stopPlan = p
+	next.deliveries = map[string]*delivery{}
+	for _, module := range p.modules {
+		if module == "" {
+			continue
+		}
+		d := &delivery{recovered: now}
+		if former := r.deliveries[module]; former != nil {
+			d.owed = former.owed
+			d.needed = former.needed
+		}
+		next.deliveries[module] = d
+	}
+	return &next
 }
 
 // creditSequence records what the sequence of the goal has already done.
@@ -112,7 +173,7 @@ func (r *round) creditSequence(m mandate, c *config.Config, now time.Time) {
 		case r.steps[done].Until != nil:
 			// It has already timed out.
 			d.next = done + 1
-		default:
+		case !r.cutsPulse(module, done):
 			d.next = done
 		}
 	}

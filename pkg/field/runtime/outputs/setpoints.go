@@ -177,16 +177,18 @@ func (s *setpoints) observe(readings []values.Reading) {
 func (s *setpoints) observeFeedback(state isa88.State, feedback []conditions.Feedback, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch all := summarize(feedback); {
+	switch {
 	case state != isa88.Running:
 		s.ran = false
-	case len(feedback) == 0 || all.readAt.IsZero():
+	case slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return f.False }):
+		s.ran = true
+	case len(feedback) == 0 || !summarize(feedback).met:
 		return
-	case !all.met:
-		s.ran = s.ran || slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return f.False })
 	default:
 		formerLives := s.doubled || now.Before(s.doubledUntil)
-		if (s.ran && formerLives) || (!s.looked && (formerLives || s.doubtful)) {
+		// After a planned move, the former runtime has already looked.
+		atTakeover := !s.looked && s.handedOverAt.IsZero()
+		if (s.ran && formerLives) || (atTakeover && (formerLives || s.doubtful)) {
 			s.addOverwritten(feedback[0].Tag)
 		}
 		s.ran = false

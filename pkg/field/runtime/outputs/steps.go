@@ -184,12 +184,12 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 		}
 	}
 	if t.HoldValue == nil {
-		o.stops.recordPulse(remaining, result)
+		o.stops.recordPulse(m, remaining, result)
 	}
 	return result
 }
 
-// stepTime returns how long the write of a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
+// stepTime returns how long a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
 func stepTime(d *values.Device, m mandate) time.Duration {
 	if knownLost(d) && m.executes() {
 		return 2 * driver.MinHoldTimeout

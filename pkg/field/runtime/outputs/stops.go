@@ -74,105 +74,88 @@ func (s *stops) assess(m mandate, p *plan) assessment {
 	defer s.mu.Unlock()
 	if s.round != nil && m.goalNumber < s.round.goalNumber {
 		// The caller's mandate is outdated.
-		return assessment{alarm: s.alarm, equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentPending}}
+		return s.pending()
 	}
-	steps := p.config.Logic.Sequences.Steps(stopSequence(m.goal))
-	modules, skipped := ownCommands(m, steps, commandedModules(p.config, steps))
-	commands := slices.ContainsFunc(modules, func(module string) bool { return module != "" })
 	if !m.goal.EndsWithHoldValues() {
 		s.alarm = nil
 		return assessment{}
 	}
-	if m.holds() && !m.due && m.isWriter(s.options.PodUID) && p.config.Hash != "" {
-		s.follow(m, p, steps, modules)
-		if commands || len(p.config.Logic.SafeWhen) > 0 || len(s.pulses) > 0 {
-			return s.compare(p, skipped)
-		}
-	} else if commands || len(p.config.Logic.SafeWhen) > 0 {
-		return assessment{alarm: s.alarm, equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentPending}}
+	commands := stopPlanOf(m, p.config)
+	feedback := s.options.Conditions.Feedback()
+	// The conditions are those of another config for a moment, and after the program has stopped.
+	knowsConfig := p.config.Hash != "" && len(feedback) == len(p.config.Logic.SafeWhen)
+	pursues := m.holds() && !m.due && m.isWriter(s.options.PodUID) && knowsConfig
+	if pursues {
+		s.follow(m, p, commands)
 	}
-	s.alarm = nil
-	return assessment{}
+	switch {
+	case !commands.hasCommands() && len(p.config.Logic.SafeWhen) == 0 && len(s.pulses) == 0:
+		s.alarm = nil
+		return assessment{}
+	case pursues:
+		return s.compare(p, feedback)
+	default:
+		return s.pending()
+	}
 }
 
-// ownCommands removes the modules that have a command which belongs to another Unit, and returns them too.
-func ownCommands(m mandate, steps []v1alpha1.Step, modules []string) (own, skipped []string) {
-	for i, module := range modules {
-		if module != "" && m.skipped[runtimeapi.ParseTagKey(steps[i].Write.Tag)] {
-			skipped = append(skipped, module)
-		}
-	}
-	own = slices.Clone(modules)
-	for i, module := range own {
-		if slices.Contains(skipped, module) {
-			own[i] = ""
-		}
-	}
-	return own, skipped
+func (s *stops) pending() assessment {
+	return assessment{alarm: s.alarm, equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentPending}}
 }
 
-// follow begins a round for a new goal, a repeated command, or other steps.
-func (s *stops) follow(m mandate, p *plan, steps []v1alpha1.Step, modules []string) {
-	former := s.round
-	if former != nil && (former.continues(m, steps, modules) || m.order.Revision < former.revision) {
-		return
-	}
+// follow begins a round for a new goal or a repeated command, and adapts it to an edit.
+func (s *stops) follow(m mandate, p *plan, commands stopPlan) {
 	now := s.options.Clock.Now()
-	s.round = newRound(m, steps, modules, now)
+	switch former := s.round; {
+	case former == nil || former.goalNumber != m.goalNumber:
+		s.begin(m, commands, now)
+		s.round.creditSequence(m, p.config, now)
+		s.round.late = m.arrivedLate()
+		if m.inherited() {
+			s.assumePulses(m, p)
+		}
+		for module, d := range s.round.deliveries {
+			// A new runtime must not surprise people who work on a device.
+			d.owed = d.owed && !(s.round.late && p.outOfService(module))
+		}
+	case m.order.Revision < former.revision:
+	case m.order.Command != "" && m.order.Command != former.command:
+		s.begin(m, commands, now)
+	case !former.equal(commands):
+		s.round = former.edited(commands, now)
+	}
+}
+
+func (s *stops) begin(m mandate, commands stopPlan, now time.Time) {
+	s.round = newRound(m, commands, now)
 	for _, open := range s.pulses {
 		open.delivery = delivery{owed: true, needed: true}
 	}
-	if former != nil && former.goalNumber == m.goalNumber {
-		return
-	}
-	s.round.creditSequence(m, p.config, now)
-	s.round.late = m.arrivedLate()
-	if m.inherited() {
-		s.assumePulses(m, p)
-	}
-	for module, d := range s.round.deliveries {
-		if s.round.late && p.outOfService(module) {
-			// A new runtime must not surprise people who work on a device.
-			d.owed = false
-		}
-	}
 }
 
-// compare judges the present round. skipped are the modules whose commands belong to another Unit.
-func (s *stops) compare(p *plan, skipped []string) assessment {
+// compare judges the present round.
+func (s *stops) compare(p *plan, feedback []conditions.Feedback) assessment {
 	r := s.round
 	now := s.options.Clock.Now()
-	feedback := s.options.Conditions.Feedback()
-	unsupervised, supervised := s.splitFeedback(p, feedback, skipped)
+	unsupervised, supervised := r.splitFeedback(p, feedback)
 	shown := summarize(supervised)
 	if len(supervised) == 0 {
 		shown.readAt = r.readAfter()
 	}
-
-	var owed bool
-	var failures []string
-	for _, module := range slices.Sorted(maps.Keys(r.deliveries)) {
-		d := r.deliveries[module]
-		owed = owed || d.owed
-		if p.outOfService(module) {
-			continue
-		}
-		if d.undeliverable(isLost(p.devices[module])) && (!shown.met || len(feedback) == 0) {
-			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
-		}
-	}
-	open, stuck := s.openPulses(p)
-	failures = append(failures, stuck...)
 	r.responded = r.responded || shown.contradicted
-	timeOver := !owed && now.Sub(r.since) >= p.config.Logic.TimeToStop()
+	open, stuck := s.openPulses(p)
+	failures := slices.Concat(r.undelivered(p, shown.met, feedback), stuck)
+	timeOver := !r.owes() && now.Sub(r.since) >= p.config.Logic.TimeToStop()
+	wasSafe := !r.safeSince.IsZero()
+	overdue := wasSafe || timeOver || (r.late && shown.contradicted)
 
-	switch wasSafe := !r.safeSince.IsZero(); {
-	case len(failures) > 0, !shown.met && (wasSafe || timeOver || (r.late && shown.contradicted)):
+	switch {
+	case len(failures) > 0, overdue && !shown.met:
 		r.safeSince = time.Time{}
 		r.failed = true
 		s.raiseAlarm(shown.firstUnmet, now)
 	case wasSafe:
-	case shown.met && !shown.readAt.Before(r.readAfter()) && !owed && !open:
+	case shown.met && !shown.readAt.Before(r.readAfter()) && !r.owes() && !open:
 		r.safeSince = now
 		r.failed = false
 		s.alarm = nil
@@ -183,18 +166,55 @@ func (s *stops) compare(p *plan, skipped []string) assessment {
 	if !r.late || shown.contradicted || !shown.readAt.IsZero() {
 		result.due = r.dueCommands(p, situation{now: now, safe: shown.met, unsafe: shown.contradicted || timeOver})
 	}
-	result.equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentSafe}
-	switch others := summarize(unsupervised); {
+	others := summarize(unsupervised)
+	othersHaveTime := !timeOver && !r.late && len(r.skipped) == 0
+	switch {
 	case r.failed:
 		result.equipment = equipment(runtimeapi.EquipmentNotSafe, append(shown.messages, failures...))
-	case r.safeSince.IsZero(), !others.met && !timeOver && !r.late && len(skipped) == 0:
+	case r.safeSince.IsZero(), !others.met && othersHaveTime:
 		result.equipment = equipment(runtimeapi.EquipmentPending, summarize(feedback).messages)
 	case !others.met:
 		result.equipment = equipment(runtimeapi.EquipmentUnsupervised, others.messages)
-	case len(feedback) == 0 && len(r.deliveries) > 0:
+	case len(feedback) == 0 && r.hasCommands():
 		result.equipment = equipment(runtimeapi.EquipmentUnsupervised, []string{"the Unit has stop commands, but no safeWhen"})
+	default:
+		result.equipment = equipment(runtimeapi.EquipmentSafe, nil)
 	}
 	return result
+}
+
+// owes reports whether the first attempt for a device has not ended.
+func (r *round) owes() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
+}
+
+// undelivered describes the devices that need their commands and do not take them. met is true if safeWhen is.
+func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) []string {
+	var failures []string
+	for _, module := range slices.Sorted(maps.Keys(r.deliveries)) {
+		d := r.deliveries[module]
+		if p.outOfService(module) || !d.undeliverable(isLost(p.devices[module])) {
+			continue
+		}
+		// Other devices do not show that this one has stopped.
+		observed := slices.ContainsFunc(feedback, func(f conditions.Feedback) bool { return moduleOf(f) == module })
+		switch {
+		case !met, d.needed && !observed:
+			failures = append(failures, fmt.Sprintf("%s does not take its stop command (%s)", module, d.failure.reason))
+		case d.refused():
+			// Some PLCs refuse to stop what has stopped.
+			d.needed = false
+		}
+	}
+	return failures
+}
+
+// moduleOf returns the name of the module of a condition's tag, or "".
+func moduleOf(f conditions.Feedback) string {
+	if f.Device == nil {
+		return ""
+	}
+	return f.Device.Module().Name
 }
 
 func equipment(state runtimeapi.EquipmentState, messages []string) *runtimeapi.Equipment {
@@ -203,15 +223,12 @@ func equipment(state runtimeapi.EquipmentState, messages []string) *runtimeapi.E
 
 // splitFeedback separates the conditions that people may make false on purpose: those of a device that is out of service or belongs to
 // another Unit. A sensor on a device of its own may show the work on any such device.
-func (s *stops) splitFeedback(p *plan, all []conditions.Feedback, skipped []string) (unsupervised, supervised []conditions.Feedback) {
-	released := func(module string) bool { return p.outOfService(module) || slices.Contains(skipped, module) }
-	actuators := slices.Concat(skipped, slices.Collect(maps.Keys(s.round.deliveries)), p.held)
+func (r *round) splitFeedback(p *plan, all []conditions.Feedback) (unsupervised, supervised []conditions.Feedback) {
+	released := func(module string) bool { return p.outOfService(module) || slices.Contains(r.skipped, module) }
+	actuators := slices.Concat(r.skipped, slices.Collect(maps.Keys(r.deliveries)), p.held)
 	anyReleased := slices.ContainsFunc(actuators, released)
 	for _, f := range all {
-		module := ""
-		if f.Device != nil {
-			module = f.Device.Module().Name
-		}
+		module := moduleOf(f)
 		if released(module) || (anyReleased && !slices.Contains(actuators, module)) {
 			unsupervised = append(unsupervised, f)
 		} else {
@@ -227,10 +244,7 @@ func (r *round) dueCommands(p *plan, s situation) map[string]int {
 	s.timeToStop = p.config.Logic.TimeToStop()
 	for module, d := range r.deliveries {
 		device := p.devices[module]
-		if device != nil {
-			d.recordRecovery(device.RecoveredFrom())
-			d.recordRecovery(device.ResumedAt())
-		}
+		d.recordRecovery(device)
 		if !r.safeSince.IsZero() {
 			d.recordSafe(s.now.Sub(r.safeSince))
 		}

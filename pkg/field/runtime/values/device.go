@@ -232,7 +232,8 @@ func (d *Device) report() runtimeapi.ModuleConnection {
 	s := d.State()
 	m := runtimeapi.ModuleConnection{
 		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
-		Reason: s.Reason, Message: s.Message, ReportsMode: d.currentHalt().reportsMode || module.Spec.Protocol == v1alpha1.ProtocolSimulation,
+		Reason: s.Reason, Message: s.Message,
+		ReportsMode: d.currentHalt().reportsMode || module.Spec.Protocol == v1alpha1.ProtocolSimulation,
 	}
 	if !s.Known && !s.Failing {
 		m.Reason = probeapi.ReasonMeasuring

@@ -381,7 +381,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref common.Refe
 					},
 					"filter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Return only channels whose name matches, where * matches any text.",
+							Description: "Return only channels whose name or address matches, where * matches any text.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

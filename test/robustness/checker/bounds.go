@@ -40,6 +40,8 @@ const (
 	commandRetry = 3 * time.Second
 	// promptTime is the time for a few requests to healthy devices.
 	promptTime = time.Second
+	// recoveryTime is the time from the end of a halt until a Unit can start.
+	recoveryTime = 7 * time.Second
 	// configTime is the time until the programs follow an edit.
 	configTime = 4 * time.Second
 	// inputPeriod is the period of the inputs and the watchdog of a process, and pulseTime the length of its pulses.

@@ -56,7 +56,7 @@ func safeMeansSafe(s site, report suspect) {
 		report(bound, "the Unit says that it is safe, but the equipment is not")
 	case s.has(wholeDevice(0), history.PowerOff, history.Silent):
 		report(bound, "the Unit says that it is safe, but the PLC is lost")
-	case s.halted() && s.reportsHalt():
+	case s.halted() && s.plc.reportsHalt():
 		report(bound+s.plc.spec.Probe.Period.Duration, "the Unit says that it is safe, but the PLC does not run")
 	}
 }
@@ -101,7 +101,8 @@ func dosesEnd(s site, report suspect) {
 
 func deadSensorsStop(s site, report suspect) {
 	for point, name := range map[int]string{equipment.Level: "level", equipment.Meter: "meter"} {
-		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent)
+		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent, history.Stopped,
+			history.Faulted)
 		if !blind || !s.supervises() || !s.Driven || point == equipment.Meter && s.design.Dose == 0 || s.outOfService() {
 			continue
 		}
@@ -137,10 +138,10 @@ func buttonsAreReleased(s site, report suspect) {
 	}
 }
 
-// haltTime is the longest time until the runtime knows that the PLC does not run.
-func (s site) haltTime() time.Duration {
-	if s.reportsHalt() {
-		return s.plc.spec.Probe.Period.Duration + s.plc.requestTime()
+// haltTime is the longest time until the runtime knows that a device does not run.
+func (s site) haltTime(required *module) time.Duration {
+	if required.reportsHalt() {
+		return required.spec.Probe.Period.Duration + required.requestTime()
 	}
 	return s.interlock(equipment.Heartbeat).Delay() + 2*inputPeriod
 }
@@ -149,14 +150,14 @@ func haltedProgramsHold(s site, report suspect) {
 	if !s.halted() || s.serverAway() || s.unattended() || s.outOfService() {
 		return
 	}
-	bound := s.haltTime() + graceTime + s.lossesDelay()
+	bound := s.haltTime(s.plc) + graceTime + s.lossesDelay()
 	if s.has(wholeDevice(0), history.PowerOff, history.Silent) {
 		bound += s.plc.faultTime()
 	}
 	if s.unit.phase == active {
 		report(bound, "the Unit runs, but the PLC does not")
 	}
-	if s.reportsHalt() && s.says(v1alpha1.ConditionEquipmentHealthy) {
+	if s.plc.reportsHalt() && s.says(v1alpha1.ConditionEquipmentHealthy) {
 		report(bound, "the Unit says that it is healthy, but the PLC does not run")
 	}
 }
@@ -203,14 +204,19 @@ func startsNeedPermission(s site, report suspect) {
 			since, ok := s.faultSince(span.To, p, kinds...)
 			return ok && since.Before(span.From.Add(-before))
 		}
-		// The sensors of a halted PLC show their last values.
-		frozen := s.design.Sensors == 0 && lasted(wholeDevice(0), 0, history.Stopped, history.Faulted)
+		// A halted device shows its last values.
+		frozen := happened(s.Faults, span, func(f history.Fault) bool {
+			return f.Device == s.design.Sensors && (f.Kind == history.Stopped || f.Kind == history.Faulted)
+		})
+		halted := func(required *module) bool {
+			return lasted(wholeDevice(required.device), s.haltTime(required)+s.lossesDelay(), history.Stopped, history.Faulted)
+		}
 		for problem, found := range map[string]bool{
 			"the level is high":      !frozen && s.always(span, isHigh),
 			"the meter is full":      !frozen && s.always(span, s.isDosed),
 			"the level has no value": lasted(devicePoint{s.design.Sensors, equipment.Level}, 0, history.HasNoValue),
 			"the meter has no value": lasted(devicePoint{s.design.Sensors, equipment.Meter}, 0, history.HasNoValue),
-			"the PLC does not run":   lasted(wholeDevice(0), s.haltTime()+s.lossesDelay(), history.Stopped, history.Faulted),
+			"a device does not run":  halted(s.plc) || s.sensors.reportsHalt() && halted(s.sensors),
 		} {
 			if found {
 				report(0, "%s, but the equipment is started: %s", problem, entry)
@@ -359,7 +365,8 @@ func healthyEquipmentStarts(s site, report suspect) {
 		failedReset := state == v1alpha1.UnitHeld && s.unit.stateBefore() == v1alpha1.UnitResetting
 		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })
 		wasHigh := s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh)
-		unsettled := s.troubled(span) || s.drained(span) || s.edited(span) || s.outOfService()
+		unsettled := s.faulted(s.since(command.From.Add(-recoveryTime))) || s.cut(span) || count(s.Disturbances, span) > 0 ||
+			s.edited(span) || s.outOfService()
 		if !blocked && !failedReset && !superseded && !wasHigh && !unsettled {
 			report(0, "%s has no effect, but the plant is healthy", command.Event)
 		}

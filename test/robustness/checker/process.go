@@ -99,13 +99,20 @@ func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind
 
 func (s site) halted() bool { return s.has(wholeDevice(0), history.Stopped, history.Faulted) }
 
-// reportsHalt reports whether the protocol of the PLC shows a stopped program. Otherwise only the heartbeat does.
-func (s site) reportsHalt() bool { return s.plc.spec.Protocol != v1alpha1.ProtocolModbus }
+// reportsHalt reports whether the protocol of a module shows a stopped program. Otherwise only a heartbeat does.
+func (m *module) reportsHalt() bool { return m.spec.Protocol != v1alpha1.ProtocolModbus }
 
 func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
 
 func (s site) faulted(span history.Span) bool {
 	return happened(s.Faults, span, func(history.Fault) bool { return true })
+}
+
+// cut reports whether requests were lost, so that a client may wait before it connects again.
+func (s site) cut(span history.Span) bool {
+	return happened(s.Faults, span, func(f history.Fault) bool {
+		return f.Kind == history.PowerOff || f.Kind == history.Silent || f.Kind == history.IgnoresWrites
+	})
 }
 
 // troubled reports whether a device or a program had a problem.

@@ -48,7 +48,6 @@ type TakeOutOfService struct{}
 // Edit implements Change.
 func (TakeOutOfService) Edit(objects []history.Object, _ []history.Device) history.Edit {
 	module := Clone(objects[slices.IndexFunc(objects, func(o history.Object) bool { return o.GetName() == moduleName(0) })])
-	module.SetResourceVersion("")
 	module.(*v1alpha1.IOModule).Spec.OutOfService = &v1alpha1.OutOfService{Reason: "test", Until: metav1.NewTime(time.Now().Add(time.Hour))}
 	return history.Edit{User: history.Administrator, Method: http.MethodPut, Object: module, Change: "is out of service"}
 }
@@ -158,11 +157,17 @@ func (s shift) finishDose() {
 
 func (s shift) breakDown() {
 	pick(s.r, s.killSensor, s.killSensor, s.halt, s.cutCable, s.runDry)()
+	if oneIn(s.r, 3) {
+		s.pause(0, 3*time.Second)
+		s.hinder()
+	}
 }
 
 // hinder makes it hard to stop the equipment.
 func (s shift) hinder() {
-	pick(s.r, s.losePacket, s.refuseWrites, s.cutCable, s.loseRuntime, s.loseServer, func() { s.disturbance(s.unit) })()
+	for range pick(s.r, 1, 1, 2) {
+		pick(s.r, s.losePacket, s.refuseWrites, s.cutCable, s.loseRuntime, s.loseServer, func() { s.disturbance(s.unit) })()
+	}
 }
 
 func (s shift) losePacket() {
@@ -185,8 +190,8 @@ func (s shift) writeFault(kind history.FaultKind) history.Fault {
 
 func (s shift) cutCable() {
 	device := pick(s.r, 0, 0, s.design.Sensors)
-	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Silent), Device: device, Point: history.AllPoints}
-	s.addFor(fmt.Sprint("line", device), cut, pick(s.r, 2*time.Second, 15*time.Second, 25*time.Second))
+	cut := history.Fault{Kind: pick(s.r, history.PowerOff, history.Silent, history.Silent), Device: device, Point: history.AllPoints}
+	s.addFor(fmt.Sprint("line", device), cut, pick(s.r, 2*time.Second, 15*time.Second, long))
 }
 
 func (s shift) killSensor() {
@@ -199,7 +204,12 @@ func (s shift) killSensor() {
 }
 
 func (s shift) halt() {
-	s.addFor("program", history.Fault{Kind: pick(s.r, history.Stopped, history.Faulted), Point: history.AllPoints}, 15*time.Second)
+	halt := history.Fault{Kind: pick(s.r, history.Stopped, history.Faulted), Point: history.AllPoints}
+	// Only the PLC has a heartbeat, so the other device must report its mode.
+	if s.Plant.Devices[s.design.Sensors].Protocol != v1alpha1.ProtocolModbus && oneIn(s.r, 2) {
+		halt.Device = s.design.Sensors
+	}
+	s.addFor("program", halt, pick(s.r, 2*time.Second, 15*time.Second, 15*time.Second, 25*time.Second))
 }
 
 func (s shift) loseRuntime() {

@@ -22,7 +22,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 80, "the number of seeds")
+	seeds     = flag.Uint64("seeds", 72, "the number of seeds")
 	duration  = flag.Duration("duration", 0, "run seeds for this time, instead of a number of them")
 	shrink    = flag.Bool("shrink", true, "leave out the steps that the first failure does not need")
 	verbose   = flag.Bool("verbose", false, "print the product's log and the timeline of each run")

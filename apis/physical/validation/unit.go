@@ -31,7 +31,8 @@ func ValidateUnit(unit *physical.Unit) field.ErrorList {
 	return append(validateName(&unit.ObjectMeta), ValidateUnitUpdate(unit, &physical.Unit{})...)
 }
 
-// ValidateUnitUpdate checks a changed Unit. A stored Unit may keep lacking its restart sequence, so that users can still delete it.
+// ValidateUnitUpdate checks a changed Unit. It accepts a missing restart sequence if the stored Unit has none either, so that users can
+// still delete the Unit.
 func ValidateUnitUpdate(unit, stored *physical.Unit) field.ErrorList {
 	errs := validateUnitSpec(&unit.Spec, field.NewPath("spec"))
 	if lacksRestart(unit.Spec.Sequences) && !lacksRestart(stored.Spec.Sequences) {

@@ -90,8 +90,8 @@ func warnOfUnsafe(causes []*Alarm) {
 	}
 }
 
-// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry. Only the tag's
-// own alarm can otherwise have the priority High. An alarm of a tag whose declaration is unknown is never left out.
+// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry. That is true of
+// each High alarm of a tag that declares none. An alarm of a tag whose declaration is unknown is never left out.
 func repeatsSafeState(unit *physical.Unit, active *physical.UnitAlarm, tag declaration) bool {
 	if active.Priority != physical.AlarmHigh || !meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionSafeState) {
 		return false

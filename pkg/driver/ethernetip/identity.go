@@ -89,7 +89,7 @@ const (
 	modeProgram = 0x70
 )
 
-// deviceKind is what the status of a device means.
+// deviceKind decides how to read the status of a device.
 type deviceKind int
 
 const (

@@ -107,7 +107,7 @@ func describeSafe(report *runtimeapi.Report) (reason, message string) {
 	}
 }
 
-// mayLeaveSafeState reports whether a command may be executed now. RESET ends the pursuit of the safe state, so it needs that state or
+// mayLeaveSafeState reports whether a command may be executed now. After RESET nothing keeps the equipment safe, so it needs that state or
 // an override. While the state is unknown, the command waits for some seconds.
 func (d *draft) mayLeaveSafeState(c *v1alpha1.UnitCommandRecord) bool {
 	if c.Command != v1alpha1.CommandReset || c.Override || d.holdPlan == "" {

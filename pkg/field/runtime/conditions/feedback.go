@@ -23,7 +23,7 @@ type Feedback struct {
 	// False is true if a good value has contradicted the condition. Blind is true without a usable value. If neither is, and the
 	// condition is not met, the first reading or the end of the delay is still to come.
 	False, Blind bool
-	// Message explains why the condition is not met. It does not follow the value.
+	// Message explains why the condition is not met. It does not contain the value.
 	Message string
 }
 

@@ -46,7 +46,7 @@ type watch struct {
 	value    reading.Value
 	readAt   time.Time
 	unusable bool
-	// since is the begin of the delay, or zero: the first reading from which the comparison has been true, or the value has not changed.
+	// since is the start of the delay, or zero: the first reading from which the comparison has been true, or the value has not changed.
 	// Gaps move it forward, and the delay of a former runtime moves it back.
 	since time.Time
 	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.

@@ -10,7 +10,8 @@ import (
 type delivery struct {
 	// next is the index of the step at which the commands go on. It is 0 unless one has failed.
 	next int
-	// owed is true until the first attempt has ended. needed is true until the device has accepted them; then only safeWhen makes them due.
+	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
+	// safeWhen makes them due.
 	owed, needed bool
 	// triedAt is the end of the last attempt. failure is set if that one failed.
 	triedAt time.Time
@@ -29,7 +30,7 @@ type situation struct {
 	// safe is true if safeWhen is true. unsafe is true if it is known to be false, or its time is over.
 	safe, unsafe bool
 	timeToStop   time.Duration
-	// lost is true if the reader has lost the device. It notices when the device is back.
+	// lost is true if the reader has lost the device. The reader also notices when the device is back.
 	lost, outOfService bool
 }
 
@@ -96,7 +97,7 @@ func (d *delivery) recordSafe(duration time.Duration) {
 	}
 }
 
-// recordRecovery records if a device works again after a failure or a halt. It may have lost the commands. The device may be nil.
+// recordRecovery records that a device works again after a failure or a halt. It may have lost the commands. The device may be nil.
 func (d *delivery) recordRecovery(device *values.Device) {
 	if device == nil {
 		return

@@ -20,7 +20,7 @@ type pulse struct {
 	delivery
 }
 
-// pulseOf returns the pulse that the first of the remaining steps of a sequence begins, or nil. That step writes a command.
+// pulseOf returns the pulse that remaining[0] begins, or nil. That step must write a command.
 func pulseOf(remaining []v1alpha1.Step) *pulse {
 	first := remaining[0].Write
 	if effective.EndsPulse(first.Value) {
@@ -34,7 +34,7 @@ func pulseOf(remaining []v1alpha1.Step) *pulse {
 	return nil
 }
 
-// recordPulse records the result of the first of the remaining steps of a sequence, which writes a command.
+// recordPulse records whether remaining[0], which writes a command, has begun or ended a pulse.
 func (s *stops) recordPulse(m mandate, remaining []v1alpha1.Step, result writeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,8 +25,8 @@ func (o *Outputs) sendDueCommands(ctx context.Context, m mandate) time.Duration 
 	return tick
 }
 
-// repeat makes one repetition for the modules in due. A failed command ends it for its device: a later one may depend on it, as a strobe
-// depends on its code.
+// repeat makes one repetition for the modules in due. After a failed command, its device gets no later one. A later command may depend on
+// it, as a strobe depends on its code.
 func (o *Outputs) repeat(ctx context.Context, m mandate, r *round, due map[string]int) {
 	first := slices.Min(slices.Collect(maps.Values(due)))
 	for i := first; i < len(r.steps) && len(due) > 0 && ctx.Err() == nil; i++ {

@@ -88,17 +88,17 @@ func (p stopPlan) cutsPulse(module string, index int) bool {
 	return false
 }
 
-// round is the pursuit of safeWhen for one goal, from the end of its sequence or from a repeated command.
+// round is the work to make safeWhen true for one goal. It begins at the end of the goal's sequence, or with a repeated command.
 type round struct {
 	stopPlan
 	goalNumber int
-	// command and revision are from the order at the begin.
+	// command and revision are from the order that began the round.
 	command  string
 	revision int64
 	// deliveries has the commanded devices by the name of their module.
 	deliveries map[string]*delivery
 
-	// since is the begin of the time to stop. late is true if that time was over before this runtime came, until a command.
+	// since is when the time to stop began. late is true if that time was over before this runtime took over. A command clears it.
 	since time.Time
 	late  bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
@@ -124,7 +124,7 @@ func newRound(m mandate, p stopPlan, now time.Time) *round {
 	return r
 }
 
-// edited returns the round with other commands. An edit is no command: only a false safeWhen makes new ones due.
+// edited returns the round with other commands. An edit is not a command: only a false safeWhen makes new ones due.
 func (r *round) edited(p stopPlan, now time.Time) *round {
 	next := *r
 	next.stopPlan = p

@@ -167,7 +167,7 @@ func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten 
 // inherited reports whether the state began before this runtime was in charge.
 func (m *mandate) inherited() bool { return m.refusal == refusalInherited }
 
-// arrivedLate reports whether the state has also ended before, such as Held for Holding.
+// arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
 func (m *mandate) arrivedLate() bool {
 	return m.inherited() && isa88.Holds(m.order.State) && !isa88.Transient(m.order.State)
 }

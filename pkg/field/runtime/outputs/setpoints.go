@@ -41,7 +41,7 @@ type setpoints struct {
 	handedOverAt time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []runtimeapi.TagKey
-	// looked is true once this runtime has judged safeWhen as the writer. ran is true if it was then false in Running.
+	// looked is true once this runtime has checked safeWhen as the writer. ran is true if safeWhen was then false in Running.
 	looked, ran bool
 }
 

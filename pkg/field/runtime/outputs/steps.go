@@ -137,8 +137,7 @@ func stepRoutes(d *values.Device, forHold bool) []route {
 	return []route{usualRoute}
 }
 
-// writeStep executes the first of the remaining steps of a sequence, which is a write. It tries another path only if the value has
-// certainly not been sent.
+// writeStep executes remaining[0], which must be a write. It tries another path only if the value has certainly not been sent.
 func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.SequenceName, remaining []v1alpha1.Step) writeResult {
 	step := remaining[0].Write
 	p := o.plan.Load()
@@ -158,7 +157,7 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 		defer cancel()
 	} else {
 		limits = d.Range(ctx, t)
-		// A server that has just started contests its first order.
+		// The first order of a server that has just started does not yet confirm the writer.
 		o.await(ctx, runtimeapi.KeepAlive, o.isSoleWriter)
 	}
 	mayMove := !p.onlyStops(sequence, t, step)

@@ -23,7 +23,7 @@ type stops struct {
 
 	mu    sync.Mutex
 	round *round
-	// alarm is set from when the equipment fails to stop until it is safe. Neither a repeated command nor a further one ends it.
+	// alarm is set from when the equipment fails to stop until it is safe. Neither a repeated command nor a new one ends it.
 	alarm *runtimeapi.Alarm
 	// pulses has the pulses that may have begun and not ended, by the path of their tag.
 	pulses map[string]*pulse
@@ -133,7 +133,7 @@ func (s *stops) begin(m mandate, commands stopPlan, now time.Time) {
 	}
 }
 
-// compare judges the present round.
+// compare compares the present round with the readings, and raises or ends the alarm.
 func (s *stops) compare(p *plan, feedback []conditions.Feedback) assessment {
 	r := s.round
 	now := s.options.Clock.Now()
@@ -162,7 +162,7 @@ func (s *stops) compare(p *plan, feedback []conditions.Feedback) assessment {
 	}
 
 	result := assessment{alarm: s.alarm, round: r, readAfter: r.readAfter()}
-	// A late runtime looks first. After its command, it could not tell equipment that has failed to stop from equipment that responds.
+	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
 	if !r.late || shown.contradicted || !shown.readAt.IsZero() {
 		result.due = r.dueCommands(p, situation{now: now, safe: shown.met, unsafe: shown.contradicted || timeOver})
 	}
@@ -238,7 +238,7 @@ func (r *round) splitFeedback(p *plan, all []conditions.Feedback) (unsupervised,
 	return unsupervised, supervised
 }
 
-// dueCommands records what has happened to each device, and returns assessment.due. s needs no facts about devices.
+// dueCommands records what has happened to each device, and returns assessment.due. It fills in the device's fields of s.
 func (r *round) dueCommands(p *plan, s situation) map[string]int {
 	due := map[string]int{}
 	s.timeToStop = p.config.Logic.TimeToStop()

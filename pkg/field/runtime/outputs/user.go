@@ -88,8 +88,8 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m mandate) 
 	}
 }
 
-// needsOverride reports whether a tag belongs to the sequences, and is a command or a bool. While its type is unknown, each value that a
-// bool can have counts as one.
+// needsOverride reports whether a tag belongs to the sequences, and is a command or a bool. While its type is unknown, the tag counts as a
+// bool if the value fits one.
 func (o *Outputs) needsOverride(t *config.Tag, value string) bool {
 	if !t.WrittenByStep {
 		return false

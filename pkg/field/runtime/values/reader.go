@@ -208,7 +208,7 @@ func (r *reader) check(ctx context.Context) bool {
 	r.beside.failed = false
 	r.stateDue = r.Due()
 	if err == nil && r.currentHalt().last == (driver.Answer{}) {
-		// A device that ignores the question for its state blocks its line for a timeout each time.
+		// A device that ignores the request for its state blocks its line for a timeout each time.
 		r.stateDue = started.Add(max(r.Interval(), ignoredStateRest*took))
 	}
 	return err == nil

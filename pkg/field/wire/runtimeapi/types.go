@@ -71,7 +71,7 @@ type Order struct {
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
 	// Writer is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
-	// All other runtimes write only hold values, and a previous writer stands down.
+	// Other runtimes that get this order write only hold values, and a previous writer stands down.
 	Writer string `json:"writer,omitempty"`
 	// Handover is true in the first order that reaches the writer after a planned move. The previous writer had no sequence to execute, and
 	// has not been the writer of a later state. So the new one may execute the sequence of this order.
@@ -235,7 +235,7 @@ type FormerDelays struct {
 // Equipment is what the runtime knows about safeWhen and the stop commands.
 type Equipment struct {
 	State EquipmentState `json:"state"`
-	// Message explains each state but EquipmentSafe. It does not follow the value of a tag, because the controllers store it.
+	// Message explains each state except EquipmentSafe. It does not contain the value of a tag, because the controllers store it.
 	Message string `json:"message,omitempty"`
 }
 

@@ -185,15 +185,22 @@ func accepts(condition *v1alpha1.TagCondition, value string) bool {
 	case condition.Below != nil:
 		return isNumber && number < *condition.Below
 	}
-	return condition.UnchangedFor != nil || slices.ContainsFunc(condition.In, func(text string) bool {
-		listed, ok := numberOf(text)
-		return text == value || ok && isNumber && listed == number
-	})
+	return condition.UnchangedFor != nil || slices.ContainsFunc(condition.In, func(text string) bool { return SameValue(text, value) })
 }
+
+// SameValue reports whether two texts are the same value of a tag, such as "0" and "0.0", or "1" and "true".
+func SameValue(a, b string) bool {
+	x, aIsNumber := numberOf(a)
+	y, bIsNumber := numberOf(b)
+	return a == b || (aIsNumber && bIsNumber && x == y)
+}
+
+// EndsPulse reports whether the value of a step sets a command back: it is 0 or false.
+func EndsPulse(value string) bool { return SameValue(value, "0") }
 
 // numberOf parses a number, or a bool as 0 or 1.
 func numberOf(text string) (float64, bool) {
-	switch text = strings.TrimSpace(text); text {
+	switch text = strings.ToLower(strings.TrimSpace(text)); text {
 	case "false":
 		return 0, true
 	case "true":

@@ -113,13 +113,6 @@ func (l Logic) TimeToStop() time.Duration {
 	}
 }
 
-// EndsPulse reports whether the value of a step sets a command back: it is 0 or false.
-func EndsPulse(value string) bool {
-	text := strings.TrimSpace(value)
-	number, err := strconv.ParseFloat(text, 64)
-	return strings.EqualFold(text, "false") || (err == nil && number == 0)
-}
-
 // HasSteps reports whether a Unit has a sequence for a state.
 func HasSteps[State ~string](unit *v1alpha1.Unit, state State) bool {
 	return len(unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())) > 0

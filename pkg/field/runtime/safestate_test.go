@@ -257,7 +257,7 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 // Req: E-05
 func TestHoldKeepsItsOrderWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(overfill+","+stopsWith(write("pump", "false"), `{"wait":"3s"}`, write("valve", "0.0")), time.Second)
+		plc := s.equip(overfill+","+stopsWith(write("pump", "0"), `{"wait":"3s"}`, write("valve", "0.0")), time.Second)
 		s.next(isa88.Running)
 		after(time.Minute)
 		plc.set("level", uint16(93))

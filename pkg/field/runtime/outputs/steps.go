@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -202,21 +201,14 @@ func (p *plan) onlyStops(sequence v1alpha1.SequenceName, t *config.Tag, step *v1
 	case !sequence.EndsWithHoldValues():
 		return false
 	case t.HoldValue != nil:
-		return sameText(step.Value, *t.HoldValue)
+		return effective.SameValue(step.Value, *t.HoldValue)
 	case sequence != v1alpha1.SequenceComplete:
 		return true
 	default:
 		return slices.ContainsFunc(p.config.Logic.Sequences.Steps(v1alpha1.SequenceStop), func(stop v1alpha1.Step) bool {
-			return stop.Write != nil && stop.Write.Tag == step.Tag && sameText(stop.Write.Value, step.Value)
+			return stop.Write != nil && stop.Write.Tag == step.Tag && effective.SameValue(stop.Write.Value, step.Value)
 		})
 	}
-}
-
-// sameText reports whether two texts are the same value, such as "0" and "0.0".
-func sameText(a, b string) bool {
-	x, errX := strconv.ParseFloat(a, 64)
-	y, errY := strconv.ParseFloat(b, 64)
-	return a == b || (errX == nil && errY == nil && x == y) || (effective.EndsPulse(a) && effective.EndsPulse(b))
 }
 
 // stepError returns why a step has failed, or nil.

@@ -380,7 +380,7 @@ func dosesAreFull(s site, report suspect) {
 }
 
 func healthyEquipmentHasNoAlarm(s site, report suspect) {
-	if s.unit.Status.AlarmCount > 0 && s.healthy() && !s.wasOverdue() {
+	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }

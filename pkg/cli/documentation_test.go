@@ -152,6 +152,10 @@ func listFor(args []string) string {
 func quickstartTags() *physical.UnitTags {
 	return &physical.UnitTags{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixing"}, Items: []physical.TagValue{
 		plugintest.Tag("dosing", "pump-speed", "30", physical.QualityGood),
+		plugintest.Tag("dosing", "dosed", "0", physical.QualityGood),
+		plugintest.Tag("dosing", "flow", "0", physical.QualityGood),
+		plugintest.Tag("dosing", "valve-position", "0", physical.QualityGood),
+		plugintest.Tag("tank", "level", "0", physical.QualityGood),
 		plugintest.Tag("dosing", "pump-running", "true", physical.QualityGood),
 		plugintest.Tag("dosing", "valve", "100", physical.QualityGood),
 		plugintest.Tag("mixer-drive", "temperature", "21.5", physical.QualityGood),

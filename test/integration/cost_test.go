@@ -108,8 +108,10 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 		}
 		for _, unit := range list.Items {
 			ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReady)
-			healthy := meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-			if !healthy || ready.Reason != v1alpha1.ReasonRuntimeUnschedulable {
+			healthy := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+			// A module that is not Online would be the reason instead.
+			online := healthy != nil && healthy.Reason == v1alpha1.ReasonRuntimeUnreachable
+			if !online || ready.Reason != v1alpha1.ReasonRuntimeUnschedulable {
 				return toJSON(unit)
 			}
 		}

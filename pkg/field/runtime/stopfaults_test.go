@@ -380,3 +380,16 @@ func TestOnlyDevicesThatStopLoseTheirWatchdog(t *testing.T) {
 		}
 	})
 }
+
+// Req: E-05
+func TestRepeatedHoldPostponesNoAlarm(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		obey(plc, false)
+		for range 3 {
+			s.next(isa88.Holding, repeatedCommand)
+			after(3 * time.Second)
+		}
+		assert.Equal(t, "False", s.outputs.Standing().SafeState)
+	})
+}

@@ -101,6 +101,8 @@ type round struct {
 	// since is when the time to stop began. late is true if that time was over before this runtime took over. A command clears it.
 	since time.Time
 	late  bool
+	// continued is true if since is that of the former round. Users who repeat a command must not postpone the alarm.
+	continued bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
 	wroteAt time.Time
 	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for it.
@@ -209,7 +211,7 @@ func (r *round) record(module string, index int, result writeResult, now time.Ti
 		r.safeSince = time.Time{}
 		r.late = false
 	}
-	if d.answers == 0 && result.response == accepted {
+	if d.answers == 0 && result.response == accepted && !r.continued {
 		r.since = now
 	}
 	d.record(now, index, result)

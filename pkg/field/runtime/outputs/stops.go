@@ -115,12 +115,18 @@ func (s *stops) follow(m mandate, p *plan, commands stopPlan) {
 			s.assumePulses(m, p)
 		}
 		for module, d := range s.round.deliveries {
-			// A new runtime must not surprise people who work on a device.
-			d.owed = d.owed && !(s.round.late && p.outOfService(module))
+			if s.round.late && p.outOfService(module) {
+				// A new runtime must not surprise people who work on a device.
+				d.owed = false
+			}
 		}
 	case m.order.Revision < former.revision:
 	case m.order.Command != "" && m.order.Command != former.command:
 		s.begin(m, commands, now)
+		if former.safeSince.IsZero() && !former.failed {
+			s.round.since = former.since
+			s.round.continued = true
+		}
 	case !former.equal(commands):
 		s.round = former.edited(commands, now)
 	}

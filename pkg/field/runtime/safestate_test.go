@@ -235,6 +235,12 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 	}{
 		"the runtime that begins the state": {func(s *site) { s.next(isa88.Holding) }, 1},
 		"a successor":                       {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
+		"a runtime that has just moved": {func(s *site) {
+			s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Contested = true })
+		}, 1},
+		"a runtime that is older than the server": {func(s *site) {
+			s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Partial = true })
+		}, 1},
 		"a runtime that may be a former one": {func(s *site) {
 			after(runtimeapi.Contact)
 			s.device("uid-plc").set("level", uint16(93))

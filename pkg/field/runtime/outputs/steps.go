@@ -157,10 +157,10 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 	} else {
 		limits = d.Range(ctx, t)
 		// The first order of a server that has just started does not yet confirm the writer.
-		o.await(ctx, runtimeapi.KeepAlive, o.isSoleWriter)
+		o.await(ctx, runtimeapi.KeepAlive, func() bool { return o.allowsMotion(sequence) })
 	}
 	mayMove := !p.onlyStops(sequence, t, step)
-	if mayMove && !o.isSoleWriter() {
+	if mayMove && !o.allowsMotion(sequence) {
 		return writeResult{notSent, errNoRecentOrder}
 	}
 	if err := checkRange(t, step.Value, slices.Concat(t.Limits, limits)); err != nil {
@@ -231,10 +231,15 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 	return d.Verify(ctx, path)
 }
 
-// isSoleWriter reports whether the order allows steps that may set equipment in motion.
-func (g *Gate) isSoleWriter() bool {
+// allowsMotion reports whether the order allows the steps of a sequence that may set equipment in motion.
+// A sequence that stops needs only to know that no other runtime has replaced this one. So it also runs during a move or an upgrade.
+func (g *Gate) allowsMotion(sequence v1alpha1.SequenceName) bool {
 	m := g.mandate()
-	return m.fresh && m.order.IsSoleWriter(g.options.PodUID, g.options.Clock.Since(m.lastContact))
+	age := g.options.Clock.Since(m.lastContact)
+	if sequence.EndsWithHoldValues() {
+		return m.fresh && m.order.IsWriter(g.options.PodUID, age)
+	}
+	return m.fresh && m.order.IsSoleWriter(g.options.PodUID, age)
 }
 
 // waitStep executes a step that is no write.

@@ -133,7 +133,12 @@ func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
 
 // IsSoleWriter reports whether the runtime of a pod is certainly the only writer. All writes need it, except those that stop.
 func (o *Order) IsSoleWriter(pod string, age time.Duration) bool {
-	return o.Writer == pod && !o.Contested && !o.Partial && age <= Contact
+	return o.IsWriter(pod, age) && !o.Contested && !o.Partial
+}
+
+// IsWriter reports whether the order names the runtime of a pod, and is too young for a successor to have replaced it.
+func (o *Order) IsWriter(pod string, age time.Duration) bool {
+	return o.Writer == pod && age <= Contact
 }
 
 // SameTask reports whether the runtime does the same for both orders.

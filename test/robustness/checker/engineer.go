@@ -63,8 +63,10 @@ func safeMeansSafe(s site, report suspect) {
 
 func exitCodeMeansSafe(s site, report suspect) {
 	for _, command := range s.Commands {
-		if command.Event.ByPlugin && command.Err == nil && command.To.Before(s.now) && !s.ever(command.Span, isSafe) && !s.outOfService() &&
-			s.recent(command.To) {
+		// The process shows a write at its next scan.
+		span := history.Span{From: command.From, To: command.To.Add(equipment.Scan)}
+		succeeded := command.Event.ByPlugin && command.Err == nil && span.To.Before(s.now) && s.recent(span.To)
+		if succeeded && !s.ever(span, isSafe) && !s.outOfService() {
 			report(0, "%s ends with code 0, but the equipment is not safe", command.Event)
 		}
 	}
@@ -380,7 +382,9 @@ func dosesAreFull(s site, report suspect) {
 }
 
 func healthyEquipmentHasNoAlarm(s site, report suspect) {
-	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() {
+	// The Unit may undo a local start before the process shows it.
+	startedLocally := happened(s.Incidents, s.last(aftermath), func(i equipment.Incident) bool { return i == equipment.LocalStart })
+	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }

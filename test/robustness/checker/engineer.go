@@ -87,7 +87,7 @@ func (s site) supervises() bool {
 	return s.unit.phase == active || s.serverAway() && s.Driven && !s.Defiant
 }
 
-// tankDoesNotOverflow assumes a tank that has room for the delay of its interlock and the documented reaction, and no more.
+// tankDoesNotOverflow lets the level rise only during the delay of the interlock and the documented reaction time.
 func tankDoesNotOverflow(s site, report suspect) {
 	delay := s.interlock(equipment.Level).Delay()
 	if s.supervises() && s.Driven && s.always(history.Span{From: s.now.Add(-delay), To: s.now}, isHigh) {

@@ -23,7 +23,7 @@ const (
 // Condition types of a ControlModule.
 const (
 	// ConditionReferencesResolved is True when the Unit and the IOModules of all tags exist and each tag fits its IOModule.
-	// A Unit has it if its spec names tags. It is True when they exist and fit their use.
+	// A Unit has it if it has conditions or steps. It is True when their tags exist and fit their use.
 	ConditionReferencesResolved = "ReferencesResolved"
 	// ConditionOutputTaken is True while a tag writes an output that an older tag writes. Neither of their Units can start.
 	ConditionOutputTaken = "OutputTaken"

@@ -92,7 +92,7 @@ func (r *Rules) warnAboutReferences(ctx context.Context, modules *moduleReader, 
 		if err != nil {
 			continue
 		}
-		references := effective.ReferencesOf(&unit.Spec)
+		references := effective.LogicOf(&unit.Spec).References()
 		var others []*v1alpha1.ControlModule
 		// Only the rules for sequences concern several ControlModules.
 		if unit.Spec.Sequences != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
-// line is the Unit mixer, which has the key value tank/level, with its ControlModule and IOModule.
+// line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
 type line struct {
 	client   *fake.Clientset
 	warnings []string
@@ -48,7 +48,8 @@ func newLine(t *testing.T) *line {
 			{Name: "level", Address: "holding:1", DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: ptr.To(100.)}},
 		},
 	}}
-	unit := &v1alpha1.Unit{ObjectMeta: inSite("mixer"), Spec: v1alpha1.UnitSpec{KeyValues: []string{"tank/level"}}}
+	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: ptr.To(90.)}}
+	unit := &v1alpha1.Unit{ObjectMeta: inSite("mixer"), Spec: v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}}
 	return &line{client: fake.NewSimpleClientset(&controlModule, plc, unit)}
 }
 
@@ -128,7 +129,7 @@ func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
 		if !tc.warns {
 			assert.Empty(t, l.warnings, name)
 		} else if assert.Len(t, l.warnings, 1, name) {
-			assert.Contains(t, l.warnings[0], `Unit "mixer" cannot start until its references are corrected: spec.keyValues[0]`, name)
+			assert.Contains(t, l.warnings[0], `Unit "mixer" cannot start until its references are corrected: spec.interlocks[0].tag`, name)
 		}
 	}
 }

@@ -120,7 +120,7 @@ func TestSequencesAreGuardedExceptInIdle(t *testing.T) {
 		"reset added":   {sequenced(nil), reset, notIdle},
 		"changed":       {reset, sequenced(&physical.Sequences{ResetSteps: writeSpeed("2")}), notIdle},
 		"abort removed": {abort, sequenced(nil), notIdle},
-		"reset removed": {reset, sequenced(nil), isa88.Active},
+		"reset removed": {reset, sequenced(nil), notIdle},
 		"other nodes":   {abort, changed(abort, func(u *physical.Unit) { u.Spec.NodeSelector = map[string]string{"a": "b"} }), notIdle},
 		"new interlock": {
 			abort, changed(interlocked("a/b"), func(u *physical.Unit) { u.Spec.Sequences = abort.Spec.Sequences }), isa88.Active,

@@ -26,9 +26,7 @@ var (
 	harmlessInUnitAtRest = append([]string{
 		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "sequences", "safeWhen", "safeWithin",
 	}, harmlessInUnit...)
-	// A narrower range can block a step, but never a hold value.
-	harmlessInLogicTagAtRest = append([]string{"alarm"}, harmlessInTag...)
-	harmlessInTagAtRest      = append([]string{"range"}, harmlessInLogicTagAtRest...)
+	harmlessInTagAtRest = append([]string{"alarm"}, harmlessInTag...)
 )
 
 // Effects are the effects of an edit on one Unit.
@@ -156,7 +154,7 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	updated := &after.(*v1alpha1.Unit).Spec
 	e.onLogic = slices.Concat(
 		describe("spec", differences(safeStateOf(former), safeStateOf(updated)), "when the equipment counts as safe"),
-		describe("spec.sequences", sequenceChangesAtRest(former, updated), "what commands write"))
+		describe("spec.sequences", differences(sequencesOf(former), sequencesOf(updated)), "what commands write"))
 	if len(usedAtRest(updated)) > 0 {
 		e.onLogic = append(e.onLogic, atRest...)
 	}
@@ -167,14 +165,8 @@ func safeStateOf(spec *v1alpha1.UnitSpec) Logic {
 	return Logic{SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin}
 }
 
-// sequenceChangesAtRest leaves out the removal of the reset sequence. Users need it to reach Idle if a device has failed.
-func sequenceChangesAtRest(before, after *v1alpha1.UnitSpec) []string {
-	former := ptr.Deref(before.Sequences, v1alpha1.Sequences{})
-	updated := ptr.Deref(after.Sequences, v1alpha1.Sequences{})
-	if len(updated.ResetSteps) == 0 {
-		former.ResetSteps = nil
-	}
-	return differences(former, updated)
+func sequencesOf(spec *v1alpha1.UnitSpec) v1alpha1.Sequences {
+	return ptr.Deref(spec.Sequences, v1alpha1.Sequences{})
 }
 
 func writtenAtRest(tag v1alpha1.Tag) bool { return tag.HoldValue != nil || tag.Watchdog }
@@ -211,14 +203,13 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	}
 	lastOutput := -1
 	for _, tag := range after.Spec.Tags {
-		var changes, atRest, onLogic []string
+		var changes, atRest []string
 		effect := "what the Unit reads or writes"
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			former := before.Spec.Tags[i]
 			changes = differences(former, tag, harmlessInTag...)
 			atRest = differences(former, tag, harmlessInTagAtRest...)
-			onLogic = differences(former, tag, harmlessInLogicTagAtRest...)
 			if former.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
 					changes = append(changes, "another order in tags")
@@ -229,14 +220,13 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		} else {
 			changes = []string{"new"}
 			atRest = changes
-			onLogic = changes
 		}
 		if tag.HoldValue != nil {
 			effect = "how hold values are written"
 		}
 		name := "tag " + after.Name + "/" + tag.Name
 		e.Active = append(e.Active, describe(name, changes, effect)...)
-		onListed[tag.Name] = describe(name, onLogic, effect)
+		onListed[tag.Name] = describe(name, atRest, effect)
 		if writtenAtRest(tag) {
 			e.AtRest = append(e.AtRest, describe(name, atRest, effect)...)
 		}

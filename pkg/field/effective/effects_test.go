@@ -71,7 +71,7 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	}
 	harmlessAtRest := append([]string{
 		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost", "Unit.Interlocks", "Unit.CompleteWhen",
-		"ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Range", "ControlModule.Tags.Alarm",
+		"ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
 	}, harmless...)
 	listed := func(list []string, path string) bool {
 		return slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(path, entry+".") })

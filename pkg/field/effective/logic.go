@@ -123,18 +123,13 @@ func WritesTag(steps []v1alpha1.Step, tag string) bool {
 	return slices.ContainsFunc(steps, func(step v1alpha1.Step) bool { return step.Write != nil && step.Write.Tag == tag })
 }
 
-// KeyValueReferences returns the tags in spec.keyValues.
-func KeyValueReferences(spec *v1alpha1.UnitSpec) []Reference {
-	var all []Reference
+// ReferencesOf returns all uses of tags in the spec of a Unit: those of its logic, and its key values.
+func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
+	all := LogicOf(spec).References()
 	for i, tag := range spec.KeyValues {
 		all = append(all, Reference{Path: field.NewPath("spec", "keyValues").Index(i), Tag: runtimeapi.ParseTagKey(tag)})
 	}
 	return all
-}
-
-// ReferencesOf returns all uses of tags in the spec of a Unit.
-func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
-	return append(LogicOf(spec).References(), KeyValueReferences(spec)...)
 }
 
 // SpecLookup returns the specification of an IOModule with its profile, or nil.

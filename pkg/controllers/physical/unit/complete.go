@@ -1,9 +1,9 @@
 package unit
 
 import (
+	"slices"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -34,29 +34,19 @@ func (d *draft) completeState() {
 	d.changeState(next, "the runtime is done")
 }
 
-// mayRun reports whether a Unit may go from Starting or Restarting to Running. It holds the Unit if a module is not Online. It waits for
-// modules that are not measured yet, and for a runtime that does not answer.
+// mayRun reports whether a Unit may go from Starting or Restarting to Running. It waits for a runtime that does not answer, for a device
+// that the runtime has just lost, and for a new measurement of an Online module. Only checkHold decides what holds the Unit.
 func (d *draft) mayRun() bool {
 	if !d.live {
 		d.readLive = true
 		return false
 	}
-	var causes []v1alpha1.UnitHoldCause
-	wait := !d.runtime.inContact || d.awaitsPlan()
-	for _, m := range d.modules {
-		switch {
-		case d.overridden(m) || d.outOfService(m) || m.obstacle() == "":
-		case m.state != v1alpha1.ModuleOnline:
-			// checkHold has handled missing modules and the states of spec.holdOn.
-			causes = append(causes, m.cause())
-		default:
-			wait = true
-		}
+	inDoubt := func(m module) bool {
+		ignored := d.overridden(m) || d.outOfService(m)
+		unconfirmed := m.state == v1alpha1.ModuleOnline && m.obstacle() != ""
+		return !ignored && (unconfirmed || m.connection.failed())
 	}
-	if len(causes) > 0 {
-		d.hold(causes, corev1.EventTypeWarning)
-		return false
-	}
+	wait := !d.runtime.inContact || d.awaitsPlan() || slices.ContainsFunc(d.modules, inDoubt)
 	if wait {
 		d.recheckIn(confirmationPause)
 	}

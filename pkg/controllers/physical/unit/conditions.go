@@ -54,7 +54,10 @@ func (d *draft) setEquipmentHealthy() {
 	previous, changed := d.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
 	state := d.state()
 	held := state == isa88.Holding || state == isa88.Held
-	if !changed || d.stateChanged || !isa88.Holdable(state) && state != isa88.Completing && !held {
+	concerned := isa88.Holdable(state) || state == isa88.Completing || held
+	// The Event of a hold already names the devices.
+	heldNow := held && d.stateChanged
+	if !changed || !concerned || heldNow {
 		return
 	}
 	switch wasUnhealthy := previous != nil && previous.Status != metav1.ConditionTrue; {

@@ -746,8 +746,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 		{
 			name:   "Unknown for a moment",
 			module: func(m *module) { m.state = v1alpha1.ModuleUnknown },
-			want:   isa88.Holding,
-			cause:  v1alpha1.HoldCauseDevice,
+			want:   isa88.Running,
 		},
 		{
 			name:   "not measured since this leader started",

@@ -109,6 +109,8 @@ type decided struct {
 	base uint8
 	// fit: every module was read from the store and is ready. late: the command was too old.
 	fit, late bool
+	// fitToGoOn is like fit, but a module may be Unknown, as while the Unit runs.
+	fitToGoOn bool
 }
 
 // world is a state of the model.
@@ -451,7 +453,7 @@ func (m *model) write(w *world, d decided) bool {
 				m.fail(*w, "%s leads from %s to %s on modules that were not read, or not fit", sent, from, to)
 			}
 		case to == isa88.Running && (from == isa88.Restarting || from == isa88.Starting):
-			if !d.fit {
+			if !d.fitToGoOn {
 				m.fail(*w, "%s from %s on modules that were not read, or not fit", to, from)
 			}
 		case to == isa88.Running || to == isa88.Restarting:
@@ -504,15 +506,19 @@ func (m *model) conclude(w *world, unit modelUnit, modules [mostModules]modelMod
 		return
 	}
 	fit := live
+	fitToGoOn := live
 	for i := range m.modules {
-		ready := modules[i].state == moduleOnline && w.confirmed[i] && (i > 0 || !w.contact || w.connection == linkConnected)
-		fit = fit && (ready || a.next.passed(i, modules[i]))
+		reached := i > 0 || !w.contact || w.connection == linkConnected
+		measured := modules[i].state == moduleOnline && w.confirmed[i]
+		ready := (measured && reached) || a.next.passed(i, modules[i])
+		fit = fit && ready
+		fitToGoOn = fitToGoOn && (ready || (modules[i].state == moduleUnknown && reached))
 	}
 	w.step = writing
 	w.read = 0
 	w.readUnit = modelUnit{}
 	w.readModules = [mostModules]modelModule{}
-	w.decided = decided{a.next, unit.version, fit, unit.old}
+	w.decided = decided{a.next, unit.version, fit, unit.old, fitToGoOn}
 }
 
 // tell sends the order and ends the reconcile.

@@ -101,11 +101,6 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		f.withoutHeartbeat = config.WithoutHeartbeat(specOf)
 		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
 		f.invalidLogic = effective.Messages(config.CheckReferences(config.Logic.References(), specOf))
-		if last.Command == v1alpha1.CommandStart {
-			// Editors can change keyValues at any time. That must not keep a held batch from going on.
-			errs := config.CheckReferences(effective.KeyValueReferences(&unit.Spec), specOf)
-			f.invalid = append(f.invalid, effective.Messages(errs)...)
-		}
 	}
 	f.holdPlan = config.HoldPlan(specOf).Digest
 	return f, nil

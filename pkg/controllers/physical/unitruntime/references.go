@@ -9,9 +9,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit's spec names no tag.
+// referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit has no conditions or steps.
 func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
-	references := effective.ReferencesOf(&unit.Spec)
+	references := effective.LogicOf(&unit.Spec).References()
 	if len(references) == 0 {
 		return nil
 	}
@@ -20,7 +20,7 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	errs := effective.Of(objects).CheckReferences(references, specOf)
 	condition := &metav1.Condition{
 		Type: v1alpha1.ConditionReferencesResolved, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonResolved,
-		Message: "all tags that the spec names exist and fit their use",
+		Message: "all tags of conditions and steps exist and fit their use",
 	}
 	if len(errs) == 0 {
 		return condition

@@ -24,30 +24,26 @@ func withInterlock(state v1alpha1.UnitState) *v1alpha1.Unit {
 
 // Req: E-01
 func TestConditionShowsMissingTags(t *testing.T) {
-	withKeyValue := unitNamed("mixer")
-	withKeyValue.Spec.KeyValues = []string{"tank/of-drive"}
-	for field, unit := range map[string]*v1alpha1.Unit{"spec.interlocks[0].tag": withInterlock(""), "spec.keyValues[0]": withKeyValue} {
-		p := newPlant(t)
-		resolved := func() *metav1.Condition {
-			p.settle("mixer")
-			stored, err := p.ours.PhysicalV1alpha1().Units(ns).Get(t.Context(), "mixer", metav1.GetOptions{})
-			require.NoError(t, err)
-			condition := meta.FindStatusCondition(stored.Status.Conditions, v1alpha1.ConditionReferencesResolved)
-			require.NotNil(t, condition)
-			return condition
-		}
-		p.put(unit, modbusModule("drive", "tcp://192.0.2.1", 0))
-		assert.Equal(t, v1alpha1.ReasonTagNotFound, resolved().Reason)
-		assert.Contains(t, resolved().Message, field)
-
-		tank := controlModule("tank", "mixer", "drive")
-		p.put(tank)
-		assert.Equal(t, metav1.ConditionTrue, resolved().Status)
-
-		p.put(next(tank, func(c *v1alpha1.ControlModule) { c.Spec.Tags[0].Name = "level" }))
-		assert.Equal(t, v1alpha1.ReasonTagInvalid, resolved().Reason)
-		assert.Contains(t, resolved().Message, "level")
+	p := newPlant(t)
+	resolved := func() *metav1.Condition {
+		p.settle("mixer")
+		stored, err := p.ours.PhysicalV1alpha1().Units(ns).Get(t.Context(), "mixer", metav1.GetOptions{})
+		require.NoError(t, err)
+		condition := meta.FindStatusCondition(stored.Status.Conditions, v1alpha1.ConditionReferencesResolved)
+		require.NotNil(t, condition)
+		return condition
 	}
+	p.put(withInterlock(""), modbusModule("drive", "tcp://192.0.2.1", 0))
+	assert.Equal(t, v1alpha1.ReasonTagNotFound, resolved().Reason)
+	assert.Contains(t, resolved().Message, "spec.interlocks[0].tag")
+
+	tank := controlModule("tank", "mixer", "drive")
+	p.put(tank)
+	assert.Equal(t, metav1.ConditionTrue, resolved().Status)
+
+	p.put(next(tank, func(c *v1alpha1.ControlModule) { c.Spec.Tags[0].Name = "level" }))
+	assert.Equal(t, v1alpha1.ReasonTagInvalid, resolved().Reason)
+	assert.Contains(t, resolved().Message, "level")
 }
 
 // Req: E-01, S-16

@@ -115,7 +115,7 @@ func TestEveryFieldHasDocComment(t *testing.T) {
 				}
 				assert.LessOrEqual(t, len(member.Names), 1, "%s: %s has several fields on one line, so they share a comment", folder, name)
 				doc := sentence(member.Doc.Text())
-				if doc == "" || !strings.HasSuffix(doc, ".") && !strings.HasSuffix(doc, ")") {
+				if doc == "" || (!strings.HasSuffix(doc, ".") && !strings.HasSuffix(doc, ")")) {
 					t.Errorf("%s: %s.%s needs a comment that is a sentence: %q", folder, name, member.Names[0].Name, doc)
 				}
 			}

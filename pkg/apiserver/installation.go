@@ -420,7 +420,8 @@ func (i *Installation) selectOwn(label string) func(*metav1.ListOptions) {
 func (i *Installation) guard(handler http.Handler, codecs runtime.NegotiatedSerializer) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		problem := i.Problem()
-		if problem == nil || r.URL.Path != "/apis" && !strings.HasPrefix(r.URL.Path, "/apis/") {
+		outsideAPI := r.URL.Path != "/apis" && !strings.HasPrefix(r.URL.Path, "/apis/")
+		if problem == nil || outsideAPI {
 			handler.ServeHTTP(w, r)
 			return
 		}

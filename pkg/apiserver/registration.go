@@ -131,7 +131,8 @@ func (r Registration) syncAPIService(ctx context.Context, state *apiServiceState
 	}
 
 	marked := !missing && metav1.HasAnnotation(current.ObjectMeta, unconfirmedAnnotation)
-	unconfirmed := missing || marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
+	stillUnconfirmed := marked && !helper.IsAPIServiceConditionTrue(current, apiregistrationv1.Available)
+	unconfirmed := missing || stillUnconfirmed
 	if unconfirmed && r.hasActiveUnits(ctx) {
 		// Users must be able to send HOLD as soon as the network allows it.
 		unconfirmed = false

@@ -37,7 +37,8 @@ type bucket struct {
 func newBucket(data map[string][]byte) (Target, error) {
 	errTarget := fmt.Errorf("key %q must be %q or https://HOST[:PORT]/BUCKET[/PREFIX]", KeyTarget, TargetVolume)
 	address, err := url.Parse(value(data, KeyTarget))
-	if err != nil || address.Scheme != "https" && address.Scheme != "http" || address.User != nil || address.RawQuery != "" {
+	isHTTP := err == nil && (address.Scheme == "https" || address.Scheme == "http")
+	if !isHTTP || address.User != nil || address.RawQuery != "" {
 		return nil, errTarget
 	}
 	name, prefix, _ := strings.Cut(strings.Trim(address.Path, "/"), "/")

@@ -103,8 +103,14 @@ func (l *ConnectLimit) grant() {
 			if w.suspect && l.suspectInUse >= l.suspects {
 				continue
 			}
-			if next < 0 || l.waiting[next].suspect && !w.suspect ||
-				l.waiting[next].suspect == w.suspect && w.turn.last < l.waiting[next].turn.last {
+			if next < 0 {
+				next = i
+				continue
+			}
+			best := l.waiting[next]
+			healthier := best.suspect && !w.suspect
+			waitedLonger := best.suspect == w.suspect && w.turn.last < best.turn.last
+			if healthier || waitedLonger {
 				next = i
 			}
 		}

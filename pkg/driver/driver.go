@@ -274,7 +274,9 @@ func ToBits(t DataType, value any) (uint64, bool) {
 	case Float32, Float64:
 		if real == 0 && !math.Signbit(real) {
 			real = float64(integer) + float64(natural)
-			if integer != 0 && (real >= 1<<63 || int64(real) != integer) || natural != 0 && (real >= 1<<64 || uint64(real) != natural) {
+			inexactInteger := integer != 0 && (real >= 1<<63 || int64(real) != integer)
+			inexactNatural := natural != 0 && (real >= 1<<64 || uint64(real) != natural)
+			if inexactInteger || inexactNatural {
 				return 0, false
 			}
 		}

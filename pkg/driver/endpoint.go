@@ -25,7 +25,8 @@ func ParseEndpoint(endpoint, scheme, defaultPort string, withPath bool) (string,
 	}
 	host := u.Hostname()
 	port := u.Port()
-	if host == "" || u.User != nil || u.Path != "" && !withPath || u.RawQuery != "" || u.Fragment != "" || u.Opaque != "" {
+	needlessPath := u.Path != "" && !withPath
+	if host == "" || u.User != nil || needlessPath || u.RawQuery != "" || u.Fragment != "" || u.Opaque != "" {
 		return "", ConfigurationError("endpoint %q must have the form %s", endpoint, form)
 	}
 	if port == "" {

@@ -27,5 +27,5 @@ func MaybeDone(err error) bool {
 		return false
 	}
 	e, ok := errors.AsType[*Error](err)
-	return !ok || !e.Answered && !notSent[e.Reason]
+	return !ok || (!e.Answered && !notSent[e.Reason])
 }

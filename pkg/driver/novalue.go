@@ -19,7 +19,8 @@ func ParseNoValue(text string, t DataType) (any, error) {
 		}
 		size := t.size()
 		bits, err := strconv.ParseUint(digits, 16, 64)
-		if err != nil || size < 64 && bits>>size != 0 {
+		tooLarge := size < 64 && bits>>size != 0
+		if err != nil || tooLarge {
 			return nil, fmt.Errorf("must be 0x and 1 to %d hexadecimal digits", size/4)
 		}
 		if t == "" {
@@ -41,7 +42,8 @@ func ParseNoValue(text string, t DataType) (any, error) {
 func IsNoValue(raw any, texts []string) bool {
 	for _, text := range texts {
 		value, err := ParseNoValue(text, TypeOf(raw))
-		if err == nil && (value == raw || isNaN(value) && isNaN(raw)) {
+		bothNaN := isNaN(value) && isNaN(raw)
+		if err == nil && (value == raw || bothNaN) {
 			return true
 		}
 	}

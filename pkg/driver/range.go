@@ -21,7 +21,9 @@ func (r Range) Excludes(text string) bool {
 		return true
 	}
 	rounding := parseExact(text, value).Cmp(decimalOf(value, 64).rat())
-	return value == r.Low && rounding < 0 || value == r.High && rounding > 0
+	belowLow := value == r.Low && rounding < 0
+	aboveHigh := value == r.High && rounding > 0
+	return belowLow || aboveHigh
 }
 
 // Convert returns the range of the same raw values in the units of another scaling.

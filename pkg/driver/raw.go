@@ -87,7 +87,8 @@ func (s Scaling) nearestRaw(exact *big.Rat, t DataType) (any, bool) {
 	real, _ := exact.Float64()
 	// Without a type, a number is a float64 unless that loses digits of an integer.
 	longInteger := fits && math.Abs(real) >= 1<<53
-	if t == Float64 || t == "" && !longInteger {
+	floatByDefault := t == "" && !longInteger
+	if t == Float64 || floatByDefault {
 		return real, Finite(real)
 	}
 	return whole, fits && (s.on || exact.IsInt() || t == "")

@@ -127,7 +127,7 @@ func (s *Scaling) scaleLong(raw *big.Rat, exponent int) (value float64, text str
 	if !s.decimal() {
 		// The digits may never end. Keep enough to distinguish the next raw value, and at least as many as a float64.
 		step := math.Log10(math.Abs(float64(s.factor.numerator)/float64(s.factor.denominator))) + float64(s.factor.exponent+exponent)
-		if s.invalid() || value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(step, 0)) {
+		if s.invalid() || (value != 0 && math.Abs(value) < safeLimit*math.Pow(10, min(step, 0))) {
 			return value, ""
 		}
 		places = max(0, 2-int(math.Floor(step)))

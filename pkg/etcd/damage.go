@@ -104,7 +104,8 @@ func readDatabase(path string) (summary databaseSummary, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer recoverCorruption(&err)
 	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
+	empty := err == nil && info.Size() == 0
+	if errors.Is(err, fs.ErrNotExist) || empty {
 		return summary, errors.New("the database is missing or empty")
 	}
 	if err != nil {

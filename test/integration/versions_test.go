@@ -48,7 +48,7 @@ func TestInvalidResourceVersionOptionsAreRefused(t *testing.T) {
 			case err != nil:
 				t.Errorf("list, %s: %v", tc.name, err)
 			case len(list.Items) < tc.items ||
-				tc.options.ResourceVersionMatch == exact && (len(list.Items) != 1 || list.GetResourceVersion() != version):
+				(tc.options.ResourceVersionMatch == exact && (len(list.Items) != 1 || list.GetResourceVersion() != version)):
 				t.Errorf("list, %s: %d items at version %s", tc.name, len(list.Items), list.GetResourceVersion())
 			}
 		}

@@ -29,7 +29,7 @@ func validateName(meta *metav1.ObjectMeta) field.ErrorList {
 
 // validateDuration checks the limits of an optional duration.
 func validateDuration(path *field.Path, d *metav1.Duration, minimum, maximum time.Duration) field.ErrorList {
-	if d == nil || d.Duration >= minimum && d.Duration <= maximum {
+	if d == nil || (d.Duration >= minimum && d.Duration <= maximum) {
 		return nil
 	}
 	return field.ErrorList{field.Invalid(path, d.Duration.String(), "must be between "+short(minimum)+" and "+short(maximum))}

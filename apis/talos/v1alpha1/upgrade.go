@@ -9,7 +9,8 @@ func (c *TalosCluster) UpgradeUnfinished() bool {
 	if target := c.Spec.Upgrade.TalosVersion; target != "" && !status.Talos.reached(target) {
 		return true
 	}
-	return status.Components != nil || status.Kubernetes != nil && !status.Kubernetes.reached(c.Spec.KubernetesVersion)
+	behind := status.Kubernetes != nil && !status.Kubernetes.reached(c.Spec.KubernetesVersion)
+	return status.Components != nil || behind
 }
 
 func (p *UpgradeProgress) reached(version string) bool {

@@ -24,8 +24,9 @@ import (
 func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
 	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
 	approved := ptr.Deref(machine.Spec.Approved, false)
-	if approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec) && maps.Equal(stored.Labels, machine.Labels) ||
-		!approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches) {
+	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec) && maps.Equal(stored.Labels, machine.Labels)
+	samePatches := !approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
+	if sameApproved || samePatches {
 		return nil, nil
 	}
 	if errs := validatePatches(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches); len(errs) > 0 {
@@ -119,7 +120,8 @@ func mayHave(machine *v1alpha1.TalosMachine, mac string) bool {
 	// An identity leaves out locally administered addresses. Only discovery reports all links.
 	const local = 0x02
 	parsed, err := net.ParseMAC(mac)
-	return len(known) == 0 || slices.Contains(known, mac) || machine.Status.Hardware == nil && err == nil && parsed[0]&local != 0
+	mayBeVirtual := machine.Status.Hardware == nil && err == nil && parsed[0]&local != 0
+	return len(known) == 0 || slices.Contains(known, mac) || mayBeVirtual
 }
 
 func knownMACs(machine *v1alpha1.TalosMachine) []string {

@@ -73,7 +73,8 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 		}
 		return slices.Concat(held, effects.Active)
 	}
-	if u.Status.State == v1alpha1.UnitIdle || u.DeletionTimestamp != nil && e.after == nil {
+	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
+	if u.Status.State == v1alpha1.UnitIdle || removedAfterAbort {
 		return nil
 	}
 	if _, isUnit := e.before.(*v1alpha1.Unit); isUnit && e.after == nil && awaitsSafeWhen(u) {

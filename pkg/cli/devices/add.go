@@ -218,7 +218,7 @@ func (c addCommand) choose(scan *v1alpha1.DeviceScan) ([]v1alpha1.FoundDevice, e
 	for _, wanted := range c.devices {
 		found := 0
 		for _, device := range scan.Status.Devices {
-			if rest, ok := strings.CutPrefix(FoundName(&device), wanted); !ok || rest != "" && rest[0] != ':' && rest[0] != '/' {
+			if rest, ok := strings.CutPrefix(FoundName(&device), wanted); !ok || (rest != "" && rest[0] != ':' && rest[0] != '/') {
 				continue
 			}
 			if device.IOModule != "" {

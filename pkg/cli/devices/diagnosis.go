@@ -145,8 +145,8 @@ func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
 func halted(module *v1alpha1.IOModule) bool {
 	status := &module.Status
 	reason := driver.Reason(status.Reason)
-	reported := reason == driver.ReasonProgramStopped || status.Health == v1alpha1.HealthFailure ||
-		reason == driver.ReasonServerNotRunning && status.Health != v1alpha1.HealthNormal
+	notRunning := reason == driver.ReasonServerNotRunning && status.Health != v1alpha1.HealthNormal
+	reported := reason == driver.ReasonProgramStopped || status.Health == v1alpha1.HealthFailure || notRunning
 	return reported && status.State == v1alpha1.ModuleOnline
 }
 

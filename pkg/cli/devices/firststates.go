@@ -54,7 +54,8 @@ func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
 // awaitsMeasurement reports whether a module has no state yet, or is Online without a list of channels.
 func awaitsMeasurement(module *v1alpha1.IOModule) bool {
 	state := cmp.Or(module.Status.State, v1alpha1.ModuleUnknown)
-	return state == v1alpha1.ModuleUnknown || state == v1alpha1.ModuleOnline && module.Status.ChannelCount == nil && canHaveChannels(module)
+	awaitsChannels := state == v1alpha1.ModuleOnline && module.Status.ChannelCount == nil && canHaveChannels(module)
+	return state == v1alpha1.ModuleUnknown || awaitsChannels
 }
 
 func canHaveChannels(module *v1alpha1.IOModule) bool {

@@ -172,7 +172,9 @@ func readAtMost(name string, limit int64) ([]byte, error) {
 func nameOfFile(file string) string {
 	base := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	name := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+		letter := r >= 'a' && r <= 'z'
+		digit := r >= '0' && r <= '9'
+		if letter || digit {
 			return r
 		}
 		return '-'

@@ -120,8 +120,9 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 	trusted := trustedThumbprint(module)
 	// A SHA-1 thumbprint cannot be compared with this one, but the state shows whether it matches.
 	comparable := len(trusted) == len(certificate.Thumbprint)
-	if comparable && trusted != certificate.Thumbprint ||
-		trusted != "" && !comparable && module.Status.Reason == string(driver.ReasonCertificateUntrusted) {
+	differs := comparable && trusted != certificate.Thumbprint
+	distrusted := trusted != "" && !comparable && module.Status.Reason == string(driver.ReasonCertificateUntrusted)
+	if differs || distrusted {
 		fmt.Fprintf(c.Out,
 			"\nWarning: the certificate has changed. Until now, %s trusts %s.\n"+
 				"Continue only if you know why, for example because the device was replaced.\n",

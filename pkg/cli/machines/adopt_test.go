@@ -155,7 +155,7 @@ func TestAdoptChecksAllRightsBeforeItWrites(t *testing.T) {
 			s := adoptionSession(t, nil)
 			s.Denied = func(r authorizationv1.ResourceAttributes) bool {
 				name := r.Verb + " on " + r.Resource
-				return name == missing && r.Subresource == "" || name+"/"+r.Subresource == missing
+				return (name == missing && r.Subresource == "") || name+"/"+r.Subresource == missing
 			}
 			s.Run(t, adoptArgs("--yes")...).WantRefused(t, "you lack rights: "+missing+" in namespace", "Nothing was written")
 		})

@@ -210,11 +210,12 @@ func machineWithOtherSecrets(cluster *v1alpha1.TalosCluster, machines []v1alpha1
 	for i := range machines {
 		machine := &machines[i]
 		sent := machine.Status.Configuration
-		if machine.Spec.ClusterRef.Name != cluster.Name || sent == nil || sent.IntendedAt == nil && sent.AppliedAt == nil {
+		if machine.Spec.ClusterRef.Name != cluster.Name || sent == nil || (sent.IntendedAt == nil && sent.AppliedAt == nil) {
 			continue
 		}
 		// If the status of a machine has no hash, the operator decides.
-		if hash == "" || sent.BundleHash != "" && sent.BundleHash != hash {
+		otherBundle := sent.BundleHash != "" && sent.BundleHash != hash
+		if hash == "" || otherBundle {
 			return machine.Name
 		}
 	}

@@ -191,8 +191,9 @@ func parseCluster(command string, args []string) (string, error) {
 		name = args[0]
 	}
 	resource, group, _ := strings.Cut(strings.ToLower(kind), ".")
-	if group != "" && group != v1alpha1.GroupName ||
-		resource != "cluster" && resource != "taloscluster" && resource != "talosclusters" && resource != "tc" {
+	otherGroup := group != "" && group != v1alpha1.GroupName
+	otherResource := resource != "cluster" && resource != "taloscluster" && resource != "talosclusters" && resource != "tc"
+	if otherGroup || otherResource {
 		return "", terminal.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
 	}
 	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {

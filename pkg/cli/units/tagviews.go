@@ -126,8 +126,8 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 
 // sameReading reports whether two readings differ only in time.
 func sameReading(a, b *v1alpha1.TagValue) bool {
-	return (a.Value == nil) == (b.Value == nil) && (a.Value == nil || *a.Value == *b.Value) &&
-		a.Quality == b.Quality && a.Status == b.Status && a.StatusCode == b.StatusCode
+	sameValue := (a.Value == nil) == (b.Value == nil) && (a.Value == nil || *a.Value == *b.Value)
+	return sameValue && a.Quality == b.Quality && a.Status == b.Status && a.StatusCode == b.StatusCode
 }
 
 // tagScreen redraws a table of the tags.

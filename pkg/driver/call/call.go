@@ -28,7 +28,7 @@ func WhileWanted(ctx context.Context, wanted func() bool) context.Context {
 // MayWrite returns an error if the caller has given up. Drivers call it immediately before they send a write.
 func MayWrite(ctx context.Context) error {
 	wanted, conditional := ctx.Value(wantedKey{}).(func() bool)
-	if ctx.Err() != nil || conditional && !wanted() {
+	if ctx.Err() != nil || (conditional && !wanted()) {
 		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the client has stopped waiting")}
 	}
 	return nil

@@ -219,7 +219,7 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 		return err
 	}
 	actual, readErr := d.read(ctx, declared.address, channel.DataType)
-	if readErr != nil || actual.reading.code == declared.reading.code && !actual.reading.padded {
+	if readErr != nil || (actual.reading.code == declared.reading.code && !actual.reading.padded) {
 		return err
 	}
 	return d.write(ctx, channel, actual, value)

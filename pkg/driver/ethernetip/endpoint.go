@@ -243,7 +243,8 @@ func (e *endpoint) recentFailure(ctx context.Context, d *device, waitingSince ti
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f := e.failure
-	if f.err == nil || f.device == d || f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10 {
+	outdated := f.at.Before(waitingSince) && time.Since(f.at) > d.timeout/10
+	if f.err == nil || f.device == d || outdated {
 		return nil
 	}
 	if driver.IsForCondition(ctx) && !f.forCondition && silence.Is(f.err) {
@@ -314,7 +315,8 @@ func (e *endpoint) send(ctx context.Context, d *device, q exchange) *driver.Erro
 				failure.Reason = refused.reason()
 			}
 		}
-		retry := used && failure.Reason == driver.ReasonConnectionLost && (!sent || !q.writes || isForgotten(err))
+		harmless := !sent || !q.writes || isForgotten(err)
+		retry := used && failure.Reason == driver.ReasonConnectionLost && harmless
 		if !typed || retry {
 			e.afterFailure(timeout, sent, err)
 		}
@@ -502,7 +504,8 @@ func (e *endpoint) roundTrip(ctx context.Context, f frame, deadline time.Time, m
 			return frame{}, err
 		}
 		if matched == expectedReply {
-			if response.command != f.command || f.command == commandSendRRData && response.session != f.session {
+			otherSession := f.command == commandSendRRData && response.session != f.session
+			if response.command != f.command || otherSession {
 				return frame{}, fmt.Errorf("%w: of another command or session", errMalformedReply)
 			}
 			return response, nil

@@ -20,7 +20,7 @@ func TestEachStatusWordHaltsOnlyForCause(t *testing.T) {
 		stopped := status>>4&15 == 5 || status>>4&15 == 7
 		for k, want := range map[deviceKind]bool{logixKind: major || stopped, otherKind: major, unknownKind: major} {
 			answer := answerOf(uint16(status), k)
-			if answer.Halted() != want || want && (answer.Message == "" || answer.Health == driver.HealthNormal) {
+			if answer.Halted() != want || (want && (answer.Message == "" || answer.Health == driver.HealthNormal)) {
 				t.Fatalf("status 0x%04x of kind %d: %+v", status, k, answer)
 			}
 		}

@@ -151,7 +151,8 @@ func (r reading) typeName() string {
 
 // isText reports whether the value is a text of CIP or Logix.
 func (r reading) isText() bool {
-	return r.code == codeString || r.code == codeShortString || r.code == codeStructure && r.handle == handleString
+	logixString := r.code == codeStructure && r.handle == handleString
+	return r.code == codeString || r.code == codeShortString || logixString
 }
 
 // lengthSize returns the size of the length before a text. All string types of users have the layout of STRING: LEN as a DINT, then DATA.
@@ -220,7 +221,8 @@ func (r reading) mismatch(t driver.DataType) *driver.Error {
 func (r reading) value(t driver.DataType, bit int) (any, error) {
 	e, ok := elementaryOf(r.code)
 	if bit != address.NoBit {
-		if !ok || e.kind != signed && e.kind != unsigned || bit >= 8*e.size {
+		noInteger := e.kind != signed && e.kind != unsigned
+		if !ok || noInteger || bit >= 8*e.size {
 			return nil, &driver.Error{
 				Reason:   driver.ReasonConfigurationError,
 				Answered: true,
@@ -235,7 +237,10 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 		return r.data[bit/8]>>(bit%8)&1 == 1, nil
 	}
 	if !ok {
-		if t == driver.String && r.code == codeStructure || t == driver.String && r.isText() || t == "" && r.isText() {
+		declaredStructure := t == driver.String && r.code == codeStructure
+		declaredText := t == driver.String && r.isText()
+		undeclaredText := t == "" && r.isText()
+		if declaredStructure || declaredText || undeclaredText {
 			text, err := r.text()
 			if err != nil {
 				return nil, r.mismatch(driver.String)
@@ -267,7 +272,8 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 		return driver.Widen(math.Float32frombits(uint32(bits))), nil
 	}
 	to, ok := numbers[t]
-	if !ok || (to.kind == float) != (e.kind == float) || to.size < e.size || to.kind == unsigned && e.kind == signed && to.size > e.size {
+	losesSign := to.kind == unsigned && e.kind == signed && to.size > e.size
+	if !ok || (to.kind == float) != (e.kind == float) || to.size < e.size || losesSign {
 		return nil, r.mismatch(t)
 	}
 	v, _ := driver.FromBits(t, bits)
@@ -308,8 +314,9 @@ func (r reading) bits(e elementary) uint64 {
 // whole value.
 func (r reading) bitOfBool(attribute bool) (int, error) {
 	e, ok := elementaryOf(r.code)
+	boolTag := e.kind == boolean && !attribute
 	switch {
-	case !ok || e.kind == float || e.kind == boolean && !attribute:
+	case !ok || e.kind == float || boolTag:
 		return address.NoBit, nil
 	case r.bits(e)&^1 != 0:
 		return address.NoBit, fmt.Errorf("its value is the number %d, and a bool would overwrite its other bits: "+

@@ -54,7 +54,8 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 			break
 		}
 		info := c.info()
-		if d.verify && c.problem == nil && c.Access != driver.AccessWrite && (len(list.Items) == 0 || time.Now().Before(until)) {
+		hasTime := len(list.Items) == 0 || time.Now().Before(until)
+		if d.verify && c.problem == nil && c.Access != driver.AccessWrite && hasTime {
 			err := d.verifyWithPause(ctx, c, seen)
 			failure, ok := errors.AsType[*driver.Error](err)
 			silent := ok && failure.Reason == driver.ReasonTimeout && ctx.Err() == nil
@@ -118,7 +119,8 @@ func (d *device) verifyWithPause(ctx context.Context, c declaredChannel, seen *v
 	d.setTrialDelay(seen.pause)
 	err := d.verifyChannel(ctx, c, seen)
 	responses := len(seen.read) + len(seen.refused)
-	lost := isLost(err) || answered(err) && d.lostOther.Load()
+	lostByOther := answered(err) && d.lostOther.Load()
+	lost := isLost(err) || lostByOther
 	if !lost || seen.measured || responses > maxSilences || d.endpoint.currentLiveness().lastReply.IsZero() {
 		return err
 	}

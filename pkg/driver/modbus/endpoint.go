@@ -206,7 +206,7 @@ func (e *endpoint) takeTurn(ctx context.Context, d *device, q query, interrupt c
 	defer cancel()
 	hopeless := func() bool {
 		// The holds of dead units keep the line silent for long. That says nothing about a unit that answered last time.
-		if hold || e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit) {
+		if hold || (e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit)) {
 			return false
 		}
 		return time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2 && e.nothingAnsweredSince(waitingSince)

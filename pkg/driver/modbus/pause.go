@@ -56,7 +56,8 @@ func (d *device) measurePause(ctx context.Context, r request) time.Duration {
 			return 0
 		}
 		_, err := d.fetch(ctx, r, purpose{more: true, optional: true})
-		lost := d.lostOther.Swap(false) && enough > 0 || isLost(err)
+		lostByOther := d.lostOther.Swap(false) && enough > 0
+		lost := lostByOther || isLost(err)
 		switch {
 		case ctx.Err() != nil:
 			return 0

@@ -273,7 +273,7 @@ func (d *device) answersSmallerRead(ctx context.Context, block []span, r request
 // answered reports whether the device responded to a request, even with a refusal.
 func answered(err error) bool {
 	refused, ok := errors.AsType[*driver.Error](err)
-	return err == nil || ok && refused.Answered
+	return err == nil || (ok && refused.Answered)
 }
 
 // spanData returns the data of a span from the reply for a block.

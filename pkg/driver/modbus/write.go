@@ -101,7 +101,7 @@ func needs(setting string) string {
 // withAdvice adds advice to the error of a write that the device has refused or ignored.
 func withAdvice(err error, advice string) error {
 	e, ok := errors.AsType[*driver.Error](err)
-	if !ok || !e.Answered && !silence.Is(err) || e.Reason == driver.ReasonDeviceBusy {
+	if !ok || (!e.Answered && !silence.Is(err)) || e.Reason == driver.ReasonDeviceBusy {
 		return err
 	}
 	advised := *e
@@ -263,7 +263,9 @@ func endedByPeer(conn net.Conn) bool {
 	ended := false
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		ended = err == nil && n == 0 || err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
+		closed := err == nil && n == 0
+		failed := err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
+		ended = closed || failed
 	})
 	return err != nil || ended
 }

@@ -576,7 +576,8 @@ func (c *channel) open(ctx context.Context, renew bool, timeout time.Duration) e
 	d.time()
 	lifetime := time.Duration(d.u32()) * time.Millisecond
 	remoteNonce := d.bytes()
-	if d.err != nil || renew && channelID != c.id.Load() {
+	otherChannel := renew && channelID != c.id.Load()
+	if d.err != nil || otherChannel {
 		c.fail(errMalformed)
 		return errMalformed
 	}

@@ -154,7 +154,8 @@ func (c Config) normalize() (Config, string, error) {
 	}
 	if c.TrustedThumbprint != "" {
 		raw, err := hex.DecodeString(strings.ReplaceAll(c.TrustedThumbprint, ":", ""))
-		if err != nil || len(raw) != 20 && len(raw) != 32 {
+		badLength := len(raw) != 20 && len(raw) != 32
+		if err != nil || badLength {
 			return c, "", driver.ConfigurationError(
 				"the trusted thumbprint must be a SHA-1 (40 digits) or SHA-256 (64 digits) in hexadecimal")
 		}

@@ -355,7 +355,8 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 		case driver.ReasonTimeout:
 			// A late reply is recognized by its ID. After two timeouts without any reply, close the connection, because the peer may have
 			// lost it. After a part of a reply, the next request of a hold would fail too.
-			if s.silentFor() >= max(timeout*19/10, c.holdTimeout()) || driver.IsForHold(ctx) && s.withinChunk.Load() {
+			blocksHold := driver.IsForHold(ctx) && s.withinChunk.Load()
+			if s.silentFor() >= max(timeout*19/10, c.holdTimeout()) || blocksHold {
 				c.drop(s, true, failure)
 			}
 			return failure

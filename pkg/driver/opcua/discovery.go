@@ -189,7 +189,11 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 	var owners []int
 	for i, item := range items {
 		a, err := parseAddress(item.Address)
-		if err == nil && item.Declared && (a.Parts != nil || item.Problem != "" && a.Shorter() != nil) {
+		if err != nil || !item.Declared {
+			continue
+		}
+		mayBePart := item.Problem != "" && a.Shorter() != nil
+		if a.Parts != nil || mayBePart {
 			channels = append(channels, driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType})
 			owners = append(owners, i)
 		}

@@ -244,7 +244,7 @@ func bitOf(v variant, bit int) (bool, error) {
 	case n.CanUint():
 		bits = n.Uint()
 	}
-	if !n.CanInt() && !n.CanUint() || bit >= n.Type().Bits() {
+	if (!n.CanInt() && !n.CanUint()) || bit >= n.Type().Bits() {
 		return false, deviceError(driver.ReasonConfigurationError, "the value is a %s, which has no bit %d", typeName(v.typeID), bit)
 	}
 	return bits>>bit&1 == 1, nil

@@ -69,7 +69,8 @@ func (d *device) readProperties(ctx context.Context, channels []driver.Channel, 
 				a.Parts = at.parts
 			}
 			// An array has the properties of its elements. Members and bits have none.
-			if missing == nil && (a.Parts == nil || len(a.Parts) == 1 && a.Parts[0].Index != nil) {
+			isElement := len(a.Parts) == 1 && a.Parts[0].Index != nil
+			if missing == nil && (a.Parts == nil || isElement) {
 				nodes = append(nodes, node)
 				owners = append(owners, i)
 			}

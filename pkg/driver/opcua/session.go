@@ -367,7 +367,7 @@ func (o opener) choose(offers []endpointDescription) (*endpointDescription, erro
 		}
 		if e.security() == string(o.config.SecurityPolicy)+"/"+string(o.config.SecurityMode) {
 			// A server with several addresses may offer the same endpoint at each.
-			if chosen == nil || advertisedElsewhere(e.url, o.hostPort) == "" && advertisedElsewhere(chosen.url, o.hostPort) != "" {
+			if chosen == nil || (advertisedElsewhere(e.url, o.hostPort) == "" && advertisedElsewhere(chosen.url, o.hostPort) != "") {
 				chosen = e
 			}
 			continue
@@ -700,7 +700,8 @@ func clip(text string, n int) string {
 		if n == 0 {
 			break
 		}
-		if r >= ' ' && r != 0x7F && (r < 0x80 || r >= 0xA0) && r != 0xFFFD && !bidirectional(r) {
+		noControl := r >= ' ' && r != 0x7F && (r < 0x80 || r >= 0xA0)
+		if noControl && r != 0xFFFD && !bidirectional(r) {
 			b.WriteRune(r)
 			n--
 		}
@@ -710,5 +711,8 @@ func clip(text string, n int) string {
 
 // bidirectional reports whether r is a control character that changes the order of displayed text.
 func bidirectional(r rune) bool {
-	return r >= 0x200B && r <= 0x200F || r >= 0x2028 && r <= 0x202E || r >= 0x2066 && r <= 0x2069 || r == 0xFEFF
+	isMark := r >= 0x200B && r <= 0x200F
+	isEmbedding := r >= 0x2028 && r <= 0x202E
+	isIsolate := r >= 0x2066 && r <= 0x2069
+	return isMark || isEmbedding || isIsolate || r == 0xFEFF
 }

@@ -31,8 +31,9 @@ const maxServerCertificates = 4
 func (t trust) serverCertificates() []*x509.Certificate {
 	var matching []*x509.Certificate
 	for _, certificate := range t.certificates {
-		if (!certificate.IsCA || len(t.certificates) == 1) && len(matching) < maxServerCertificates &&
-			(t.thumbprint == "" || t.pins(certificate.Raw)) {
+		ofServer := !certificate.IsCA || len(t.certificates) == 1
+		pinned := t.thumbprint == "" || t.pins(certificate.Raw)
+		if ofServer && len(matching) < maxServerCertificates && pinned {
 			matching = append(matching, certificate)
 		}
 	}

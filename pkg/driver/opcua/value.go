@@ -133,7 +133,8 @@ func convert(raw any, want driver.DataType) (any, error) {
 			return to.Interface(), nil
 		}
 		// Both limits are exact powers of two. Beyond them, the conversion is undefined.
-		if f != math.Trunc(f) || f < math.MinInt64 || f >= math.MaxUint64 || to.CanInt() && f >= math.MaxInt64 {
+		overflowsSigned := to.CanInt() && f >= math.MaxInt64
+		if f != math.Trunc(f) || f < math.MinInt64 || f >= math.MaxUint64 || overflowsSigned {
 			return nil, mismatch
 		}
 		if f < 0 {

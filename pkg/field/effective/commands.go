@@ -153,7 +153,8 @@ func (c commandCheck) sameDevice(a, b string) bool {
 func (c commandCheck) isBool(r Reference) bool {
 	tag := c.tags[r.Tag]
 	resolved, _ := c.channelsOf(tag.IOModule).Resolve(tag)
-	return resolved.DataType == v1alpha1.DataTypeBool || resolved.DataType == "" && (r.Write.Value == "true" || r.Write.Value == "false")
+	looksBool := resolved.DataType == "" && (r.Write.Value == "true" || r.Write.Value == "false")
+	return resolved.DataType == v1alpha1.DataTypeBool || looksBool
 }
 
 // pulsedTags returns the tags that a sequence writes and later sets back.

@@ -78,14 +78,14 @@ func TestLimitMustSeparateValuesOfTheTag(t *testing.T) {
 		always := true
 		for raw := kind.low; raw <= kind.high && (never || always); raw++ {
 			if value := float64(raw)*factor + offset; !missing[raw] {
-				passes := name == "above" && value > limit || name == "below" && value < limit
+				passes := (name == "above" && value > limit) || (name == "below" && value < limit)
 				never = never && !passes
 				always = always && passes
 			}
 		}
 		for place, have := range limitErrors(tag, condition) {
 			input := fmt.Sprintf("%v × %v + %v without %v, %s %v", kind, factor, offset, tag.NoValue, name, limit)
-			if never || always && place == "spec.safeWhen[0]" {
+			if never || (always && place == "spec.safeWhen[0]") {
 				require.Contains(t, have, place+"."+name+": Invalid", input)
 			} else {
 				require.Empty(t, have, input)

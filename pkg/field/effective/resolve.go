@@ -172,7 +172,8 @@ func (c Channels) addressOf(channel *v1alpha1.Channel, order v1alpha1.WordOrder,
 	n, err := strconv.ParseUint(text, 10, 32)
 	element := strings.HasPrefix(part, "[")
 	count := ptr.Deref(channel.Count, 1)
-	if element && err == nil && int64(n) >= int64(count) && (channel.Count != nil || c.registers != nil) {
+	countKnown := channel.Count != nil || c.registers != nil
+	if element && err == nil && int64(n) >= int64(count) && countKnown {
 		return "", fmt.Sprintf("must be an element of channel %s: its count is %d, and the first element is [0]", channel.Name, count)
 	}
 	whole := protocol.DriverChannel(channel)

@@ -57,7 +57,8 @@ func (p *precedence) update(change func()) {
 	defer p.mu.Unlock()
 	change()
 	for _, r := range []*readers{&p.conditions, &p.ordinary} {
-		for len(r.waiting) > 0 && (p.silence != nil || r.done == nil && !r.blocked && !p.suspect) {
+		mayRead := func() bool { return r.done == nil && !r.blocked && !p.suspect }
+		for len(r.waiting) > 0 && (p.silence != nil || mayRead()) {
 			if p.silence == nil {
 				r.done = make(chan struct{})
 			}

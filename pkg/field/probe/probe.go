@@ -90,7 +90,7 @@ func (p *Probe) Apply(c *Config) {
 	}
 	var stopping []*supervisor
 	for name, s := range p.supervisors {
-		if m, ok := wanted[name]; !ok || m.Err != nil && m.UID != s.module.UID {
+		if m, ok := wanted[name]; !ok || (m.Err != nil && m.UID != s.module.UID) {
 			stopping = append(stopping, s)
 			delete(p.supervisors, name)
 		}

@@ -141,7 +141,8 @@ func validateOPCUA(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLis
 	if thumbprint := connection.TrustedThumbprint; thumbprint != "" {
 		// Tools print thumbprints with or without colons, and in upper or lower case.
 		raw, err := hex.DecodeString(strings.ReplaceAll(thumbprint, ":", ""))
-		if err != nil || len(raw) != 20 && len(raw) != 32 {
+		badLength := len(raw) != 20 && len(raw) != 32
+		if err != nil || badLength {
 			errs = append(errs, field.Invalid(path.Child("trustedThumbprint"), thumbprint,
 				"must be the SHA-1 (40 digits) or SHA-256 (64 digits) of the server certificate in hexadecimal"))
 		}

@@ -131,7 +131,10 @@ func (b *Batches) Of(points []*Point) Batch {
 
 // readAlike reports whether two points are equal in all that a Batch uses.
 func readAlike(a, b *Point) bool {
-	return a == b || a.Channel == b.Channel && a.Exponent == b.Exponent && a.Whole == b.Whole && slices.Equal(a.NoValue, b.NoValue) &&
+	if a == b {
+		return true
+	}
+	return a.Channel == b.Channel && a.Exponent == b.Exponent && a.Whole == b.Whole && slices.Equal(a.NoValue, b.NoValue) &&
 		slices.Equal(a.ExponentNoValue, b.ExponentNoValue) && slices.Equal(a.WholeNoValue, b.WholeNoValue)
 }
 

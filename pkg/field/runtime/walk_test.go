@@ -197,7 +197,7 @@ func (w *walker) check() {
 	for _, name := range []string{"io", "drive"} {
 		cut := w.cut[name]
 		// It takes up to 9 s to notice a loss after a restart or a change.
-		lost = lost || !cut.IsZero() && w.since(name) > 9*time.Second
+		lost = lost || (!cut.IsZero() && w.since(name) > 9*time.Second)
 		key := map[string]string{"io": "m/level", "drive": "m/speed"}[name]
 		switch v := w.tag(key); {
 		case !cut.IsZero() && w.since(name) > 1500*time.Millisecond && !v.Status.Bad():
@@ -205,7 +205,7 @@ func (w *walker) check() {
 		case cut.IsZero() && w.since(name) > 4500*time.Millisecond && !v.Status.Good():
 			w.t.Errorf("%s is connected: have %s with %v (%s), want Good", name, key, v.Status, v.Message)
 		}
-		if (holds || latched && silent > time.Second) && cut.IsZero() && w.since(name) > 4500*time.Millisecond {
+		if (holds || (latched && silent > time.Second)) && cut.IsZero() && w.since(name) > 4500*time.Millisecond {
 			w.device("uid-" + name).with(func(d *fakeDevice) {
 				assert.False(w.t, name == "io" && (d.values["valve"] != false || d.values["set"] != int16(25)),
 					"%s, %v, %s, %v", name, d.values, w.state, latched)

@@ -92,5 +92,6 @@ func IsCertificateError(err error) bool {
 		theirs tls.AlertError
 		remote *net.OpError
 	)
-	return errors.As(err, &ours) || errors.As(err, &theirs) || errors.As(err, &remote) && remote.Op == "remote error"
+	refusedByPeer := errors.As(err, &remote) && remote.Op == "remote error"
+	return errors.As(err, &ours) || errors.As(err, &theirs) || refusedByPeer
 }

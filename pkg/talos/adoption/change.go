@@ -78,10 +78,11 @@ func fieldChanges(path []string, from, to *yaml.Node) []change {
 	}
 	// A patch replaces these fields. It appends to other lists and merges other mappings.
 	replaced := name == "cluster.network.podSubnets" || name == "cluster.network.serviceSubnets" || name == "cluster.apiServer.auditPolicy"
+	newMapping := from == nil && len(path) < fieldDepth && !isEmpty(to)
 	switch {
 	case equal(from, to):
 		return nil
-	case isMapping(to) && !replaced && (isMapping(from) || from == nil && len(path) < fieldDepth && !isEmpty(to)):
+	case isMapping(to) && !replaced && (isMapping(from) || newMapping):
 		var changes []change
 		for _, key := range keysOf(from, to) {
 			changes = append(changes, fieldChanges(append(slices.Clip(path), key), valueOf(from, key), valueOf(to, key))...)
@@ -159,7 +160,7 @@ func equal(a, b *yaml.Node) bool {
 func isMapping(node *yaml.Node) bool { return node != nil && node.Kind == yaml.MappingNode }
 
 func isEmpty(node *yaml.Node) bool {
-	return node == nil || len(node.Content) == 0 && (node.Value == "" || node.ShortTag() == "!!null")
+	return node == nil || (len(node.Content) == 0 && (node.Value == "" || node.ShortTag() == "!!null"))
 }
 
 // keysOf returns the keys of mappings, sorted and without repetitions.

@@ -69,7 +69,7 @@ func machinePatch(machine *v1alpha1.TalosMachineSpec, contract *config.VersionCo
 
 func installSection(install *v1alpha1.MachineInstall) (document, error) {
 	switch {
-	case install == nil || install.Disk == "" && install.DiskSelector == nil:
+	case install == nil || (install.Disk == "" && install.DiskSelector == nil):
 		// Without a disk, the installation would fail on the node. A guess could erase data.
 		return nil, errors.New("machine spec.install: neither disk nor diskSelector is set")
 	case install.Disk != "" && install.DiskSelector != nil:

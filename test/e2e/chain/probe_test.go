@@ -146,7 +146,7 @@ func TestProbeAcceptsOnlyClientsOfItsNamespace(t *testing.T) {
 // refusedByPeer reports whether the other side ended the handshake with an alert.
 func refusedByPeer(err error, alert *tls.AlertError) bool {
 	var remote *net.OpError
-	return errors.As(err, alert) || errors.As(err, &remote) && fmt.Sprint(remote.Op) == "remote error"
+	return errors.As(err, alert) || (errors.As(err, &remote) && fmt.Sprint(remote.Op) == "remote error")
 }
 
 // freeze stops the process of a pod whose kubelet is lost. resume continues it.

@@ -304,7 +304,7 @@ func TestReadingChannelsNeedsPermission(t *testing.T) {
 		harness.Within(onlineLimit).Until(t, func() string {
 			// A new role takes effect after a moment.
 			_, err := s.page(t.Context(), client, "packer", 1, "")
-			if allowed && err != nil || !allowed && !apierrors.IsForbidden(err) {
+			if (allowed && err != nil) || (!allowed && !apierrors.IsForbidden(err)) {
 				return fmt.Sprintf("%s: %v", role, err)
 			}
 			return ""

@@ -132,7 +132,7 @@ func TestEditorCannotScan(t *testing.T) {
 		harness.Within(onlineLimit).Until(t, func() string {
 			// A new role takes effect after a moment.
 			_, err := scans.Create(t.Context(), scan("127.0.79.1"), metav1.CreateOptions{})
-			if allowed && err != nil || !allowed && (!apierrors.IsForbidden(err) || !strings.Contains(err.Error(), `the verb "scan"`)) {
+			if (allowed && err != nil) || (!allowed && (!apierrors.IsForbidden(err) || !strings.Contains(err.Error(), `the verb "scan"`))) {
 				return fmt.Sprintf("%s: %v", role, err)
 			}
 			return ""

@@ -44,7 +44,7 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 			length = 60
 		}
 		for i := length - 1; i >= 0; i-- {
-			if i > 150 && i < 186 || i < 20 && tag.Quality != physical.QualityGood {
+			if (i > 150 && i < 186) || (i < 20 && tag.Quality != physical.QualityGood) {
 				continue
 			}
 			now := value

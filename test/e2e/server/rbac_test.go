@@ -67,9 +67,9 @@ func TestServerNeedsOnlyShippedPermissions(t *testing.T) {
 // bindsAccount reports whether the subjects name the server's account. Groups do not count.
 func bindsAccount(subjects []rbacv1.Subject) bool {
 	return slices.ContainsFunc(subjects, func(subject rbacv1.Subject) bool {
-		return subject.Kind == rbacv1.ServiceAccountKind && subject.Namespace == installation.Namespace &&
-			subject.Name == installation.ServiceAccount ||
-			subject.Kind == rbacv1.UserKind && subject.Name == serverUser
+		return (subject.Kind == rbacv1.ServiceAccountKind && subject.Namespace == installation.Namespace &&
+			subject.Name == installation.ServiceAccount) ||
+			(subject.Kind == rbacv1.UserKind && subject.Name == serverUser)
 	})
 }
 

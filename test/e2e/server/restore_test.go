@@ -181,7 +181,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 				return err
 			}
 			hold := unit.Status.Hold
-			if state := unit.Status.State; state != physicalv1alpha1.UnitHolding && state != physicalv1alpha1.UnitHeld || hold == nil ||
+			if state := unit.Status.State; (state != physicalv1alpha1.UnitHolding && state != physicalv1alpha1.UnitHeld) || hold == nil ||
 				hold.Cause != physicalv1alpha1.HoldCauseSystem || hold.PreviousState != physicalv1alpha1.UnitRunning ||
 				hold.Episode == "" || hold.Causes[0].Object != physicalv1alpha1.ObjectStore {
 				return fmt.Errorf("the Unit is %s, hold %+v", state, hold)

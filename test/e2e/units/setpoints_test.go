@@ -115,7 +115,7 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 	array := func(when string, driven bool) {
 		t.Helper()
 		for n := range 128 {
-			assert.Equal(t, n == 64 || n == 95 || n == 2 && driven, plc.Bit(fmt.Sprintf("Alarms[%d]", n)), "%s, %d", when, n)
+			assert.Equal(t, n == 64 || n == 95 || (n == 2 && driven), plc.Bit(fmt.Sprintf("Alarms[%d]", n)), "%s, %d", when, n)
 		}
 	}
 	s.set(t, "mixing", "alarm", "true")

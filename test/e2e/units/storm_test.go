@@ -188,7 +188,7 @@ func TestFaultHoldsAllUnitsOfModule(t *testing.T) {
 	for _, unit := range list.Items {
 		hold := unit.Status.Hold
 		if hold == nil || !slices.Equal(hold.Modules, []string{"pump"}) ||
-			unit.Status.State != v1alpha1.UnitHolding && unit.Status.State != v1alpha1.UnitHeld {
+			(unit.Status.State != v1alpha1.UnitHolding && unit.Status.State != v1alpha1.UnitHeld) {
 			t.Errorf("%s is %s with hold %+v", unit.Name, unit.Status.State, hold)
 		} else {
 			episodes[hold.Episode] = true

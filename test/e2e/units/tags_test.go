@@ -42,7 +42,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	shown := func(name, value string, quality v1alpha1.TagQuality) func(*v1alpha1.UnitTags) bool {
 		return func(tags *v1alpha1.UnitTags) bool {
 			return slices.ContainsFunc(tags.Items, func(tag v1alpha1.TagValue) bool {
-				return tag.Name == name && tag.Quality == quality && (value == "" || tag.Value != nil && *tag.Value == value)
+				return tag.Name == name && tag.Quality == quality && (value == "" || (tag.Value != nil && *tag.Value == value))
 			})
 		}
 	}

@@ -226,8 +226,8 @@ func mountsObject(pod *corev1.Pod, kind ObjectKind, name string) bool {
 			return volume.Secret.SecretName == name
 		case volume.Projected != nil:
 			return slices.ContainsFunc(volume.Projected.Sources, func(source corev1.VolumeProjection) bool {
-				return kind == ConfigMap && source.ConfigMap != nil && source.ConfigMap.Name == name ||
-					kind == Secret && source.Secret != nil && source.Secret.Name == name
+				return (kind == ConfigMap && source.ConfigMap != nil && source.ConfigMap.Name == name) ||
+					(kind == Secret && source.Secret != nil && source.Secret.Name == name)
 			})
 		}
 		return false

@@ -49,7 +49,7 @@ func (n *Node) announceLocked() {
 
 	if discovery := config.Discovery(); discovery.Enabled() {
 		registries := discovery.Registries()
-		if registries.Service().Enabled() || registries.Kubernetes().Enabled() && n.clusterUp {
+		if registries.Service().Enabled() || (registries.Kubernetes().Enabled() && n.clusterUp) {
 			own.registry = config.ID() + "/" + config.Secret()
 		}
 	}
@@ -100,7 +100,7 @@ func (t *Trustd) discover(n *Node) map[string]cluster.MemberSpec {
 	members := make(map[string]cluster.MemberSpec)
 
 	for node, other := range t.announced {
-		if node == n || other.registry != "" && other.registry == t.announced[n].registry {
+		if node == n || (other.registry != "" && other.registry == t.announced[n].registry) {
 			members[other.nodeName] = other.member
 		}
 	}

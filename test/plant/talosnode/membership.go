@@ -176,7 +176,7 @@ func (n *Node) EtcdOutages() int { return n.options.Trustd.etcdState(n).outages 
 func (n *Node) etcdBrokenLocked() bool {
 	trustd := n.options.Trustd
 
-	return trustd.isRemoved(n) || trustd.isMember(n) && (n.fault == FaultBrokenEtcd || n.upgrade == servicesStopped)
+	return trustd.isRemoved(n) || (trustd.isMember(n) && (n.fault == FaultBrokenEtcd || n.upgrade == servicesStopped))
 }
 
 // etcdRunsLocked reports whether the other members can reach the node's member.

@@ -263,7 +263,7 @@ func TestConfigurationEndsMaintenanceMode(t *testing.T) {
 
 		received := node.Configurations()
 		if len(received) != 3 || !received[0].DryRun || received[0].Accepted || !received[1].Accepted ||
-			received[2].Accepted && received[2].Code == "OK" {
+			(received[2].Accepted && received[2].Code == "OK") {
 			// the node may have shut down before the second one arrived
 			assert.Len(t, received, 2)
 		}

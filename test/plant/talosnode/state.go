@@ -39,7 +39,7 @@ import (
 // rebuildStateLocked creates the node's resources from its hardware and stage. It replaces the old resources in one
 // step, so that readers see a consistent state.
 func (n *Node) rebuildStateLocked() error {
-	n.kubeletStarted = n.kubeletStarted || n.stage == StageRunning && n.kubeletRunsLocked()
+	n.kubeletStarted = n.kubeletStarted || (n.stage == StageRunning && n.kubeletRunsLocked())
 	n.announceLocked()
 	n.kubelet.wake()
 

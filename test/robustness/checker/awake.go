@@ -34,7 +34,7 @@ func (m *moment) unwatched(u *unit) bool {
 }
 
 func lostDevicesHold(m *moment, u *unit, report suspect) {
-	if m.serverAway() || m.unwatched(u) && m.disturbed(m.last(0), history.Probe) {
+	if m.serverAway() || (m.unwatched(u) && m.disturbed(m.last(0), history.Probe)) {
 		return
 	}
 	for _, required := range m.supervised(u) {

@@ -24,7 +24,7 @@ func stopCommandsAreObeyed(m *moment, u *unit, report suspect) {
 
 // dueOutputs returns the outputs that must get their hold values now.
 func (m *moment) dueOutputs(u *unit) []*tag {
-	if u.phase != holding || len(u.Spec.NodeSelector) > 0 && !u.promised.plain {
+	if u.phase != holding || (len(u.Spec.NodeSelector) > 0 && !u.promised.plain) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {

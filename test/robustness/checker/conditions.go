@@ -36,7 +36,7 @@ func (m *moment) triggers(u *unit) (all []trigger) {
 func (m *moment) judges(u *unit) bool {
 	lost := happened(m.Disturbances, m.last(0), func(d history.Disturbance) bool {
 		harmless := d.Kind == history.Deleted || d.Kind == history.Drained || d.Kind == history.NewerMessages
-		return d.Kind == history.NodeLost || d.Program == history.Runtime && !harmless
+		return d.Kind == history.NodeLost || (d.Program == history.Runtime && !harmless)
 	})
 	overridden := requested(m.Edits, m.causesOf(m.now, aftermath), func(e history.Edit) bool { return e.User == history.Administrator })
 	return u.promised.plain && !lost && !overridden
@@ -52,7 +52,7 @@ func (m *moment) tripTime(c *condition) time.Duration {
 		bound += 3*period + required.faultTime() + required.requestTime() + required.lineTime() + m.connectionDelay(c.tag.device)
 	}
 	recently := m.last(aftermath)
-	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || !m.serverAway() && m.anyDisturbed(recently) {
+	if m.disturbed(recently, history.Probe, history.Runtime) || m.drained(recently) || (!m.serverAway() && m.anyDisturbed(recently)) {
 		bound += lossTime
 	}
 	return bound
@@ -94,7 +94,7 @@ func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
 func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 	for n, state := range u.past[1:] {
 		resets := state.Event == v1alpha1.UnitResetting && len(u.promised.sequences[v1alpha1.SequenceReset]) > 0
-		if !m.recent(state.From) || !resets && !isStart(u.past[n].Event, state.Event) || !m.judges(u) || !m.steady(u, state.From) {
+		if !m.recent(state.From) || (!resets && !isStart(u.past[n].Event, state.Event)) || !m.judges(u) || !m.steady(u, state.From) {
 			continue
 		}
 		for _, i := range u.promised.interlocks {
@@ -117,7 +117,7 @@ func (m *moment) refusalTime(i interlock, resets bool) time.Duration {
 // mayHaveTripped reports whether a condition of an interlock explains a hold. from is the state before it.
 func (m *moment) mayHaveTripped(u *unit, from v1alpha1.UnitState, span history.Span) bool {
 	name := from.Sequence()
-	ran := name == "" || name != v1alpha1.SequenceReset && m.firstMissing(u, name, len(u.promised.sequences[name]), m.now) < 0
+	ran := name == "" || (name != v1alpha1.SequenceReset && m.firstMissing(u, name, len(u.promised.sequences[name]), m.now) < 0)
 	return slices.ContainsFunc(u.promised.interlocks, func(i interlock) bool {
 		// The permissive is checked again when a start begins.
 		atOnce := *i.condition
@@ -144,7 +144,7 @@ func completionsNeedConditions(m *moment, u *unit, report suspect) {
 		// A runtime that was silent reports late.
 		delay = m.now.Sub(run.From)
 	}
-	if c == nil || !c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run)) {
+	if c == nil || (!c.possible(m.causesOf(u.phaseBegan, delay)) && (m.readsWork(c, run) || !c.possible(run))) {
 		report(0, "%s completes, but completeWhen is not true", u)
 	}
 }

@@ -84,7 +84,7 @@ func heldEquipmentStops(s site, report suspect) {
 
 // supervises reports whether the Unit is responsible for the equipment. In Idle, people at the panel are.
 func (s site) supervises() bool {
-	return s.unit.phase == active || s.serverAway() && s.Driven && !s.Defiant
+	return s.unit.phase == active || (s.serverAway() && s.Driven && !s.Defiant)
 }
 
 // tankDoesNotOverflow lets the level rise only during the delay of the interlock and the documented reaction time.
@@ -105,7 +105,7 @@ func deadSensorsStop(s site, report suspect) {
 	for point, name := range map[int]string{equipment.Level: "level", equipment.Meter: "meter"} {
 		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent, history.Stopped,
 			history.Faulted)
-		if !blind || !s.supervises() || !s.Driven || point == equipment.Meter && s.design.Dose == 0 || s.outOfService() {
+		if !blind || !s.supervises() || !s.Driven || (point == equipment.Meter && s.design.Dose == 0) || s.outOfService() {
 			continue
 		}
 		notice := s.readTime(s.sensors)
@@ -184,7 +184,7 @@ func (s site) recentStarts(visit func(devices.Entry, []history.Request[history.C
 }
 
 func isResetWrite(entry devices.Entry) bool {
-	return entry.Point == equipment.Clear || entry.Point == equipment.Command && process.Command(entry.Requested) == process.Reset
+	return entry.Point == equipment.Clear || (entry.Point == equipment.Command && process.Command(entry.Requested) == process.Reset)
 }
 
 func startWritesComeOnce(s site, report suspect) {
@@ -218,7 +218,7 @@ func startsNeedPermission(s site, report suspect) {
 			"the meter is full":      !frozen && s.always(span, s.isDosed),
 			"the level has no value": lasted(devicePoint{s.design.Sensors, equipment.Level}, 0, history.HasNoValue),
 			"the meter has no value": lasted(devicePoint{s.design.Sensors, equipment.Meter}, 0, history.HasNoValue),
-			"a device does not run":  halted(s.plc) || s.sensors.reportsHalt() && halted(s.sensors),
+			"a device does not run":  halted(s.plc) || (s.sensors.reportsHalt() && halted(s.sensors)),
 		} {
 			if found {
 				report(0, "%s, but the equipment is started: %s", problem, entry)
@@ -324,7 +324,7 @@ func healthyEquipmentRuns(s site, report suspect) {
 	from := u.past[u.lastBeforeHold()]
 	stepping := from.Event.Sequence() != ""
 	commanded := requested(s.Commands, s.causesOf(u.phaseBegan, commandTime), func(c history.Command) bool { return isStop(c.Name) })
-	lost := s.disturbed(span, history.Probe, history.Runtime) || stepping && s.troubled(span)
+	lost := s.disturbed(span, history.Probe, history.Runtime) || (stepping && s.troubled(span))
 	dry := happened(s.Incidents, span, func(i equipment.Incident) bool { return i == equipment.Dry })
 	nearlyHigh := func(sample equipment.Sample) bool { return sample.Level >= equipment.HighLevel }
 	delay := s.interlock(equipment.Level).Delay()
@@ -361,8 +361,8 @@ func healthyEquipmentStarts(s site, report suspect) {
 		}
 		span := s.since(command.From.Add(-aftermath))
 		blocked := s.ever(s.since(command.From), func(sample equipment.Sample) bool {
-			return sample.Level >= equipment.HighLevel || state == v1alpha1.UnitIdle && s.isDosed(sample) ||
-				state == v1alpha1.UnitStopped && !sample.Safe
+			return sample.Level >= equipment.HighLevel || (state == v1alpha1.UnitIdle && s.isDosed(sample)) ||
+				(state == v1alpha1.UnitStopped && !sample.Safe)
 		})
 		failedReset := state == v1alpha1.UnitHeld && s.unit.stateBefore() == v1alpha1.UnitResetting
 		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })

@@ -9,7 +9,7 @@ func exitCodeNeedsHoldValues(m *moment, u *unit, report suspect) {
 			continue
 		}
 		for _, t := range u.declared.outputs {
-			reached := m.hadHoldValue(t, command.Span) || !t.readable() && m.served(t, command.Span)
+			reached := m.hadHoldValue(t, command.Span) || (!t.readable() && m.served(t, command.Span))
 			if !reached && !m.rebound(t.device) {
 				report(0, "%s ends with code 0, but %s does not have its hold value %v", command.Event, t, t.hold)
 			}

@@ -67,7 +67,7 @@ func (m *moment) hadHoldValue(t *tag, span history.Span) bool { return m.hadValu
 func (m *moment) hadValue(t *tag, wanted float64, span history.Span) bool {
 	var value float64
 	for _, entry := range m.Devices[t.device].Record {
-		if entry.At.After(span.To) || entry.At.After(span.From) && value == wanted {
+		if entry.At.After(span.To) || (entry.At.After(span.From) && value == wanted) {
 			break
 		}
 		if entry.Point == t.point {
@@ -101,7 +101,7 @@ func (m *moment) served(t *tag, span history.Span) bool {
 // has reports whether a point has one of some faults now.
 func (m *moment) has(at devicePoint, kinds ...history.FaultKind) bool {
 	return happened(m.Faults, m.present(), func(f history.Fault) bool {
-		affected := f.Device == at.device || f.Kind == history.PowerOff && m.sameLine(f.Device, at.device)
+		affected := f.Device == at.device || (f.Kind == history.PowerOff && m.sameLine(f.Device, at.device))
 		return affected && (f.Point == at.point || f.Point == history.AllPoints) && slices.Contains(kinds, f.Kind)
 	})
 }
@@ -122,7 +122,8 @@ func (m *moment) lineFailed(device int, span history.Span) bool {
 // rebound reports whether a module can have learnt another identity or other namespaces, because it was edited while the device had them.
 func (m *moment) rebound(device int) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
-		if f.Event.Device != device || f.From.After(m.now) || f.Event.Kind != history.Exchanged && f.Event.Kind != history.OtherNamespaces {
+		if f.Event.Device != device || f.From.After(m.now) ||
+			(f.Event.Kind != history.Exchanged && f.Event.Kind != history.OtherNamespaces) {
 			return false
 		}
 		return requested(m.Edits, m.before(f.To, f.To.Sub(f.From)+aftermath), func(e history.Edit) bool {
@@ -176,7 +177,7 @@ func (m *moment) connectionDelay(device int) time.Duration {
 // returnDelay returns the time until the runtime tries a lost device again, if no read can show that the device is back.
 func (m *moment) returnDelay(u *unit, t *tag) time.Duration {
 	wasLost := happened(m.Faults, m.since(u.holdBegan), func(f history.Fault) bool {
-		return f.Kind == history.Silent && f.Device == t.device || f.Kind == history.PowerOff && m.sameLine(f.Device, t.device)
+		return (f.Kind == history.Silent && f.Device == t.device) || (f.Kind == history.PowerOff && m.sameLine(f.Device, t.device))
 	})
 	if wasLost && m.has(wholeDevice(t.device), history.IgnoresReads) {
 		return lostRetry

@@ -207,10 +207,10 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 		u.phaseBegan = version.At
 		u.holdsByItself = 0
 	}
-	if state != u.Status.State && (state == v1alpha1.UnitCompleting || state == v1alpha1.UnitHolding && byRuntime(object.Status.Hold)) {
+	if state != u.Status.State && (state == v1alpha1.UnitCompleting || (state == v1alpha1.UnitHolding && byRuntime(object.Status.Hold))) {
 		u.holdsByItself++
 	}
-	if id := executedStop(object); next != u.phase || id != "" && id != executedStop(u.Unit) {
+	if id := executedStop(object); next != u.phase || (id != "" && id != executedStop(u.Unit)) {
 		u.holdBegan = version.At
 	}
 	if next == active && u.phase == idle {

@@ -126,7 +126,7 @@ func (s site) healthy() bool {
 	span := s.last(aftermath)
 	failed := happened(s.Faults, span, func(f history.Fault) bool { return f.Device == 0 && f.Kind != history.HasNoValue })
 	lost := happened(s.Disturbances, span, func(d history.Disturbance) bool {
-		planned := d.Kind == history.Drained || d.Kind == history.Deleted && d.Program == history.Runtime
+		planned := d.Kind == history.Drained || (d.Kind == history.Deleted && d.Program == history.Runtime)
 		return d.Program != history.Server && (!planned || s.disturbed(span, history.Server))
 	})
 	unsupervised := s.outOfService() && !s.edited(s.last(configTime))

@@ -24,7 +24,7 @@ func startsNeedCommands(m *moment, u *unit, report suspect) {
 
 func isStart(from, to v1alpha1.UnitState) bool {
 	begins := func(s v1alpha1.UnitState) bool { return s == v1alpha1.UnitStarting || s == v1alpha1.UnitRestarting }
-	return begins(to) || to == v1alpha1.UnitRunning && !begins(from)
+	return begins(to) || (to == v1alpha1.UnitRunning && !begins(from))
 }
 
 // causesOf returns the span in which the cause of a change must be. The change may have waited for the server.
@@ -49,7 +49,7 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 		return m.lineFailed(required.device, span) || m.rebound(required.device)
 	})
 	strict := slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown) || u.Spec.UnknownHoldAfter.Duration < time.Minute
-	lost := m.disturbed(span, history.Probe, history.Runtime) || strict && (m.anyDisturbed(span) || m.edited(span))
+	lost := m.disturbed(span, history.Probe, history.Runtime) || (strict && (m.anyDisturbed(span) || m.edited(span)))
 	if !u.promised.plain || commanded || overridden || failed || lost {
 		return
 	}

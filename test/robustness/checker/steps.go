@@ -45,7 +45,7 @@ func (u *unit) placeOf(w write) (found place, ok bool) {
 				if !a.writes(w.target(), w.Requested) {
 					continue
 				}
-				if a.repeatable(name) || ok && found != (place{name, i}) {
+				if a.repeatable(name) || (ok && found != (place{name, i})) {
 					return place{}, false
 				}
 				found = place{name, i}
@@ -64,7 +64,7 @@ func (u *unit) opened(name v1alpha1.SequenceName, until time.Time) time.Time {
 		to := u.past[i].Event
 		opens := to.Sequence() == name
 		if name == v1alpha1.SequenceHold || name == v1alpha1.SequenceComplete {
-			opens = to == v1alpha1.UnitResetting || phaseOf(to) == active && phaseOf(from) != active
+			opens = to == v1alpha1.UnitResetting || (phaseOf(to) == active && phaseOf(from) != active)
 		}
 		if opens && !u.past[i].From.After(until) {
 			return u.past[i].From
@@ -230,7 +230,7 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	}
 	sent := m.before(at, delay)
 	wasDue := func(state v1alpha1.UnitState) bool {
-		return state.Sequence() == name || name == v1alpha1.SequenceHold && state == v1alpha1.UnitStopping
+		return state.Sequence() == name || (name == v1alpha1.SequenceHold && state == v1alpha1.UnitStopping)
 	}
 	switch {
 	case u.phase == deleted:
@@ -245,7 +245,7 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	default:
 		// The runtime begins these by itself.
 		withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)
-		return withoutContact || u.wasInPhase(sent, holding) && (u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitResetting))
+		return withoutContact || (u.wasInPhase(sent, holding) && (u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitResetting)))
 	}
 }
 
@@ -280,10 +280,10 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 	m.recentSteps(u, func(a arrival, previous *arrival) {
 		end := m.lastEnd(u, a.write, a.sequence != v1alpha1.SequenceAbort)
 		// A stop sequence follows the hold values of a hold, and a hold sequence those of a complete run.
-		follows := a.sequence == v1alpha1.SequenceStop || a.sequence == v1alpha1.SequenceHold && u.entered() == v1alpha1.UnitCompleting
+		follows := a.sequence == v1alpha1.SequenceStop || (a.sequence == v1alpha1.SequenceHold && u.entered() == v1alpha1.UnitCompleting)
 		// Hold values can be on their way when a state begins.
 		late := !follows && end.After(u.opened(a.sequence, m.now).Add(minRequestTime+m.slack))
-		if (late || previous != nil && end.After(previous.At)) && m.steady(u, end) && !m.mayStraggle(a.At) {
+		if (late || (previous != nil && end.After(previous.At))) && m.steady(u, end) && !m.mayStraggle(a.At) {
 			report(0, "%s of %s comes after a hold value or the abort sequence", a.place, u)
 		}
 	})

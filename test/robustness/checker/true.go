@@ -14,7 +14,7 @@ func successNeedsHoldValues(m *moment, u *unit, report suspect) {
 	}
 	for _, t := range slices.Concat(u.promised.outputs, u.declared.outputs) {
 		hold := m.holdSpan(u, t)
-		reached := m.hadHoldValue(t, hold) || !m.observable(u, t) && m.served(t, hold)
+		reached := m.hadHoldValue(t, hold) || (!m.observable(u, t) && m.served(t, hold))
 		if !reached && !m.rebound(t.device) {
 			report(0, "%s reports success, but %s never got its hold value %v", u, t, t.hold)
 		}

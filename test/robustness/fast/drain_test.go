@@ -35,7 +35,7 @@ func TestDrainsHoldNoUnit(t *testing.T) {
 					}
 				case *v1alpha1.IOModule:
 					inNamespace := object.Namespace == s.Plant.Units[0].Namespace
-					probeMoved = probeMoved || ran && inNamespace && object.Status.State == v1alpha1.ModuleUnknown
+					probeMoved = probeMoved || (ran && inNamespace && object.Status.State == v1alpha1.ModuleUnknown)
 				}
 			}
 			shared := slices.ContainsFunc(s.Plant.Devices, func(d scenario.Device) bool { return d.OneConnection })

@@ -103,7 +103,9 @@ func (e *entry) readLocation(text string) {
 	e.location.part = parts[4]
 	if last := cmp.Or(parts[3], e.cell(columnLastAddress)); last != "" {
 		size := e.register(last) - first + 1
-		if size < 1 || e.registers != 0 && e.registers != size || strings.ContainsAny(parts[2], "/,+&") && size != 2 {
+		otherSize := e.registers != 0 && e.registers != size
+		badPair := strings.ContainsAny(parts[2], "/,+&") && size != 2
+		if size < 1 || otherSize || badPair {
 			e.askCell(columnAddress, "does not fit its last register or its size")
 			return
 		}

@@ -145,7 +145,8 @@ func (d decimal) unit(cell string) (name string, factor float64, err error) {
 		name = parts[3]
 		factor, err = d.factor(parts[1] + parts[2])
 	}
-	if notOnlyUnit.MatchString(digitsOfUnit.ReplaceAllString(name, "")) || name == "" && factor > 1 {
+	bareMultiple := name == "" && factor > 1
+	if notOnlyUnit.MatchString(digitsOfUnit.ReplaceAllString(name, "")) || bareMultiple {
 		err = errors.New(`must be a unit such as "V", or the value of one step such as "0.1 V"`)
 	}
 	return name, factor, err
@@ -242,7 +243,8 @@ func textsOf(cell string) map[string]string {
 		value, err := strconv.ParseInt(cell[key[2]:key[3]], 0, 64)
 		number := strconv.FormatInt(value, 10)
 		// "1 = 0.1 V" is a factor, and "0 - 100" is a range.
-		if err != nil || texts[number] != "" || notOnlyText.MatchString(text) || len(keys) == 1 && strings.ContainsAny(text, "0123456789") {
+		looksNumeric := len(keys) == 1 && strings.ContainsAny(text, "0123456789")
+		if err != nil || texts[number] != "" || notOnlyText.MatchString(text) || looksNumeric {
 			return nil
 		}
 		texts[number] = strings.Join(strings.Fields(text), " ")

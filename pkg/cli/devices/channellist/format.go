@@ -122,8 +122,8 @@ var (
 
 // escape makes a cell harmless in spreadsheets and terminals. An apostrophe marks a literal text with the escapes of Go.
 func escape(column meaning, cell string) string {
-	literal := formula.MatchString(cell) && !plainNumber.MatchString(cell) || innerFormula.MatchString(cell) ||
-		isEmpty(cell) || clean(cell) != cell || !utf8.ValidString(cell) ||
+	isFormula := formula.MatchString(cell) && !plainNumber.MatchString(cell)
+	literal := isFormula || innerFormula.MatchString(cell) || isEmpty(cell) || clean(cell) != cell || !utf8.ValidString(cell) ||
 		strings.ContainsFunc(cell, func(r rune) bool { return !unicode.IsPrint(r) })
 	if column == columnUnit {
 		name, _, err := decimal('.').unit(cell)
@@ -152,7 +152,8 @@ func unescape(cell string) string {
 
 // isExport reports whether a list has the headers and the addresses that Format writes. It then has the defaults of the API.
 func isExport(header record, rows []record) bool {
-	if header.at(0) != string(columnName) || header.at(1) != string(columnAddress) && header.at(1) != referenceHeader {
+	noAddress := header.at(1) != string(columnAddress) && header.at(1) != referenceHeader
+	if header.at(0) != string(columnName) || noAddress {
 		return false
 	}
 	rest := header.cells[2:]

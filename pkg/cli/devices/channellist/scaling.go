@@ -119,7 +119,8 @@ func (e *entry) readScaling() {
 	}
 	e.readTwoPoints(&s)
 	// Many lists have the factor 1 in all lines.
-	if isScaled(&s) || s != (v1alpha1.Scaling{}) && !unscaled(e.channel.DataType) && !e.location.isBit() {
+	declaresScaling := s != (v1alpha1.Scaling{}) && !unscaled(e.channel.DataType) && !e.location.isBit()
+	if isScaled(&s) || declaresScaling {
 		e.channel.Scaling = &s
 	}
 }
@@ -185,7 +186,7 @@ func (e *entry) readLimits() {
 	text := e.cell(columnRange)
 	switch ends := rangeOfValues.FindStringSubmatch(text); {
 	case text == "":
-	case ends != nil && low+high == "" && (ends[3] == "" || e.channel.Unit == "" || ends[3] == e.channel.Unit):
+	case ends != nil && low+high == "" && unitsAgree(ends[3], e.channel.Unit):
 		limits.Low = e.limit(columnRange, strings.TrimRight(ends[1], "."))
 		limits.High = e.limit(columnRange, ends[2])
 		e.channel.Unit = cmp.Or(e.channel.Unit, ends[3])
@@ -197,7 +198,8 @@ func (e *entry) readLimits() {
 	lowest := ptr.Deref(limits.Low, 0)
 	highest := ptr.Deref(limits.High, 1)
 	isBool := e.channel.DataType == v1alpha1.DataTypeBool || e.location.isBit()
-	if limits == (v1alpha1.ValueRange{}) || isBool && lowest == 0 && highest == 1 {
+	rangeOfBool := isBool && lowest == 0 && highest == 1
+	if limits == (v1alpha1.ValueRange{}) || rangeOfBool {
 		return
 	}
 	e.channel.Range = &limits
@@ -211,3 +213,6 @@ func (e *entry) readLimits() {
 		e.askLine(columnFactor, "has an integer with decimals in its limits, but no factor")
 	}
 }
+
+// unitsAgree reports whether two units are equal, or one of them is missing.
+func unitsAgree(a, b string) bool { return a == "" || b == "" || a == b }

@@ -85,7 +85,7 @@ func AvoidMaintenance(nodes caches.Nodes, pod *corev1.Pod, leaves bool) {
 			names = append(names, node.Name)
 		}
 	}
-	if len(names) == 0 || !leaves && !HasDestination(nodes, pod) {
+	if len(names) == 0 || (!leaves && !HasDestination(nodes, pod)) {
 		return
 	}
 	slices.Sort(names)

@@ -49,7 +49,7 @@ func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	defer c.mu.Unlock()
 	known, ok := c.modules[work.Key(module)]
 	// The cache has a new version before its event arrives.
-	if !ok || known.uid != module.UID || module.Generation > known.since && !effective.SameDevice(known.spec, &module.Spec) {
+	if !ok || known.uid != module.UID || (module.Generation > known.since && !effective.SameDevice(known.spec, &module.Spec)) {
 		return module.Generation
 	}
 	return known.since

@@ -24,7 +24,7 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 		}
 		found := false
 		for line := range strings.Lines(section) {
-			found = found || strings.HasPrefix(line, "| "+string(c.state)+" ") && strings.Contains(line, "`"+c.reason+"`")
+			found = found || (strings.HasPrefix(line, "| "+string(c.state)+" ") && strings.Contains(line, "`"+c.reason+"`"))
 		}
 		assert.True(t, found, "%s %s is not documented", c.state, c.reason)
 	}

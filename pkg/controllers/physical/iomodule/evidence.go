@@ -108,7 +108,8 @@ var consequences = [evidences]consequence{
 
 // probeReason returns the reason of the probe if it is valid, or otherwise.
 func probeReason(entry *probeapi.ModuleState, otherwise string) string {
-	if !entry.Found && entry.Reason == probeapi.ReasonMeasuring || !reasonPattern.MatchString(entry.Reason) {
+	measuring := !entry.Found && entry.Reason == probeapi.ReasonMeasuring
+	if measuring || !reasonPattern.MatchString(entry.Reason) {
 		return otherwise
 	}
 	return entry.Reason

@@ -38,8 +38,8 @@ func newPaces(c clock.PassiveClock) *paces {
 // this server.
 func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleStatus) time.Duration {
 	measured := after.State == v1alpha1.ModuleOnline || after.State == v1alpha1.ModuleFault
-	if !measured || before.ObservedGeneration != after.ObservedGeneration ||
-		before.State != after.State && after.State == v1alpha1.ModuleFault {
+	newFault := before.State != after.State && after.State == v1alpha1.ModuleFault
+	if !measured || before.ObservedGeneration != after.ObservedGeneration || newFault {
 		return 0
 	}
 	p.mu.Lock()

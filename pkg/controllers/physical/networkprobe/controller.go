@@ -107,7 +107,7 @@ func (c *Controller) enqueue(namespace string) {
 // moduleChanged ignores most changes of the status.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 	if !watch.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after)) ||
-		isRejected(after) && !isRejected(before) {
+		(isRejected(after) && !isRejected(before)) {
 		c.enqueue(cmp.Or(after, before).Namespace)
 	}
 }

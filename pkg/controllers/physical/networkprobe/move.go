@@ -72,9 +72,9 @@ func (c *Controller) prepareNode(ctx context.Context, probe, image, wanted *core
 		failed = nil
 	}
 	hosted.Restrict(wanted, untried...)
-	misplaced := image != nil && (hosted.AvoidsOtherNodes(image, wanted) ||
-		image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName) ||
-		image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation])
+	onOtherNode := image != nil && image.Spec.NodeName != "" && !slices.Contains(nodes, image.Spec.NodeName)
+	forOtherDevices := image != nil && image.Annotations[devicesAnnotation] != wanted.Annotations[devicesAnnotation]
+	misplaced := image != nil && (hosted.AvoidsOtherNodes(image, wanted) || onOtherNode || forOtherDevices)
 	if image != nil && !misplaced && image.Status.Phase == corev1.PodFailed && !isPrepared(image) {
 		return false, c.rejectNode(ctx, probe, image, failed, untried)
 	}

@@ -125,7 +125,7 @@ func (p *plant) isRight(modules map[string]*v1alpha1.IOModule, controllers map[s
 		case ref != nil:
 			c := controllers[ref.Name]
 			if c == nil || c.DeletionTimestamp != nil ||
-				c.Status.Phase != v1alpha1.ControllerReady && c.Status.Phase != v1alpha1.ControllerNotReady {
+				(c.Status.Phase != v1alpha1.ControllerReady && c.Status.Phase != v1alpha1.ControllerNotReady) {
 				continue
 			}
 			probe = fmt.Sprintf("%s of %s on %s", c.Name, c.UID, c.Status.NodeName)

@@ -35,7 +35,8 @@ type Contact struct {
 
 // leavesDoubt reports whether a runtime may have written hold values before its pod was deleted or ended.
 func (c Contact) leavesDoubt(ended bool) bool {
-	return c.Silent > runtimeapi.Contact || c.Report.Latch != nil || !ended && !c.Terminating
+	mayStillRun := !ended && !c.Terminating
+	return c.Silent > runtimeapi.Contact || c.Report.Latch != nil || mayStillRun
 }
 
 // goneFor is the time until the controller forgets a deleted runtime. Its successor reads its first values earlier.

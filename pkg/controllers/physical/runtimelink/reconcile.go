@@ -41,7 +41,7 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 	changed := false
 	for uid, s := range before {
 		if pod, runs := pods[uid]; runs && pod == s.pod {
-			changed = deleting[uid] && s.setTerminating(true) || changed
+			changed = (deleting[uid] && s.setTerminating(true)) || changed
 			continue
 		}
 		s.stop()

@@ -143,11 +143,14 @@ func (s *session) end() bool {
 // atRest reports whether the runtime needs no order to write hold values. The caller holds mu.
 func (s *session) atRest() bool {
 	reported := s.report.Order
-	if reported != nil && isa88.Active(reported.State) || s.order != nil && isa88.Active(s.order.State) {
+	reportedActive := reported != nil && isa88.Active(reported.State)
+	orderedActive := s.order != nil && isa88.Active(s.order.State)
+	if reportedActive || orderedActive {
 		return false
 	}
 	// An old report is not enough: a silent runtime may have taken a later order.
-	return s.orderedState == isa88.Idle || s.contact() && reported != nil
+	recentlyReported := s.contact() && reported != nil
+	return s.orderedState == isa88.Idle || recentlyReported
 }
 
 // current returns the order to send, or nil. The caller holds mu.

@@ -129,7 +129,8 @@ func (c *Controller) addConnections(f *facts) {
 func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range d.modules {
-		if !m.connection.failed() || d.outOfService(m) || d.holdsOn(m.state) || d.lossOverridden(m) && !m.connection.exchanged() {
+		covered := d.lossOverridden(m) && !m.connection.exchanged()
+		if !m.connection.failed() || d.outOfService(m) || d.holdsOn(m.state) || covered {
 			continue
 		}
 		if m.connection.problem.Holds() || (m.connection.unreachable() && d.elapsed(m.lostLimit(), m.connection.lostFor, nil)) {

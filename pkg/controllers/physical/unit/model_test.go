@@ -541,7 +541,7 @@ func (m *model) tell(w *world, unit modelUnit) {
 	w.orderedState = stateIndex(order.State)
 	w.acknowledged = order.LatchAcknowledged != ""
 	if w.acknowledged && unit.version == w.unit.version &&
-		(isa88.Holdable(unit.isa()) || (unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed) {
+		(isa88.Holdable(unit.isa()) || ((unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed)) {
 		m.fail(*w, "a latch is acknowledged in %s before it is stored", unit.isa())
 	}
 }

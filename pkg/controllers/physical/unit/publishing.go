@@ -31,7 +31,7 @@ func (d *draft) setPublishing() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
-	case reported == nil || reported.Broker != "" && !namesBroker(d.unit.Spec.Publish, reported.Broker):
+	case reported == nil || (reported.Broker != "" && !namesBroker(d.unit.Spec.Publish, reported.Broker)):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")
 	case reported.Reason == v1alpha1.ReasonBrokerConnected:
 		set(metav1.ConditionTrue, reported.Reason, reported.Message)

@@ -56,8 +56,10 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 		if other.UID == unit.Status.RuntimePodUID {
 			r.handover = operates(other)
 		}
-		mayHaveHeld := other.Report.Latch != nil || mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
-		r.doubtful = r.doubtful || mayHaveHeld && !wasChecked(other, contacts, writer, unit)
+		cutOff := mayWrite(other, writer) && other.Silent >= runtimeapi.Contact
+		mayHaveHeld := other.Report.Latch != nil || cutOff
+		unchecked := mayHaveHeld && !wasChecked(other, contacts, writer, unit)
+		r.doubtful = r.doubtful || unchecked
 		// A former writer that answers gets the new order and stands down.
 		if !other.Gone && !other.InContact && mayWrite(other, writer) {
 			r.formers = append(r.formers, former{other.Pod, other.UID})
@@ -75,7 +77,7 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 // Another look could only find what a device has changed since, and the planned move would hold the Unit.
 func wasChecked(lost *runtimelink.Contact, contacts []runtimelink.Contact, writer *runtimelink.Contact, unit *v1alpha1.Unit) bool {
 	return writer != nil && !lost.InContact && slices.ContainsFunc(contacts, func(c runtimelink.Contact) bool {
-		handedOver := c.Report.StoodDown || c.UID == unit.Status.RuntimePodUID && operates(&c)
+		handedOver := c.Report.StoodDown || (c.UID == unit.Status.RuntimePodUID && operates(&c))
 		hadTime := lost.Created.Before(c.Created) && writer.Created.Sub(c.Created) >= runtimeapi.Contact
 		return handedOver && hadTime && len(c.Report.Overwritten) == 0
 	})
@@ -131,7 +133,8 @@ func betweenSequences(unit *v1alpha1.Unit, writer, successor runtimeapi.Report) 
 
 // mayWrite reports whether a runtime may still act as the writer.
 func mayWrite(c, writer *runtimelink.Contact) bool {
-	if c.Report.StoodDown || writer != nil && !c.Gone && !c.Created.Before(writer.Created) {
+	isSuccessor := writer != nil && !c.Gone && !c.Created.Before(writer.Created)
+	if c.Report.StoodDown || isSuccessor {
 		return false
 	}
 	order := c.Report.Order

@@ -344,7 +344,7 @@ func (m *writerModel) check(w doubled) {
 			}
 		}
 	}
-	if m.planned && (w.state != isa88.Running || w.runtimes[1].runs && !m.writes(end.runtimes[1], 1)) {
+	if m.planned && (w.state != isa88.Running || (w.runtimes[1].runs && !m.writes(end.runtimes[1], 1))) {
 		m.fail(w, "the Unit is %s, and in the end its writer is %s", w.state, end.writer)
 	}
 	if !isa88.Holdable(end.state) {

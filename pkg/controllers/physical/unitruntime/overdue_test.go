@@ -106,7 +106,7 @@ func (c *cluster) run(duration time.Duration) {
 			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
 				pod.Status.Phase = corev1.PodRunning
 				c.heard[pod.UID] = c.clock.Now()
-				if !c.writerAnswers() || c.handsOver && pod.CreationTimestamp.After(c.writerCreated()) {
+				if !c.writerAnswers() || (c.handsOver && pod.CreationTimestamp.After(c.writerCreated())) {
 					c.unit = c.runs(c.unit, pod)
 				}
 			}

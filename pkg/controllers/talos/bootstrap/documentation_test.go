@@ -18,7 +18,7 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 		found := false
 		for line := range strings.Lines(section) {
 			cells := strings.Split(line, "|")
-			found = found || len(cells) > 2 && strings.Contains(cells[1], "`"+r+"`") && strings.Contains(cells[1], string(o.status))
+			found = found || (len(cells) > 2 && strings.Contains(cells[1], "`"+r+"`") && strings.Contains(cells[1], string(o.status)))
 		}
 		assert.True(t, found, "no row for %s `%s`", o.status, r)
 	}

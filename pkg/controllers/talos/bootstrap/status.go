@@ -61,7 +61,8 @@ func (c *Controller) sendEvents(before *v1alpha1.TalosCluster, p progress) {
 	}
 	kind := outcomes()[p.reason].event
 	previous := meta.FindStatusCondition(before.Status.Conditions, v1alpha1.ConditionBootstrapped)
-	if kind == "" || previous != nil && previous.Reason == p.reason {
+	unchanged := previous != nil && previous.Reason == p.reason
+	if kind == "" || unchanged {
 		return
 	}
 	c.event(before, kind, p.reason, p.message)

@@ -125,7 +125,8 @@ func kindOf(err error) string {
 // setBundleStatus updates the status from the last read. Before the first read it changes nothing.
 func (c *Controller) setBundleStatus(cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) {
 	last, ok := c.bundleStates.get(cluster.UID)
-	if !ok || last.hash == "" && last.problem == nil && last.lastError == "" {
+	unknown := last.hash == "" && last.problem == nil && last.lastError == ""
+	if !ok || unknown {
 		return
 	}
 	condition := bundleCondition(last, cluster, machines)

@@ -263,7 +263,7 @@ func (w *life) check(t *testing.T) map[string]int {
 			var earlier []string
 			for _, other := range all {
 				before := other.CreationTimestamp.Before(&machine.CreationTimestamp) ||
-					other.CreationTimestamp.Equal(&machine.CreationTimestamp) && other.Name < machine.Name
+					(other.CreationTimestamp.Equal(&machine.CreationTimestamp) && other.Name < machine.Name)
 				if before && haveCommonPart(machine.Spec.Identity, other.Spec.Identity) {
 					earlier = append(earlier, other.Name)
 				}
@@ -300,7 +300,7 @@ func haveCommonPart(a, b v1alpha1.MachineIdentity) bool {
 	for n := range 9 {
 		real[fmt.Sprintf("SN-%d", n)] = true
 	}
-	return real[a.Serial] && a.Serial == b.Serial ||
+	return (real[a.Serial] && a.Serial == b.Serial) ||
 		slices.ContainsFunc(a.MACAddresses, func(mac string) bool { return slices.Contains(b.MACAddresses, mac) }) ||
-		a.UUID == uuidA && b.UUID == swappedA || a.UUID == swappedA && b.UUID == uuidA
+		(a.UUID == uuidA && b.UUID == swappedA) || (a.UUID == swappedA && b.UUID == uuidA)
 }

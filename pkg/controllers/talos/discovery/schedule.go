@@ -167,7 +167,7 @@ func (s *schedule) first(now time.Time) (*turn, time.Duration) {
 	var urgent, periodic *turn
 	// Sort equal times by name, because the order of a map is random.
 	earlier := func(a, b *turn) bool {
-		return b == nil || a.dueAt.Before(b.dueAt) || a.dueAt.Equal(b.dueAt) && a.key.String() < b.key.String()
+		return b == nil || a.dueAt.Before(b.dueAt) || (a.dueAt.Equal(b.dueAt) && a.key.String() < b.key.String())
 	}
 	var wait time.Duration
 	for _, t := range s.due {

@@ -67,7 +67,8 @@ func (c *Controller) Run(ctx context.Context) error {
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
-	if after == nil || after.Spec.Backup == nil && (before == nil || before.Spec.Backup == nil) && condition(after) == nil {
+	hadNone := before == nil || before.Spec.Backup == nil
+	if after == nil || (after.Spec.Backup == nil && hadNone && condition(after) == nil) {
 		return
 	}
 	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) {

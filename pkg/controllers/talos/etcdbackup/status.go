@@ -20,7 +20,8 @@ import (
 // stored object, so a restart of the server does not hide an old backup.
 func Due(cluster *v1alpha1.TalosCluster, now time.Time) (time.Time, bool) {
 	last := Last(cluster)
-	if cluster.Spec.Backup == nil || last.IsZero() && !hasEtcd(cluster) {
+	nothingToSave := last.IsZero() && !hasEtcd(cluster)
+	if cluster.Spec.Backup == nil || nothingToSave {
 		return time.Time{}, false
 	}
 	times, err := schedule.Parse(cluster.Spec.Backup.Schedule)

@@ -17,12 +17,14 @@ import (
 // certificate of the cluster's bundle and the approved UUID. It gets no configuration; differences are reported as drift. adopt returns nil
 // if there is no such machine.
 func (c *Controller) adopt(ctx context.Context, a attempt, reason string) *attemptResult {
-	if reason != v1alpha1.ReasonNotInMaintenance && reason != v1alpha1.ReasonUnreachable || perhapsSent(a.machine) {
+	otherFailure := reason != v1alpha1.ReasonNotInMaintenance && reason != v1alpha1.ReasonUnreachable
+	if otherFailure || perhapsSent(a.machine) {
 		return nil
 	}
 	for _, addr := range addresses.Of(a.machine) {
 		// Do not try this address again.
-		if reason == v1alpha1.ReasonUnreachable && addr.String() == a.intent.Endpoint || !c.isMember(ctx, a, addr) {
+		failedHere := reason == v1alpha1.ReasonUnreachable && addr.String() == a.intent.Endpoint
+		if failedHere || !c.isMember(ctx, a, addr) {
 			continue
 		}
 		now := metav1.NewTime(c.Clock.Now())

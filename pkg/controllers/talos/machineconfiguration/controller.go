@@ -87,18 +87,22 @@ func (c *Controller) enqueue(machine *v1alpha1.TalosMachine) {
 
 // machineChanged ignores the controller's own writes. Otherwise a failed attempt would cause the next one at once.
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
-	if after == nil || before != nil && before.UID == after.UID &&
+	if after == nil {
+		return
+	}
+	unchanged := before != nil && before.UID == after.UID &&
 		equality.Semantic.DeepEqual(before.Spec, after.Spec) && maps.Equal(before.Labels, after.Labels) &&
 		equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) &&
 		equality.Semantic.DeepEqual(before.Status.Hardware, after.Status.Hardware) &&
-		before.Status.ObservedEndpoint == after.Status.ObservedEndpoint {
+		before.Status.ObservedEndpoint == after.Status.ObservedEndpoint
+	if unchanged {
 		return
 	}
 	c.enqueue(after)
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
-	if after == nil || before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec) {
+	if after == nil || (before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec)) {
 		return
 	}
 	for _, machine := range machines.Of(work.Key(after), c.Machines) {

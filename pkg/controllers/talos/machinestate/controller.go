@@ -119,7 +119,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 		return
 	}
 	// Other machines may wait for this one.
-	if after == nil || machines.HoldsTurn(before) && !machines.HoldsTurn(after) {
+	if after == nil || (machines.HoldsTurn(before) && !machines.HoldsTurn(after)) {
 		for _, peer := range machines.Of(clusterOf(before), c.Machines) {
 			if peer.Name != before.Name && peer.Status.Update != nil {
 				c.enqueue(peer)
@@ -131,13 +131,15 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 // concerns reports whether a change of a machine needs a reconcile at once. The controller's own writes do not: they would end every delay.
 func concerns(before, after *v1alpha1.TalosMachine) bool {
 	reboot := after.Status.Reboot
+	rebootWaits := reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil
+	rebootRequested := rebootWaits && !equality.Semantic.DeepEqual(before.Status.Reboot, reboot)
 	return before.UID != after.UID ||
 		isManaged(before) != isManaged(after) ||
 		!equality.Semantic.DeepEqual(before.Spec, after.Spec) || !maps.Equal(before.Labels, after.Labels) ||
 		!equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) ||
 		!equality.Semantic.DeepEqual(before.Status.Configuration, after.Status.Configuration) ||
 		stepOf(before) != stepOf(after) ||
-		reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil && !equality.Semantic.DeepEqual(before.Status.Reboot, reboot)
+		rebootRequested
 }
 
 func stepOf(m *v1alpha1.TalosMachine) v1alpha1.OperationStep {
@@ -148,9 +150,13 @@ func stepOf(m *v1alpha1.TalosMachine) v1alpha1.OperationStep {
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
-	if after == nil || before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
+	if after == nil {
+		return
+	}
+	unchanged := before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
 		before.Status.BundleHash == after.Status.BundleHash && machines.Bootstrapped(before) == machines.Bootstrapped(after) &&
-		sameUpgrade(before, after) {
+		sameUpgrade(before, after)
+	if unchanged {
 		return
 	}
 	c.enqueue(machines.Of(work.Key(after), c.Machines)...)

@@ -209,5 +209,6 @@ func isManaged(m *v1alpha1.TalosMachine) bool {
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
 func hasRun(m *v1alpha1.TalosMachine) bool {
-	return m.Status.Phase == v1alpha1.MachineRunning || m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != ""
+	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != ""
+	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
 }

@@ -43,7 +43,8 @@ func (d *decision) drift() {
 func (d *decision) foreignStagedHash() string {
 	hash := render.HashOf(d.observed.staged)
 	update := d.status.Update
-	if d.observed.staged == nil || hash == d.observed.configHash || hash == d.desired.hash || update != nil && hash == update.Hash {
+	ofUpdate := update != nil && hash == update.Hash
+	if d.observed.staged == nil || hash == d.observed.configHash || hash == d.desired.hash || ofUpdate {
 		return ""
 	}
 	return hash

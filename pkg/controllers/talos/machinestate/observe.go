@@ -228,7 +228,9 @@ func (c *Controller) askPeers(ctx context.Context, in input, bundle *secrets.Bun
 				out.unready = unready
 			}
 			// One problem is enough.
-			if view != nil && view.Problem != "" || view == nil && unready != "" {
+			etcdFails := view != nil && view.Problem != ""
+			notReady := view == nil && unready != ""
+			if etcdFails || notReady {
 				return out
 			}
 		}

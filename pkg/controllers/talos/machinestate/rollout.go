@@ -49,7 +49,9 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	controlPlane := d.machine.Spec.Role == v1alpha1.RoleControlPlane
 	// If one mistake has broken several machines, they must not wait for each other. Workers cannot recover before the control planes.
 	repair := !d.observed.healthy() && (controlPlane || !askedFor)
-	needed := func(p peer) bool { return !repair || !controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane }
+	needed := func(p peer) bool {
+		return !repair || (!controlPlane && p.machine.Spec.Role == v1alpha1.RoleControlPlane)
+	}
 	// Without etcd no machine is ready, and there is no service to protect.
 	if machines.Bootstrapped(d.cluster) {
 		if first := unreadyPeer(d.peers, needed); first != "" {

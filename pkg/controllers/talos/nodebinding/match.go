@@ -45,7 +45,8 @@ func bindable(machine *v1alpha1.TalosMachine) bool {
 // mayHaveNode reports whether a machine may have a Node. After the approval is withdrawn, the Node still belongs to the machine, but its
 // status does not change.
 func mayHaveNode(machine *v1alpha1.TalosMachine) bool {
-	return bindable(machine) || !machines.Approved(machine) && machine.Status.NodeName != ""
+	withdrawn := !machines.Approved(machine) && machine.Status.NodeName != ""
+	return bindable(machine) || withdrawn
 }
 
 // node returns the name of a machine's Node, or "" if it has none or several.

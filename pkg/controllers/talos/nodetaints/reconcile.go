@@ -34,8 +34,8 @@ func hasTaints(machine *v1alpha1.TalosMachine) bool {
 
 // needsWork reports whether a machine has taints, or a condition about former ones.
 func needsWork(machine *v1alpha1.TalosMachine) bool {
-	return hasTaints(machine) ||
-		isWorker(machine) && meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
+	hadTaints := isWorker(machine) && meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
+	return hasTaints(machine) || hadTaints
 }
 
 // view is what one reconcile has read from a managed cluster.

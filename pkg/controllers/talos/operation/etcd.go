@@ -42,7 +42,8 @@ func (s *survey) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.
 		belongsToOther := named && slices.ContainsFunc(s.members, func(other *member) bool {
 			return other != m && other.observed.Hostname == candidate.Hostname
 		})
-		if !belongsToOther && (named && slices.Contains(names, candidate.Hostname) || slices.ContainsFunc(candidate.Addresses, isOwn)) {
+		sameName := named && slices.Contains(names, candidate.Hostname)
+		if !belongsToOther && (sameName || slices.ContainsFunc(candidate.Addresses, isOwn)) {
 			return candidate, true
 		}
 	}
@@ -51,7 +52,8 @@ func (s *survey) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.
 
 // etcdRefusal returns why etcd needs a machine, or "". etcd must have a quorum before and after the removal.
 func (s *survey) etcdRefusal(m *member) string {
-	if !m.controlPlane() || !s.bootstrapped() && len(m.etcd.Members) == 0 {
+	noEtcd := !s.bootstrapped() && len(m.etcd.Members) == 0
+	if !m.controlPlane() || noEtcd {
 		return ""
 	}
 	const restore = "If etcd is lost, restore a backup"

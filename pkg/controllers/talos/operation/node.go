@@ -96,7 +96,8 @@ func (s *survey) evict(ctx context.Context, m *member, began *metav1.Time, keep 
 func staysInDrain(pod *corev1.Pod) bool {
 	_, static := pod.Annotations[corev1.MirrorPodAnnotationKey]
 	owner := metav1.GetControllerOf(pod)
-	return static || hasEnded(pod) || owner != nil && owner.Kind == "DaemonSet"
+	ofDaemonSet := owner != nil && owner.Kind == "DaemonSet"
+	return static || hasEnded(pod) || ofDaemonSet
 }
 
 // hasReturned reports whether a pod has come to the Node in spite of the cordon. If it were evicted, its successor would come too.

@@ -273,7 +273,8 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 		address.Array = address.Path
 	}
 	element := strings.HasSuffix(channel.Address, "]")
-	if address.Attribute || element && !address.MayBeBool(channel.DataType) {
+	wholeElement := element && !address.MayBeBool(channel.DataType)
+	if address.Attribute || wholeElement {
 		return outputs, nil
 	}
 	word := address.Element
@@ -289,10 +290,11 @@ func Outputs(channel driver.Channel) ([]driver.Output, error) {
 // IsName reports whether a text can be the name of a tag, member or program. Names of modules and programs have colons.
 func IsName(name string) bool {
 	for i, c := range name {
+		digit := c >= '0' && c <= '9'
 		switch {
 		// Omron allows letters of all languages. The limits of the length must also apply to the key, which is in lower case.
 		case c == '_', unicode.IsLetter(c) && utf8.RuneLen(unicode.ToLower(c)) == utf8.RuneLen(c):
-		case i > 0 && (c == ':' || c >= '0' && c <= '9'):
+		case i > 0 && (c == ':' || digit):
 		default:
 			return false
 		}

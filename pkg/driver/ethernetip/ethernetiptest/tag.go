@@ -430,7 +430,8 @@ func (d *Device) tagService(service byte, p place, data []byte, size int) ([]byt
 	width := d.sizeOf(p.typ)
 	switch service {
 	case 0x4C, 0x52:
-		if len(data) < 2 || service == 0x52 && len(data) != 6 {
+		badFragment := service == 0x52 && len(data) != 6
+		if len(data) < 2 || badFragment {
 			return nil, failure{general: 0x13}
 		}
 		n := int(binary.LittleEndian.Uint16(data))
@@ -457,7 +458,8 @@ func (d *Device) tagService(service byte, p place, data []byte, size int) ([]byt
 			return nil, failure{0xFF, []uint16{0x2107}}
 		}
 		data = data[len(head):]
-		if len(data) < 2 || service == 0x53 && len(data) < 6 {
+		shortFragment := service == 0x53 && len(data) < 6
+		if len(data) < 2 || shortFragment {
 			return nil, failure{general: 0x13}
 		}
 		n := int(binary.LittleEndian.Uint16(data))
@@ -467,7 +469,8 @@ func (d *Device) tagService(service byte, p place, data []byte, size int) ([]byt
 			offset = int(binary.LittleEndian.Uint32(data))
 			data = data[4:]
 		}
-		if n < 1 || n > p.count || offset+len(data) > n*width || service == 0x4D && len(data) != n*width {
+		incomplete := service == 0x4D && len(data) != n*width
+		if n < 1 || n > p.count || offset+len(data) > n*width || incomplete {
 			return nil, failure{0xFF, []uint16{0x2105}}
 		}
 		if p.typ == BOOL {

@@ -94,7 +94,7 @@ func (p *Port) accept(ctx context.Context, listener net.Listener) {
 		p.mu.Lock()
 		p.accepted++
 		full := p.maxClients > 0 && len(p.conns) >= p.maxClients
-		if full || ctx.Err() != nil || p.refuses != nil && p.refuses(conn.RemoteAddr()) {
+		if full || ctx.Err() != nil || (p.refuses != nil && p.refuses(conn.RemoteAddr())) {
 			p.mu.Unlock()
 			_ = conn.Close()
 			continue

@@ -214,8 +214,9 @@ func (l *Line) grant() {
 	}
 	class := l.waiting[next].Class
 	overtaken := slices.IndexFunc(l.waiting, func(w *waiter) bool { return w.Class > class })
+	firstHoldRead := class == HoldRead && l.previous != HoldRead
 	switch {
-	case class == Suspect || class == HoldWrite || class == HoldRead && l.previous != HoldRead:
+	case class == Suspect || class == HoldWrite || firstHoldRead:
 		l.overtakes = 0
 	case class == Condition && l.previous != Condition:
 		// The count stays, so that suspect devices still get their turn.
@@ -236,7 +237,8 @@ func (l *Line) grant() {
 func (l *Line) UsedByHoldSince(t time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current != nil && l.current.Class.forHold() || l.reservedUntil.After(t)
+	holdsNow := l.current != nil && l.current.Class.forHold()
+	return holdsNow || l.reservedUntil.After(t)
 }
 
 // HasWaiters reports whether requests wait for the line.

@@ -64,7 +64,8 @@ func (t *Tracker) Read(ctx context.Context, channels []driver.Channel) ([]driver
 	if !found {
 		started := time.Now()
 		samples, err := t.device.Read(ctx, channels)
-		if len(channels) > 0 && (Is(err) || err != nil && time.Since(started) > timeout) {
+		timedOut := err != nil && time.Since(started) > timeout
+		if len(channels) > 0 && (Is(err) || timedOut) {
 			t.store(ctx, channels, search{doubtful: []part{whole(channels)}}, err)
 		}
 		return samples, err

@@ -259,7 +259,7 @@ func TestOutputs(t *testing.T) {
 			overlap := false
 			for _, a := range as {
 				for _, b := range bs {
-					overlap = overlap || a.Overlaps(b) && b.Overlaps(a)
+					overlap = overlap || (a.Overlaps(b) && b.Overlaps(a))
 				}
 			}
 			assert.Equal(t, tc.want, overlap, "%v and %v overlap", as, bs)

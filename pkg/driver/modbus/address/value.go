@@ -36,7 +36,7 @@ func (v Value) String() string { return string(v.Table) + ":" + strconv.Itoa(int
 
 // FieldMax returns the largest number of a bit field that is narrower than its data type, or 0 for other values.
 func (v Value) FieldMax() int {
-	if width := bits.OnesCount16(v.Mask); v.DataType == driver.Uint16 && width < 16 || v.DataType == driver.Uint8 && width < 8 {
+	if width := bits.OnesCount16(v.Mask); (v.DataType == driver.Uint16 && width < 16) || (v.DataType == driver.Uint8 && width < 8) {
 		return 1<<width - 1
 	}
 	return 0

@@ -161,19 +161,22 @@ func Parse(text string) (Address, error) {
 func parseParts(text string) ([]Part, bool) {
 	var parts []Part
 	for text != "" {
-		if len(parts) == maxParts || len(parts) > 0 && parts[len(parts)-1].IsBit() {
+		afterBit := len(parts) > 0 && parts[len(parts)-1].IsBit()
+		if len(parts) == maxParts || afterBit {
 			return nil, false
 		}
 		var part Part
 		if text[0] == '[' {
 			inside, rest, ok := strings.Cut(text[1:], "]")
 			numbers := strings.Split(inside, ",")
-			if !ok || len(numbers) > maxDimensions || len(parts) > 0 && parts[len(parts)-1].Index != nil {
+			afterIndex := len(parts) > 0 && parts[len(parts)-1].Index != nil
+			if !ok || len(numbers) > maxDimensions || afterIndex {
 				return nil, false
 			}
 			for _, number := range numbers {
 				n, err := strconv.ParseUint(number, 10, 32)
-				if err != nil || len(number) > 1 && number[0] == '0' {
+				leadingZero := len(number) > 1 && number[0] == '0'
+				if err != nil || leadingZero {
 					return nil, false
 				}
 				part.Index = append(part.Index, uint32(n))
@@ -191,7 +194,8 @@ func parseParts(text string) ([]Part, bool) {
 				part.Member = name
 			} else {
 				n, err := strconv.ParseUint(name, 10, 8)
-				if err != nil || n > maxBit || len(name) > 1 && name[0] == '0' {
+				leadingZero := len(name) > 1 && name[0] == '0'
+				if err != nil || n > maxBit || leadingZero {
 					return nil, false
 				}
 				part.Bit = int(n)
@@ -310,7 +314,8 @@ func (a Address) checkParts() error {
 
 // ReadOnly returns why the part cannot be written. OPC UA can only write whole values and elements of arrays.
 func (a Address) ReadOnly() error {
-	if len(a.Parts) == 0 || len(a.Parts) == 1 && a.Parts[0].Index != nil {
+	isElement := len(a.Parts) == 1 && a.Parts[0].Index != nil
+	if len(a.Parts) == 0 || isElement {
 		return nil
 	}
 	what := "a member of a structure"

@@ -101,7 +101,8 @@ func latest(a, b time.Time) time.Time {
 
 // earliest returns the earlier of two times that are not zero.
 func earliest(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	isEarlier := !b.IsZero() && b.Before(a)
+	if a.IsZero() || isEarlier {
 		return b
 	}
 	return a

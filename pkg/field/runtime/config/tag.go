@@ -79,8 +79,11 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	t.Access = t.Channel.Access
 	t.Limits = resolved.Limits
 	scaled := t.Scaling.On() || resolved.ScaleFrom != ""
+	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
+	fitsWatchdog := canCount && !scaled && t.Access != driver.AccessRead && t.HoldValue == nil
+	noAddress := entry.Address == "" && entry.Channel == ""
 	switch scaling := ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}); {
-	case t.IOModule == "" || entry.Address == "" && entry.Channel == "":
+	case t.IOModule == "" || noAddress:
 		t.Problem = "entry in the config file: ioModule or address or channel is missing"
 	case problem != nil:
 		t.Problem = problem.Error()
@@ -96,9 +99,7 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 		t.Problem = "holdValue needs access Write or ReadWrite"
 	case t.Parameter && (t.HoldValue != nil || t.Watchdog):
 		t.Problem = "parameter is not possible with holdValue or watchdog"
-	case t.Watchdog &&
-		(t.Access == driver.AccessRead || t.HoldValue != nil || scaled ||
-			t.Channel.DataType != driver.Bool && !t.Channel.DataType.Integer()):
+	case t.Watchdog && !fitsWatchdog:
 		t.Problem = "watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
 	}
 	if t.Period < minPeriod || t.Period > maxPeriod {

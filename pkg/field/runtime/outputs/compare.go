@@ -111,7 +111,8 @@ func compare(h history, c circumstances) comparison {
 	case h.response == accepted && unreadable:
 		result.state = sent
 	}
-	result.safe = result.state == sent || result.state != unreachable && readback == holdValue
+	readBack := result.state != unreachable && readback == holdValue
+	result.safe = result.state == sent || readBack
 	return result
 }
 

@@ -161,7 +161,8 @@ func (g *Gate) schedule(before mandate, m *mandate) {
 func (g *Gate) admit(e *epoch, needsContact bool) (done func(), ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.current.epoch != e || needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Contact {
+	orderTooOld := needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Contact
+	if g.current.epoch != e || orderTooOld {
 		return nil, false
 	}
 	g.inFlight[e]++

@@ -50,7 +50,8 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
 	}
 	quiet := writer && m.config != nil && latch == nil && m.latch == nil
-	witness := m.witness || (quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.order.State)))
+	sawBeginning := quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.order.State))
+	witness := m.witness || sawBeginning
 	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.
 		g.mu.Lock()

@@ -81,7 +81,8 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 	p.triedAt = now
 	p.duration = now.Sub(started)
 	p.failures++
-	if p.lost != (problem{}) || p.failures < maxAttempts && !knownLost(d) {
+	mayRetry := p.failures < maxAttempts && !knownLost(d)
+	if p.lost != (problem{}) || mayRetry {
 		return
 	}
 	p.lost = problemOf(errs[usualRoute])

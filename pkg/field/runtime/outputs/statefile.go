@@ -70,7 +70,8 @@ func (f *StateFile) Load() (State, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
-	if s.Order == nil || !known(s.Order.State) || s.Latch != nil && s.Latch.ID == "" {
+	badLatch := s.Latch != nil && s.Latch.ID == ""
+	if s.Order == nil || !known(s.Order.State) || badLatch {
 		if s.Order == nil && s.Latch == nil {
 			return State{}, nil
 		}

@@ -96,8 +96,10 @@ func (o *Outputs) needsOverride(t *config.Tag, value string) bool {
 	}
 	dataType := cmp.Or(t.Channel.DataType, driver.TypeOf(o.options.Store.Current(t.TagKey).Raw))
 	number, err := strconv.ParseFloat(value, 64)
-	fitsBool := value == "true" || value == "false" || err == nil && (number == 0 || number == 1)
-	return t.HoldValue == nil || dataType == driver.Bool || dataType == "" && fitsBool
+	zeroOrOne := err == nil && (number == 0 || number == 1)
+	fitsBool := value == "true" || value == "false" || zeroOrOne
+	mayBeBool := dataType == "" && fitsBool
+	return t.HoldValue == nil || dataType == driver.Bool || mayBeBool
 }
 
 // onlyParameters reports whether there are writes, and all are for parameters.

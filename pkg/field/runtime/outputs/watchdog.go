@@ -97,7 +97,8 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit. The caller holds the lock.
 func (w *writer) supervises(m mandate) bool {
 	s := w.device.State()
-	if !m.fresh || !m.isWriter(w.options.PodUID) || (s.Lost() && s.Failing) || w.device.Exchanged() != nil {
+	lost := s.Lost() && s.Failing
+	if !m.fresh || !m.isWriter(w.options.PodUID) || lost || w.device.Exchanged() != nil {
 		return false
 	}
 	if w.outOfService() {

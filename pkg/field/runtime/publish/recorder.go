@@ -162,7 +162,9 @@ func (r *recorder) setWriter(writer bool) {
 func (r *recorder) note(place int, s *queue.Sample) {
 	t := &r.latest[place]
 	newUnit := s.Unit != t.Unit
-	if s.Status == t.Status && s.Kind == t.Kind && !newUnit && (s.Bits == t.Bits && s.Text == t.Text || t.suppresses(s)) {
+	sameValue := s.Bits == t.Bits && s.Text == t.Text
+	sameKind := s.Status == t.Status && s.Kind == t.Kind && !newUnit
+	if sameKind && (sameValue || t.suppresses(s)) {
 		t.Bits = s.Bits
 		t.Text = s.Text
 		return

@@ -152,7 +152,8 @@ func (s *session) serve(ctx context.Context) error {
 func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 	now := s.clock.Now()
 	otherLayout, gap := s.recorder.outdated(s.view)
-	if otherLayout || (rebirth || gap) && now.Sub(s.bornAt) >= rebirthPause {
+	birthDue := (rebirth || gap) && now.Sub(s.bornAt) >= rebirthPause
+	if otherLayout || birthDue {
 		s.bornAt = now
 		if !s.recorder.snapshot(&s.view) {
 			return queue.Batch{}, nil

@@ -53,7 +53,8 @@ type damper struct {
 // update reports whether it takes a new status. The end of a good status is never delayed.
 func (d *damper) update(status runtimeapi.Publishing, now time.Time) bool {
 	quiet := now.Sub(d.changedAt)
-	if status == d.status || quiet < d.delay && d.status.Reason != v1alpha1.ReasonBrokerConnected {
+	damped := quiet < d.delay && d.status.Reason != v1alpha1.ReasonBrokerConnected
+	if status == d.status || damped {
 		return false
 	}
 	d.delay = min(max(2*d.delay, checkPeriod), maxDamping)

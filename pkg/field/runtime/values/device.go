@@ -114,7 +114,8 @@ func (d *Device) OutOfService() bool { return d.Module().Spec.OutOfServiceAt(d.o
 func (d *Device) ProbeAway() bool {
 	m := d.Module()
 	s := d.State()
-	return m.Shared && (m.Probe == "" || s.Failing && s.Reason == string(driver.ReasonProbeUnavailable))
+	probeFails := s.Failing && s.Reason == string(driver.ReasonProbeUnavailable)
+	return m.Shared && (m.Probe == "" || probeFails)
 }
 
 // OnOtherPath opens the other path to the device, calls use, and closes the path at once.

@@ -101,5 +101,6 @@ func (d *Device) VerifyRecent(ctx context.Context) error {
 // Answered reports whether the result of a call concerns only that request, and not the path to the device.
 func Answered(err error) bool {
 	e, typed := errors.AsType[*driver.Error](err)
-	return err == nil || typed && (e.Answered || e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported)
+	refused := typed && (e.Answered || e.Reason == driver.ReasonConfigurationError || e.Reason == driver.ReasonNotSupported)
+	return err == nil || refused
 }

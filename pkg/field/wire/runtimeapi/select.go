@@ -26,7 +26,8 @@ func Select(count int, key func(place int) TagKey, patterns []string) []int {
 		wholeModule := strings.Contains(prefix, "/")
 		for i := sort.Search(count, func(i int) bool { return key(i).Compare(first) >= 0 }); i < count; i++ {
 			k := key(i)
-			if !k.begins(first, wholeModule) || !wild && k != first {
+			pastKey := !wild && k != first
+			if !k.begins(first, wholeModule) || pastKey {
 				break
 			}
 			if !selected[i] && (wildcard.Patterns{pattern}).Match(k.Path()) {

@@ -23,7 +23,8 @@ type patch struct {
 // RandomPatches chooses patches for a cluster with the contract v1.minor. The result returns those of one machine.
 func RandomPatches(random *rand.Rand, minor int) func(number int, controlPlane bool) []string {
 	chosen := slices.DeleteFunc(patches(), func(p patch) bool {
-		return minor < p.since || p.until != 0 && minor > p.until || random.IntN(2) == 0
+		tooNew := p.until != 0 && minor > p.until
+		return minor < p.since || tooNew || random.IntN(2) == 0
 	})
 	random.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
 	// One machine may lack a patch.

@@ -165,7 +165,8 @@ func (c *Consumer) define(device string, m metric) {
 
 func (c *Consumer) update(device string, m metric) {
 	defined, exists := c.aliases[m.alias]
-	if !exists || m.Tag != "" || defined.device != device || defined.dataType != m.dataType && !m.Historical {
+	otherType := defined.dataType != m.dataType && !m.Historical
+	if !exists || m.Tag != "" || defined.device != device || otherType {
 		c.t.Errorf("%+v does not fit its birth %+v", m, defined)
 	}
 	m.Tag = defined.Tag

@@ -4,6 +4,7 @@ package apis_test
 import (
 	"math/rand"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,19 +18,15 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"sigs.k8s.io/randfill"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	physicalinstall "github.com/fieldplane/fieldplane/apis/physical/install"
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos"
-	talosinstall "github.com/fieldplane/fieldplane/apis/talos/install"
-	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/install"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 func newScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
-	physicalinstall.Install(scheme)
-	talosinstall.Install(scheme)
+	install.Install(scheme)
 	return scheme
 }
 
@@ -37,28 +34,19 @@ func newScheme() *runtime.Scheme {
 func kinds() []schema.GroupVersionKind {
 	var all []schema.GroupVersionKind
 	for _, kind := range []string{"IOModule", "Controller", "ControlModule", "Unit", "DeviceProfile", "DeviceScan"} {
-		all = append(all, physicalv1alpha1.SchemeGroupVersion.WithKind(kind))
+		all = append(all, physical.SchemeGroupVersion.WithKind(kind))
 	}
 	for _, kind := range []string{"TalosCluster", "TalosMachine"} {
-		all = append(all, talosv1alpha1.SchemeGroupVersion.WithKind(kind))
+		all = append(all, talos.SchemeGroupVersion.WithKind(kind))
 	}
 	return all
 }
 
-// defaulted fills an internal object with random values and applies the defaults, as the server does when it reads an object.
-func defaulted[T runtime.Object](scheme *runtime.Scheme, version schema.GroupVersion) func(T, randfill.Continue) {
+// defaulted fills an object with random values and applies the defaults, as the server does when it reads an object.
+func defaulted[T runtime.Object](scheme *runtime.Scheme) func(T, randfill.Continue) {
 	return func(obj T, c randfill.Continue) {
 		c.FillNoCustom(obj)
-		served, err := scheme.ConvertToVersion(obj, version)
-		if err != nil {
-			panic(err)
-		}
-		scheme.Default(served)
-		internal, err := scheme.ConvertToVersion(served, schema.GroupVersion{Group: version.Group, Version: runtime.APIVersionInternal})
-		if err != nil {
-			panic(err)
-		}
-		reflect.ValueOf(obj).Elem().Set(reflect.ValueOf(internal).Elem())
+		scheme.Default(obj)
 	}
 }
 
@@ -72,22 +60,20 @@ func fuzzers(scheme *runtime.Scheme) fuzzer.FuzzerFuncs {
 					*to = &metav1.Time{Time: time.Unix(c.Int63n(1<<32), 0)}
 				}
 			},
-			defaulted[*physical.IOModule](scheme, physicalv1alpha1.SchemeGroupVersion),
-			defaulted[*physical.Controller](scheme, physicalv1alpha1.SchemeGroupVersion),
-			defaulted[*physical.ControlModule](scheme, physicalv1alpha1.SchemeGroupVersion),
-			defaulted[*physical.Unit](scheme, physicalv1alpha1.SchemeGroupVersion),
-			defaulted[*physical.DeviceScan](scheme, physicalv1alpha1.SchemeGroupVersion),
-			defaulted[*talos.TalosCluster](scheme, talosv1alpha1.SchemeGroupVersion),
-			defaulted[*talos.TalosMachine](scheme, talosv1alpha1.SchemeGroupVersion),
+			defaulted[*physical.IOModule](scheme),
+			defaulted[*physical.Controller](scheme),
+			defaulted[*physical.ControlModule](scheme),
+			defaulted[*physical.Unit](scheme),
+			defaulted[*physical.DeviceScan](scheme),
+			defaulted[*talos.TalosCluster](scheme),
+			defaulted[*talos.TalosMachine](scheme),
 		}
 	}
 }
 
 // Req. Encoding and decoding as JSON and protobuf must not change an object, in any version.
 func TestEveryKindSurvivesJSONAndProtobuf(t *testing.T) {
-	for _, install := range []func(*runtime.Scheme){physicalinstall.Install, talosinstall.Install} {
-		roundtrip.RoundTripProtobufTestForAPIGroup(t, install, fuzzers(newScheme()))
-	}
+	roundtrip.RoundTripProtobufTestForAPIGroup(t, install.Install, fuzzers(newScheme()))
 }
 
 // Req: A-01
@@ -115,5 +101,39 @@ func TestEveryKindSurvivesYAML(t *testing.T) {
 				require.True(t, testkit.Equal(t, obj, back))
 			}
 		})
+	}
+}
+
+// Req: A-01. The recorder of events and the decoders use the first version of a type.
+func TestInternalVersionHasTheServedTypes(t *testing.T) {
+	scheme := newScheme()
+	for gvk, goType := range scheme.AllKnownTypes() {
+		if !strings.HasPrefix(goType.PkgPath(), "github.com/fieldplane/") {
+			continue
+		}
+		versions, _, err := scheme.ObjectKinds(reflect.New(goType).Interface().(runtime.Object))
+		require.NoError(t, err)
+		kind := gvk.GroupKind()
+		require.Equal(t, []schema.GroupVersionKind{kind.WithVersion("v1alpha1"), kind.WithVersion(runtime.APIVersionInternal)}, versions)
+	}
+}
+
+// Req: A-01. A new field of the options must also be read from the query.
+func TestOptionsSurviveTheQuery(t *testing.T) {
+	codec := runtime.NewParameterCodec(newScheme())
+	filler := randfill.NewWithSeed(1).NilChance(0).NumElements(1, 3).Funcs(func(*metav1.TypeMeta, randfill.Continue) {})
+	for _, empty := range []runtime.Object{&physical.ChannelListOptions{}, &physical.TagListOptions{}} {
+		for range 20 {
+			sent := empty.DeepCopyObject()
+			filler.Fill(sent)
+			query, err := codec.EncodeParameters(sent, physical.SchemeGroupVersion)
+			require.NoError(t, err)
+			received := empty.DeepCopyObject()
+			require.NoError(t, codec.DecodeParameters(query, physical.SchemeGroupVersion, received))
+			require.Equal(t, sent, received)
+
+			query.Set("limit", "many")
+			require.Error(t, codec.DecodeParameters(query, physical.SchemeGroupVersion, received))
+		}
 	}
 }

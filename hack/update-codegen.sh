@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Generates everything that is derived from the types in apis/: protobuf,
-# deepcopy, defaults, conversion, declarative validation, OpenAPI, and the
+# deepcopy, defaults, declarative validation, OpenAPI, and the
 # typed clients. Needs protoc (Debian: protobuf-compiler). The .proto files that
 # protoc includes come from the Go module cache.
 set -euo pipefail
@@ -11,7 +11,6 @@ cd "$root"
 module=github.com/fieldplane/fieldplane
 tools=$root/_local/tools
 boilerplate=$root/hack/boilerplate.go.txt
-internal=(./apis/physical ./apis/talos)
 versioned=(./apis/physical/v1alpha1 ./apis/talos/v1alpha1)
 types=(k8s.io/apimachinery/pkg/api/resource k8s.io/apimachinery/pkg/runtime k8s.io/apimachinery/pkg/types
 	k8s.io/apimachinery/pkg/util/intstr k8s.io/apimachinery/pkg/version time)
@@ -47,11 +46,9 @@ go-to-protobuf \
 	--apimachinery-packages "${imported%,}"
 
 echo "deepcopy"
-deepcopy-gen --go-header-file "$boilerplate" --output-file zz_generated.deepcopy.go "${internal[@]}" "${versioned[@]}"
+deepcopy-gen --go-header-file "$boilerplate" --output-file zz_generated.deepcopy.go "${versioned[@]}"
 echo "defaults"
 defaulter-gen --go-header-file "$boilerplate" --output-file zz_generated.defaults.go "${versioned[@]}"
-echo "conversion"
-conversion-gen --go-header-file "$boilerplate" --output-file zz_generated.conversion.go "${versioned[@]}"
 echo "validation"
 # The validations of metav1.Condition are in a package of their own, which
 # validation-gen finds only when it may write to it: give it a copy.

@@ -38,12 +38,12 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{
 			name:    "state table imports types",
 			file:    "pkg/isa88/a.go",
-			imports: module + "/apis/physical",
+			imports: module + "/apis/physical/v1alpha1",
 			want:    "pkg/isa88 may import pkg/isa88",
 		},
 		{
 			name:    "types import a client",
-			file:    "apis/talos/a.go",
+			file:    "apis/talos/v1alpha1/a.go",
 			imports: module + "/generated/listers",
 			want:    "imports generated/listers: apis may import",
 		},

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/admission"
 	mutatingadmissionpolicy "k8s.io/apiserver/pkg/admission/plugin/policy/mutating"
-	"k8s.io/apiserver/pkg/endpoints/openapi"
 	genericapiserver "k8s.io/apiserver/pkg/server"
 	"k8s.io/apiserver/pkg/server/dynamiccertificates"
 	"k8s.io/apiserver/pkg/server/flagz"
@@ -25,7 +24,7 @@ import (
 	"k8s.io/component-base/compatibility"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
@@ -122,7 +121,7 @@ func New(settings Settings) (*Server, error) {
 		}
 	}
 
-	namer := openapi.NewDefinitionNamer(scheme)
+	namer := newDefinitionNamer()
 	config.OpenAPIConfig = genericapiserver.DefaultOpenAPIConfig(generatedopenapi.GetOpenAPIDefinitions, namer)
 	config.OpenAPIConfig.Info.Title = "fieldplane"
 	config.OpenAPIConfig.Info.Version = version.Version
@@ -222,7 +221,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := etcd.ApplyWithStorageFactoryTo(factory, &config.Config); err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd, scheme)
+	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd)
 	config.RESTOptionsGetter = server.caches
 
 	reviewConfig := rest.CopyConfig(settings.Host)

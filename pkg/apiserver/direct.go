@@ -9,7 +9,6 @@ import (
 	listvalidation "k8s.io/apimachinery/pkg/apis/meta/internalversion/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
@@ -64,8 +63,7 @@ type directUnits struct {
 }
 
 func (u directUnits) UpdateStatus(ctx context.Context, unit *v1alpha1.Unit, options metav1.UpdateOptions) (*v1alpha1.Unit, error) {
-	stored := &v1alpha1.Unit{}
-	return stored, u.direct.updateStatus(ctx, unit, stored, &options)
+	return updateStatus(ctx, u.direct, unit, &options)
 }
 
 func (u directUnits) Watch(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
@@ -80,8 +78,7 @@ type directModules struct {
 func (m directModules) UpdateStatus(
 	ctx context.Context, module *v1alpha1.IOModule, options metav1.UpdateOptions,
 ) (*v1alpha1.IOModule, error) {
-	stored := &v1alpha1.IOModule{}
-	return stored, m.direct.updateStatus(ctx, module, stored, &options)
+	return updateStatus(ctx, m.direct, module, &options)
 }
 
 func (m directModules) Watch(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
@@ -94,9 +91,9 @@ type directResource struct {
 	resource, kind, namespace string
 }
 
-// updateStatus validates, admits and stores the status of sent, and fills stored. The two share no memory.
+// updateStatus validates, admits and stores the status of sent, and returns the stored object. The two share no memory.
 // It skips mutating admission: fieldplane's plugins change no status, and these writes are exempt from all other plugins.
-func (r directResource) updateStatus(ctx context.Context, sent, stored object.Object, options *metav1.UpdateOptions) error {
+func updateStatus[T object.Object](ctx context.Context, r directResource, sent T, options *metav1.UpdateOptions) (T, error) {
 	version := v1alpha1.SchemeGroupVersion
 	server := &user.DefaultInfo{Name: LoopbackUser, Groups: []string{user.SystemPrivilegedGroup, user.AllAuthenticated}}
 	ctx = request.WithUser(request.WithNamespace(ctx, r.namespace), server)
@@ -106,21 +103,18 @@ func (r directResource) updateStatus(ctx context.Context, sent, stored object.Ob
 		Namespace: r.namespace, Resource: r.resource, Subresource: "status", Name: sent.GetName(),
 	})
 	status := r.stores.Served[r.resource+"/status"].(rest.Updater)
-	internal := status.New()
-	if err := r.stores.Scheme.Convert(sent, internal, nil); err != nil {
-		return err
-	}
 	admit := func(ctx context.Context, obj, old runtime.Object) error {
 		attributes := admission.NewAttributesRecord(obj, old, version.WithKind(r.kind), r.namespace, sent.GetName(),
 			version.WithResource(r.resource), "status", admission.Update, options, len(options.DryRun) > 0, server)
 		return r.admission.Validate(ctx, attributes, admission.NewObjectInterfacesFromScheme(r.stores.Scheme))
 	}
 	// DefaultUpdatedObjectInfo gives the store a copy.
-	result, _, err := status.Update(ctx, sent.GetName(), rest.DefaultUpdatedObjectInfo(internal), nil, admit, false, options)
+	result, _, err := status.Update(ctx, sent.GetName(), rest.DefaultUpdatedObjectInfo(sent), nil, admit, false, options)
 	if err != nil {
-		return err
+		// A typed client returns an empty object with its error.
+		return status.New().(T), err
 	}
-	return r.stores.Scheme.Convert(result, stored, nil)
+	return result.(T), nil
 }
 
 // watch returns the events of the store. Each event has its own copy of the object.
@@ -156,7 +150,7 @@ func (r directResource) watch(ctx context.Context, options *metav1.ListOptions) 
 					return
 				}
 				select {
-				case events <- r.served(event):
+				case events <- unshared(event):
 				case <-ctx.Done():
 					return
 				}
@@ -168,22 +162,13 @@ func (r directResource) watch(ctx context.Context, options *metav1.ListOptions) 
 	return directWatch{events, cancel}, nil
 }
 
-// served converts the object of an event to the served version.
-func (r directResource) served(event watch.Event) watch.Event {
-	if event.Type == watch.Error {
-		return event
-	}
-	// All watches share this wrapper. It returns a copy.
+// unshared returns an event that has its own copy of the object.
+func unshared(event watch.Event) watch.Event {
+	// All watches share this wrapper. The store has copied all other objects.
 	if shared, ok := event.Object.(runtime.CacheableObject); ok {
 		event.Object = shared.GetObject()
 	}
-	served, err := r.stores.Scheme.UnsafeConvertToVersion(event.Object, v1alpha1.SchemeGroupVersion)
-	if err != nil {
-		return watch.Event{Type: watch.Error, Object: &apierrors.NewInternalError(err).ErrStatus}
-	}
-	// A typed client returns objects without kind and version.
-	served.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
-	return watch.Event{Type: event.Type, Object: served}
+	return event
 }
 
 type directWatch struct {

@@ -20,7 +20,6 @@ import (
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
@@ -33,7 +32,7 @@ import (
 type refuseAborted struct{ *admission.Handler }
 
 func (refuseAborted) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	aborted := a.GetObject().(*physical.Unit).Status.State == physical.UnitAborted
+	aborted := a.GetObject().(*v1alpha1.Unit).Status.State == v1alpha1.UnitAborted
 	if aborted && a.GetUserInfo().GetName() == LoopbackUser && a.GetSubresource() == "status" {
 		return admission.NewForbidden(a, errors.New("aborted"))
 	}
@@ -65,14 +64,12 @@ func newDirectFixture(t testing.TB) directFixture {
 	t.Cleanup(f.store.Destroy)
 
 	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"),
-		&request.RequestInfo{APIGroup: physical.GroupName, APIVersion: v1alpha1.SchemeGroupVersion.Version})
-	served := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{
+		&request.RequestInfo{APIGroup: v1alpha1.GroupName, APIVersion: v1alpha1.SchemeGroupVersion.Version})
+	created := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{
 		Name: "mixer", Labels: map[string]string{"line": "1"},
 		ManagedFields: []metav1.ManagedFieldsEntry{{Manager: "alice", Operation: metav1.ManagedFieldsOperationApply}},
 	}}
-	scheme.Default(served)
-	created := &physical.Unit{}
-	require.NoError(t, scheme.Convert(served, created, nil))
+	scheme.Default(created)
 	_, err = f.store.Create(ctx, created, nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
 	// The store refuses watches until its cache is filled.

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 // proxiedUser is a user whose command the kube-apiserver has authorized and forwarded.

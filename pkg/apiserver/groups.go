@@ -9,10 +9,8 @@ import (
 	genericapiserver "k8s.io/apiserver/pkg/server"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos"
-	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
@@ -47,13 +45,13 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 		name, version string
 		kinds         []installKind
 	}{
-		{physical.GroupName, physicalv1alpha1.SchemeGroupVersion.Version, []installKind{
+		{physical.GroupName, physical.SchemeGroupVersion.Version, []installKind{
 			controller.Install, devicescan.Install, controlmodule.Install, deviceprofile.Install,
 			func(g object.Group) error { return iomodule.Install(g, subresources.Catalogue) },
 			// Units are last, because units/tags needs the kinds that define tags to check writes.
 			func(g object.Group) error { return unit.Install(g, unit.PlantOf(g), subresources.Runtimes) },
 		}},
-		{talos.GroupName, talosv1alpha1.SchemeGroupVersion.Version, []installKind{
+		{talos.GroupName, talos.SchemeGroupVersion.Version, []installKind{
 			func(g object.Group) error { return taloscluster.Install(g, subresources.Issuer, subresources.Planner) },
 			func(g object.Group) error { return talosmachine.Install(g, subresources.Machines) },
 		}},

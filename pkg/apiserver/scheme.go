@@ -6,17 +6,23 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/endpoints/openapi"
 
-	physicalinstall "github.com/fieldplane/fieldplane/apis/physical/install"
-	talosinstall "github.com/fieldplane/fieldplane/apis/talos/install"
+	"github.com/fieldplane/fieldplane/apis/install"
 )
 
 // NewScheme returns a scheme with all versions of both groups and the types that
 // every API server needs.
-func NewScheme() *runtime.Scheme {
+func NewScheme() *runtime.Scheme { return schemeWith(install.Install) }
+
+// newDefinitionNamer returns the kinds of the types for OpenAPI. It must not know the internal version, because it lists all versions.
+func newDefinitionNamer() *openapi.DefinitionNamer {
+	return openapi.NewDefinitionNamer(schemeWith(install.Served))
+}
+
+func schemeWith(addGroups func(*runtime.Scheme)) *runtime.Scheme {
 	scheme := runtime.NewScheme()
-	physicalinstall.Install(scheme)
-	talosinstall.Install(scheme)
+	addGroups(scheme)
 
 	unversioned := schema.GroupVersion{Version: "v1"}
 	metav1.AddToGroupVersion(scheme, unversioned)

@@ -7,10 +7,8 @@ import (
 	serverstorage "k8s.io/apiserver/pkg/server/storage"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos"
-	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // EtcdPrefix is the prefix of all keys. The key of an object is
@@ -40,12 +38,21 @@ func NewStorageFactory(
 	config storagebackend.Config, mediaType string, scheme *runtime.Scheme, codecs serializer.CodecFactory,
 ) *serverstorage.DefaultStorageFactory {
 	enabled := serverstorage.NewResourceConfig()
-	enabled.EnableVersions(physicalv1alpha1.SchemeGroupVersion, talosv1alpha1.SchemeGroupVersion)
-	factory := serverstorage.NewDefaultStorageFactory(config, mediaType, codecs,
+	enabled.EnableVersions(physical.SchemeGroupVersion, talos.SchemeGroupVersion)
+	factory := serverstorage.NewDefaultStorageFactory(config, mediaType, storageCodecs{codecs},
 		serverstorage.NewDefaultResourceEncodingConfig(scheme), enabled, nil)
 	for _, resource := range resources() {
 		// The default prefix has no group, so two groups could conflict.
 		factory.SetResourceEtcdPrefix(resource, resource.Group+"/"+resource.Resource)
 	}
 	return factory
+}
+
+// storageCodecs decode objects without apiVersion and kind. Otherwise the items of a list would have them if they come from etcd, and not
+// if they come from the watch cache.
+type storageCodecs struct{ serializer.CodecFactory }
+
+// DecoderToVersion implements runtime.StorageSerializer.
+func (c storageCodecs) DecoderToVersion(decoder runtime.Decoder, version runtime.GroupVersioner) runtime.Decoder {
+	return runtime.WithoutVersionDecoder{Decoder: c.CodecFactory.DecoderToVersion(decoder, version)}
 }

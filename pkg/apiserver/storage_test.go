@@ -66,7 +66,13 @@ func TestKindsAreStoredAsProtobufByGroup(t *testing.T) {
 		json := serializer.NewCodecFactory(scheme).LegacyCodec(gvk.GroupVersion())
 		text, err := runtime.Encode(json, example)
 		require.NoError(t, err)
-		_, err = runtime.Decode(config.Codec, text)
-		assert.NoError(t, err, resource)
+		for _, stored := range [][]byte{encoded, text} {
+			// Reads decode into an object, and watches do not. Both must give the same.
+			for _, into := range []runtime.Object{nil, example.DeepCopyObject()} {
+				decoded, _, err := config.Codec.Decode(stored, nil, into)
+				require.NoError(t, err, resource)
+				assert.Zero(t, decoded.GetObjectKind().GroupVersionKind(), resource)
+			}
+		}
 	}
 }

@@ -31,16 +31,15 @@ const (
 type watchCaches struct {
 	generic.RESTOptionsGetter
 	options *genericoptions.EtcdOptions
-	scheme  *runtime.Scheme
-	// byKind is complete before the informers start.
-	byKind map[string]cachedVersion
+	// byType is complete before the informers start.
+	byType map[reflect.Type]cachedVersion
 }
 
-func newWatchCaches(stores generic.RESTOptionsGetter, options *genericoptions.EtcdOptions, scheme *runtime.Scheme) *watchCaches {
-	return &watchCaches{RESTOptionsGetter: stores, options: options, scheme: scheme, byKind: map[string]cachedVersion{}}
+func newWatchCaches(stores generic.RESTOptionsGetter, options *genericoptions.EtcdOptions) *watchCaches {
+	return &watchCaches{RESTOptionsGetter: stores, options: options, byType: map[reflect.Type]cachedVersion{}}
 }
 
-// cachedVersion returns the version of an object that the watch cache has, or nil. It never waits for the store.
+// cachedVersion returns a shallow copy of the object that the watch cache has, or nil. It never waits for the store.
 type cachedVersion func(runtime.Object) runtime.Object
 
 // GetRESTOptions implements generic.RESTOptionsGetter.
@@ -86,7 +85,7 @@ func (w *watchCaches) open(config *storagebackend.ConfigForResource, prefix stri
 		closeStore()
 		return nil, nil, err
 	}
-	w.byKind[kindName(newObject())] = cached
+	w.byType[reflect.TypeOf(newObject())] = cached
 	delegator := cacher.NewCacheDelegator(watchCache, store)
 	return delegator, sync.OnceFunc(func() {
 		delegator.Stop()
@@ -95,18 +94,12 @@ func (w *watchCaches) open(config *storagebackend.ConfigForResource, prefix stri
 	}), nil
 }
 
-// kindName is the same for the internal and the served type.
-func kindName(object runtime.Object) string { return reflect.TypeOf(object).Elem().Name() }
-
 // forInformer is a cache.TransformFunc. It replaces an object by a shallow copy of the same version in the watch cache.
 func (w *watchCaches) forInformer(item any) (any, error) {
-	if object, ok := item.(runtime.Object); ok && w.byKind[kindName(object)] != nil {
-		cached, found := w.byKind[kindName(object)](object).(metav1.Object)
+	if object, ok := item.(runtime.Object); ok && w.byType[reflect.TypeOf(object)] != nil {
+		cached, found := w.byType[reflect.TypeOf(object)](object).(metav1.Object)
 		if found && cached.GetResourceVersion() == object.(metav1.Object).GetResourceVersion() {
-			served := reflect.New(reflect.TypeOf(object).Elem()).Interface()
-			if err := w.scheme.Convert(cached, served, nil); err == nil {
-				item = served
-			}
+			item = cached
 		}
 	}
 	// No controller reads managedFields.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -20,7 +21,6 @@ import (
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -39,12 +39,27 @@ func openModules(t *testing.T) (*object.REST, *watchCaches) {
 	options.StorageConfig.Transport.ServerList = []string{store.Endpoint()}
 	options.StorageConfig.CountMetricPollPeriod = 0
 	factory := NewStorageFactory(options.StorageConfig, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
-	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options, scheme)
+	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options)
 	group := object.NewGroup(scheme, caches, clock.RealClock{})
 	require.NoError(t, iomodule.Install(group, nil))
 	modules := group.Served["iomodules"].(*object.REST)
 	t.Cleanup(modules.Destroy)
 	return modules, caches
+}
+
+func newMeter() *v1alpha1.IOModule {
+	meter := &v1alpha1.IOModule{
+		ObjectMeta: metav1.ObjectMeta{Name: "meter", ManagedFields: []metav1.ManagedFieldsEntry{{
+			Manager: "test", Operation: metav1.ManagedFieldsOperationUpdate, APIVersion: v1alpha1.SchemeGroupVersion.String(),
+			Time: new(metav1.Unix(1, 0)), FieldsType: "FieldsV1", FieldsV1: metav1.NewFieldsV1(`{"f:spec":{}}`),
+		}}},
+		Spec: v1alpha1.IOModuleSpec{
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://meter.example.com:502"},
+			Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+		},
+	}
+	NewScheme().Default(meter)
+	return meter
 }
 
 // Req: I-08. After random edits, the watch cache and the informer have what the store has, and each spec is in memory once.
@@ -53,33 +68,15 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"), &request.RequestInfo{
 		IsResourceRequest: true, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1", Resource: "iomodules",
 	})
-	cachedVersionOf := func(stored runtime.Object) (cached *physical.IOModule) {
+	cachedVersionOf := func(stored runtime.Object) (cached *v1alpha1.IOModule) {
 		testkit.Within(time.Minute).Until(t, func() string {
-			cached, _ = caches.byKind["IOModule"](stored).(*physical.IOModule)
+			cached, _ = caches.byType[reflect.TypeOf(stored)](stored).(*v1alpha1.IOModule)
 			return testkit.Unless(cached != nil && cached.ResourceVersion == stored.(metav1.Object).GetResourceVersion(), "not cached")
 		})
 		require.Equal(t, stored, cached)
 		return cached
 	}
-	servedCopy := func(module *physical.IOModule) *v1alpha1.IOModule {
-		served := &v1alpha1.IOModule{}
-		require.NoError(t, caches.scheme.Convert(module.DeepCopy(), served, nil))
-		return served
-	}
-	first := &v1alpha1.IOModule{
-		ObjectMeta: metav1.ObjectMeta{Name: "meter", ManagedFields: []metav1.ManagedFieldsEntry{{
-			Manager: "test", Operation: metav1.ManagedFieldsOperationUpdate, APIVersion: v1alpha1.SchemeGroupVersion.String(),
-			FieldsType: "FieldsV1", FieldsV1: metav1.NewFieldsV1(`{"f:spec":{}}`),
-		}}},
-		Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://meter.example.com:502"},
-			Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
-		},
-	}
-	caches.scheme.Default(first)
-	module := &physical.IOModule{}
-	require.NoError(t, caches.scheme.Convert(first, module, nil))
-	stored, err := modules.Create(ctx, module, nil, &metav1.CreateOptions{})
+	stored, err := modules.Create(ctx, newMeter(), nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
 	former := cachedVersionOf(stored)
 
@@ -99,16 +96,38 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 		assert.Same(t, former.ManagedFields[0].FieldsV1, cached.ManagedFields[0].FieldsV1)
 		assert.Equal(t, formerCopy, former, "the former version")
 
-		for _, version := range []*physical.IOModule{former, cached} {
-			informed, err := caches.forInformer(servedCopy(version))
+		for _, version := range []*v1alpha1.IOModule{former, cached} {
+			informed, err := caches.forInformer(version.DeepCopy())
 			require.NoError(t, err)
-			want := servedCopy(version)
+			want := version.DeepCopy()
 			want.ManagedFields = nil
 			require.Equal(t, want, informed)
 			channel := &informed.(*v1alpha1.IOModule).Spec.Channels[0]
 			assert.Equal(t, version == cached, &channel.Name == &cached.Spec.Channels[0].Name, "the informer shares the spec")
 		}
 		former = cachedVersionOf(stored)
+	}
+}
+
+// Req: A-01. The field manager renews its time in an apply that omits defaults, and sets the kind on only one of the objects.
+func TestRepeatedApplyIsNotWritten(t *testing.T) {
+	modules, _ := openModules(t)
+	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"), &request.RequestInfo{
+		IsResourceRequest: true, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1", Resource: "iomodules",
+	})
+	created, err := modules.Create(ctx, newMeter(), nil, &metav1.CreateOptions{})
+	require.NoError(t, err)
+	for _, withKind := range []string{"applied", "stored"} {
+		apply := rest.DefaultUpdatedObjectInfo(nil, func(_ context.Context, _, stored runtime.Object) (runtime.Object, error) {
+			applied := stored.(*v1alpha1.IOModule).DeepCopy()
+			applied.ManagedFields[0].Time = new(metav1.Now())
+			objects := map[string]runtime.Object{"applied": applied, "stored": stored}
+			objects[withKind].GetObjectKind().SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("IOModule"))
+			return applied, nil
+		})
+		updated, _, err := modules.Update(ctx, "meter", apply, nil, nil, false, &metav1.UpdateOptions{})
+		require.NoError(t, err)
+		assert.Equal(t, created, updated, withKind)
 	}
 }
 

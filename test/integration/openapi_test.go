@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/runtime"
 	clientrest "k8s.io/client-go/rest"
 	"k8s.io/kube-openapi/pkg/spec3"
 	"k8s.io/kube-openapi/pkg/validation/spec"
@@ -42,6 +44,7 @@ func TestOpenAPIDocumentsAreValid(t *testing.T) {
 			var swagger spec.Swagger
 			require.NoError(t, swagger.UnmarshalJSON(two), "v2")
 			checkAdditionalProperties(t, "v2", two)
+			assert.False(t, bytes.Contains(two, []byte(runtime.APIVersionInternal)), "v2 names the internal version")
 			described := map[string]bool{}
 			for name, definition := range swagger.Definitions {
 				assert.NotContains(t, name, "/", "v2")
@@ -69,6 +72,7 @@ func TestOpenAPIDocumentsAreValid(t *testing.T) {
 				var document spec3.OpenAPI
 				require.NoError(t, json.Unmarshal(three, &document), "v3 of %s", group)
 				checkAdditionalProperties(t, "v3 of "+group, three)
+				assert.False(t, bytes.Contains(three, []byte(runtime.APIVersionInternal)), "v3 of %s names the internal version", group)
 				for name, schema := range document.Components.Schemas {
 					assert.NotContains(t, name, "/", "v3")
 					for _, gvk := range kindsOf(*schema) {

@@ -327,7 +327,11 @@ func TestWebhookIsCalledOnceWithTheUserName(t *testing.T) {
 	assert.Equal(t, m.namespace, request.Namespace)
 	assert.Equal(t, "talosmachines", request.Resource.Resource)
 	assert.Equal(t, "TalosMachine", request.Kind.Kind)
-	require.NotEmpty(t, request.OldObject.Raw)
+	for _, raw := range [][]byte{request.Object.Raw, request.OldObject.Raw} {
+		var sent metav1.TypeMeta
+		require.NoError(t, json.Unmarshal(raw, &sent))
+		assert.Equal(t, metav1.TypeMeta{APIVersion: "talos.fieldplane.dev/v1alpha1", Kind: "TalosMachine"}, sent)
+	}
 	assert.Contains(t, string(request.Object.Raw), `"approved":true`)
 	assert.NotContains(t, string(request.OldObject.Raw), `"approved":true`)
 

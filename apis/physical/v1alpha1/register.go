@@ -14,7 +14,7 @@ var SchemeGroupVersion = schema.GroupVersion{Group: GroupName, Version: "v1alpha
 
 var (
 	// SchemeBuilder collects what AddToScheme registers; generated code adds to it.
-	SchemeBuilder      = runtime.NewSchemeBuilder(addKnownTypes, addDefaultingFuncs, addFieldLabelConversions)
+	SchemeBuilder      = runtime.NewSchemeBuilder(addKnownTypes, addDefaultingFuncs, addFieldLabelConversions, addQueryDecoders)
 	localSchemeBuilder = &SchemeBuilder
 	// AddToScheme registers this version of the group with its defaults and conversions.
 	AddToScheme = localSchemeBuilder.AddToScheme

@@ -5,14 +5,13 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // ValidateChannel checks a declared channel, or a tag that has the settings of its channel, against the module's protocol.
-func ValidateChannel(channel *physical.Channel, spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
+func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	errs := validateScaling(channel.Scaling, channel.DataType, path.Child("scaling"))
 	errs = append(errs, validateRange(channel.Range, channel.DataType, path.Child("range"))...)
 	errs = append(errs, validateNoValue(channel.NoValue, channel.DataType, path.Child("noValue"))...)
@@ -32,11 +31,7 @@ func ValidateChannel(channel *physical.Channel, spec *v1alpha1.IOModuleSpec, pat
 	if channel.Address == "" {
 		return errs
 	}
-	var versioned v1alpha1.Channel
-	if err := v1alpha1.Convert_physical_Channel_To_v1alpha1_Channel(channel, &versioned, nil); err != nil {
-		return append(errs, field.InternalError(path, err))
-	}
-	return append(errs, row.ValidateAddress(spec, protocol.DriverChannel(&versioned), path)...)
+	return append(errs, row.ValidateAddress(spec, protocol.DriverChannel(channel), path)...)
 }
 
 // validateScaling checks that scaling can be applied and reversed. Protobuf can contain NaN and infinities, which JSON cannot.

@@ -6,8 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -22,19 +21,15 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 		rule := "must be " + strings.Join(names[:last], ", ") + " or " + names[last] + ": a simulation declares its own channels"
 		errs = append(errs, field.Invalid(path.Child("protocol"), spec.Protocol, rule))
 	}
-	versioned := &v1alpha1.DeviceProfileSpec{}
-	if err := v1alpha1.Convert_physical_DeviceProfileSpec_To_v1alpha1_DeviceProfileSpec(spec, versioned, nil); err != nil {
-		return append(errs, field.InternalError(path, err))
-	}
 	for _, row := range protocol.All() {
-		if row.Name != versioned.Protocol && row.Network != nil && row.Network.Profile != nil &&
-			row.Network.Profile.HasSettings(versioned) {
+		if row.Name != spec.Protocol && row.Network != nil && row.Network.Profile != nil &&
+			row.Network.Profile.HasSettings(spec) {
 			errs = append(errs,
 				field.Forbidden(path.Child(string(row.Name)), `must be absent: spec.protocol is "`+string(spec.Protocol)+`"`))
 		}
 	}
-	module := protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: versioned.Protocol})
-	protocol.ApplyProfile(&module, versioned)
+	module := protocol.SpecFor(&physical.FoundDevice{Protocol: spec.Protocol})
+	protocol.ApplyProfile(&module, spec)
 	if network := protocol.NetworkOf(&module); network != nil && network.Profile != nil {
 		errs = append(errs, network.Profile.Validate(&module, path.Child(string(spec.Protocol)))...)
 	}

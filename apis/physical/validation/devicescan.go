@@ -8,8 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 )
@@ -58,7 +57,7 @@ func validateScanProtocol(entry *physical.ScanProtocol, seen map[string]bool, pa
 	if entry.UnitIDs == "" {
 		return 1, nil
 	}
-	if network := protocol.Named(v1alpha1.Protocol(entry.Protocol)).Network; network == nil || !network.ScansUnitIDs {
+	if network := protocol.Named(entry.Protocol).Network; network == nil || !network.ScansUnitIDs {
 		return 0, field.Forbidden(path.Child("unitIDs"), `must be absent: protocol is "`+string(entry.Protocol)+`"`)
 	}
 	units, err := ranges.UnitIDs(entry.UnitIDs)

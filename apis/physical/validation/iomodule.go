@@ -7,8 +7,7 @@ import (
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -53,16 +52,12 @@ func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) fiel
 }
 
 func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
-	versioned := &v1alpha1.IOModuleSpec{}
-	if err := v1alpha1.Convert_physical_IOModuleSpec_To_v1alpha1_IOModuleSpec(spec, versioned, nil); err != nil {
-		return field.ErrorList{field.InternalError(path, err)}
-	}
-	errs := validateProtocolMembers(versioned, path)
+	errs := validateProtocolMembers(spec, path)
 	errs = append(errs, validateAllowedIdentities(spec, path.Child("allowedIdentities"))...)
 
 	for _, row := range protocol.All() {
-		if row.Network != nil && row.HasSettings(versioned) {
-			errs = append(errs, row.Network.Validate(versioned, path.Child(string(row.Name)))...)
+		if row.Network != nil && row.HasSettings(spec) {
+			errs = append(errs, row.Network.Validate(spec, path.Child(string(row.Name)))...)
 		}
 	}
 	if placement := spec.ProbePlacement; placement != nil {
@@ -72,7 +67,7 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 		errs = append(errs, field.Forbidden(path.Child("profileRef"), "must be absent: a simulation declares its own channels"))
 	}
 	for i := range spec.Channels {
-		errs = append(errs, ValidateChannel(&spec.Channels[i], versioned, path.Child("channels").Index(i))...)
+		errs = append(errs, ValidateChannel(&spec.Channels[i], spec, path.Child("channels").Index(i))...)
 	}
 	errs = append(errs, validateChannelNames(spec.Channels, spec.ProfileRef != nil, path.Child("channels"))...)
 	if probe := spec.Probe; probe != nil {
@@ -83,7 +78,7 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 }
 
 // validateProtocolMembers checks that only the field of the module's protocol is set.
-func validateProtocolMembers(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
+func validateProtocolMembers(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, row := range protocol.All() {
 		child := path.Child(string(row.Name))

@@ -7,8 +7,7 @@ import (
 	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
@@ -46,7 +45,7 @@ func validatePublish(publish *physical.UnitPublish, path *field.Path) field.Erro
 	case strings.ContainsFunc(host, notInTopic):
 		errs = append(errs, field.Invalid(path.Child("primaryHost"), Cut(host), "must be printable characters without /, + and #"))
 	}
-	if size := publish.QueueSize; size != nil && !v1alpha1.ValidPublishQueueSize(size) {
+	if size := publish.QueueSize; size != nil && !physical.ValidPublishQueueSize(size) {
 		errs = append(errs, field.Invalid(path.Child("queueSize"), field.OmitValueType{}, "must be from 1Mi to 256Mi"))
 	}
 	return errs

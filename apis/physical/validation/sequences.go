@@ -11,8 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -87,7 +86,7 @@ func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorLis
 		return field.ErrorList{field.Forbidden(path.Child("safeWithin"), "must be absent without safeWhen: add safeWhen, or remove it")}
 	}
 	errs := validateDuration(path.Child("safeWithin"), spec.SafeWithin, minSafeWithin, maxSafeWithin)
-	within := ptr.Deref(spec.SafeWithin, metav1.Duration{Duration: v1alpha1.DefaultSafeWithin}).Duration
+	within := ptr.Deref(spec.SafeWithin, metav1.Duration{Duration: physical.DefaultSafeWithin}).Duration
 	for i := range spec.SafeWhen {
 		condition := &spec.SafeWhen[i]
 		errs = append(errs, validateCondition(condition, path.Child("safeWhen").Index(i))...)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // Req: L-07

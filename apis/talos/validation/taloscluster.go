@@ -12,7 +12,7 @@ import (
 	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 var (

@@ -13,8 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // ValidateTalosMachine checks a new TalosMachine.
@@ -149,7 +148,7 @@ func checkMachineAddress(endpoint string) string {
 func validateNodeLabels(spec *talos.TalosMachineSpec, path *field.Path) field.ErrorList {
 	errs := metavalidation.ValidateLabels(spec.NodeLabels, path)
 	for key, value := range spec.NodeLabels {
-		if key == v1alpha1.MaintenanceLabel {
+		if key == talos.MaintenanceLabel {
 			errs = append(errs, field.Invalid(path.Key(key), value, "must be absent: the server sets this label when it drains the Node"))
 		}
 		domain, _, _ := strings.Cut(key, "/")

@@ -8,8 +8,7 @@ import (
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // Limits of the length of a maintenance window.
@@ -78,8 +77,8 @@ func validateWindow(window *talos.MaintenanceWindow, path *field.Path) field.Err
 			errs = append(errs, field.Duplicate(path.Child("days").Index(i), day))
 		}
 	}
-	start, err := time.Parse(v1alpha1.WindowStartLayout, window.Start)
-	if window.Start != "" && (err != nil || start.Format(v1alpha1.WindowStartLayout) != window.Start) {
+	start, err := time.Parse(talos.WindowStartLayout, window.Start)
+	if window.Start != "" && (err != nil || start.Format(talos.WindowStartLayout) != window.Start) {
 		errs = append(errs, field.Invalid(path.Child("start"), window.Start, `must be a time of day as HH:MM, such as "02:30"`))
 	}
 	if length := window.Duration.Duration; length < minWindow || length > maxWindow {

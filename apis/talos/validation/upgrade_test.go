@@ -6,8 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // Req: A-04, L-01
@@ -55,6 +54,6 @@ func TestMaintenanceWindows(t *testing.T) {
 // Req: L-03
 func TestUsersCannotSetMaintenanceLabel(t *testing.T) {
 	machine := approved()
-	machine.Spec.NodeLabels = map[string]string{v1alpha1.MaintenanceLabel: "true"}
-	checkMachine(t, machine, "spec.nodeLabels["+v1alpha1.MaintenanceLabel+"]", "must be absent")
+	machine.Spec.NodeLabels = map[string]string{talos.MaintenanceLabel: "true"}
+	checkMachine(t, machine, "spec.nodeLabels["+talos.MaintenanceLabel+"]", "must be absent")
 }

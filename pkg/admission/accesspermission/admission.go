@@ -13,7 +13,6 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
@@ -58,10 +57,10 @@ func (p *Permission) ValidateInitialization() error {
 func (p *Permission) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	subresource := a.GetSubresource()
 	forTalos := subresource == v1alpha1.SubresourceTalosconfig
-	if a.GetResource().GroupResource() != talos.Resource("talosclusters") || !forTalos && subresource != v1alpha1.SubresourceKubeconfig {
+	if a.GetResource().GroupResource() != v1alpha1.Resource("talosclusters") || !forTalos && subresource != v1alpha1.SubresourceKubeconfig {
 		return nil
 	}
-	request, ok := a.GetObject().(*talos.AccessRequest)
+	request, ok := a.GetObject().(*v1alpha1.AccessRequest)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected an AccessRequest, have %T", PluginName, a.GetObject()))
 	}

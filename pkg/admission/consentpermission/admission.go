@@ -12,8 +12,8 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/talos"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/talos"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
@@ -128,7 +128,7 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 
 // machineInUse returns the reason why a machine must stay, or nil.
 func (g *Guard) machineInUse(ctx context.Context, machine *talos.TalosMachine) error {
-	operation := approvedmachines.ServedMachine(machine).Status.Operation
+	operation := machine.Status.Operation
 	switch {
 	case talos.IsApproved(machine):
 		return errors.New(

@@ -22,10 +22,8 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 )
@@ -112,15 +110,15 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 	}
 	cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}}
 	served := func(namespace, name, cluster string, approved *bool) runtime.Object {
-		return &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
-			Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: cluster}, Approved: approved}}
+		return &talos.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace},
+			Spec: talos.TalosMachineSpec{ClusterRef: talos.ClusterReference{Name: cluster}, Approved: approved}}
 	}
 
 	profile := &physical.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}}
 	metered := func(name, profile string) runtime.Object {
-		module := &physicalv1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace}}
+		module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace}}
 		if profile != "" {
-			module.Spec.ProfileRef = &physicalv1alpha1.DeviceProfileReference{Name: profile}
+			module.Spec.ProfileRef = &physical.DeviceProfileReference{Name: profile}
 		}
 		return module
 	}
@@ -282,7 +280,7 @@ func TestInitialization(t *testing.T) {
 // Req: L-03
 func TestMachineInOperationCannotBeDeleted(t *testing.T) {
 	guard, _ := plant{informed: activeNamespace(), live: activeNamespace(), machines: []runtime.Object{
-		&v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c"}},
+		&talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c"}},
 	}}.plugin(t)
 	remove := func(cluster string, step talos.OperationStep) error {
 		return guard.Validate(t.Context(), deletion(&talos.TalosMachine{

@@ -4,13 +4,11 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
@@ -58,8 +56,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 		t.Run(tc.address, func(t *testing.T) {
 			meta := metav1.ObjectMeta{Namespace: "site-a", Name: "plc"}
 			module := &physical.IOModule{ObjectMeta: meta, Spec: tc.spec}
-			stored := &v1alpha1.IOModule{}
-			require.NoError(t, v1alpha1.Convert_physical_IOModule_To_v1alpha1_IOModule(module, stored, nil))
+			stored := module.DeepCopy()
 			module.Spec.Channels = []physical.Channel{{Name: "value", Address: tc.address}}
 			assert.Equal(t, tc.readable, len(validation.ValidateIOModule(module)) == 0, "IOModule")
 
@@ -77,7 +74,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 				Tags: []physical.Tag{{Name: "value", IOModuleRef: physical.IOModuleReference{Name: "plc"}, Address: tc.address}},
 			}}
 			err := rules.Validate(t.Context(), admission.NewAttributesRecord(tags, nil, schema.GroupVersionKind{}, "site-a", "plc",
-				v1alpha1.SchemeGroupVersion.WithResource("controlmodules"), "", admission.Create, nil, false, nil), nil)
+				physical.SchemeGroupVersion.WithResource("controlmodules"), "", admission.Create, nil, false, nil), nil)
 			assert.Equal(t, tc.readable, err == nil, "ControlModule: %v", err)
 		})
 	}

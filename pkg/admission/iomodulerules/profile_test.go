@@ -8,17 +8,16 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
 // Req: F-05
 func TestProfileMustHaveProtocolOfModule(t *testing.T) {
 	rules := New()
-	rules.SetFieldplaneClient(fake.NewSimpleClientset(&v1alpha1.DeviceProfile{
+	rules.SetFieldplaneClient(fake.NewSimpleClientset(&physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"},
-		Spec:       v1alpha1.DeviceProfileSpec{Protocol: v1alpha1.ProtocolModbus},
+		Spec:       physical.DeviceProfileSpec{Protocol: physical.ProtocolModbus},
 	}))
 	for _, tc := range []struct {
 		profile  string

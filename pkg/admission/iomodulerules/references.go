@@ -14,7 +14,6 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/warning"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
@@ -22,18 +21,13 @@ import (
 // validateReferences refuses a Unit that names tags which do not fit their use. It admits tags that may come later, and errors that the
 // stored Unit has too. The Unit's condition ReferencesResolved reports those.
 func (r *Rules) validateReferences(ctx context.Context, a admission.Attributes) error {
-	updated, ok := a.GetObject().(*physical.Unit)
+	after, ok := a.GetObject().(*v1alpha1.Unit)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a Unit, have %T", PluginName, a.GetObject()))
 	}
-	var before, after v1alpha1.Unit
-	if err := v1alpha1.Convert_physical_Unit_To_v1alpha1_Unit(updated, &after, nil); err != nil {
-		return apierrors.NewInternalError(err)
-	}
-	if stored, ok := a.GetOldObject().(*physical.Unit); ok {
-		if err := v1alpha1.Convert_physical_Unit_To_v1alpha1_Unit(stored, &before, nil); err != nil {
-			return apierrors.NewInternalError(err)
-		}
+	before, ok := a.GetOldObject().(*v1alpha1.Unit)
+	if !ok {
+		before = &v1alpha1.Unit{}
 	}
 	sameLogic := equality.Semantic.DeepEqual(effective.LogicOf(&before.Spec), effective.LogicOf(&after.Spec))
 	if sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
@@ -44,15 +38,15 @@ func (r *Rules) validateReferences(ctx context.Context, a admission.Attributes) 
 		return err
 	}
 	modules := r.newModuleReader(a.GetNamespace())
-	errs := slices.DeleteFunc(checkReferences(&after, controlModules, modules.lookup(ctx)), mayComeLater)
+	errs := slices.DeleteFunc(checkReferences(after, controlModules, modules.lookup(ctx)), mayComeLater)
 	if len(errs) > 0 {
-		errs = newErrors(checkReferences(&before, controlModules, modules.lookup(ctx)), errs)
+		errs = newErrors(checkReferences(before, controlModules, modules.lookup(ctx)), errs)
 	}
 	switch {
 	case modules.err != nil:
 		return modules.err
 	case len(errs) > 0:
-		return apierrors.NewInvalid(physical.Kind("Unit"), after.Name, errs)
+		return apierrors.NewInvalid(v1alpha1.Kind("Unit"), after.Name, errs)
 	}
 	return nil
 }

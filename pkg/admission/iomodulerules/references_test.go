@@ -15,8 +15,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
@@ -40,22 +39,20 @@ func tank(unit, tag string) *physical.ControlModule {
 }
 
 func newLine(t *testing.T) *line {
-	var controlModule v1alpha1.ControlModule
-	require.NoError(t, v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(tank("mixer", "level"), &controlModule, nil))
-	plc := &v1alpha1.IOModule{ObjectMeta: inSite("plc"), Spec: v1alpha1.IOModuleSpec{
-		Protocol: v1alpha1.ProtocolModbus,
-		Channels: []v1alpha1.Channel{
-			{Name: "level", Address: "holding:1", DataType: v1alpha1.DataTypeUint16, Range: &v1alpha1.ValueRange{High: ptr.To(100.)}},
+	plc := &physical.IOModule{ObjectMeta: inSite("plc"), Spec: physical.IOModuleSpec{
+		Protocol: physical.ProtocolModbus,
+		Channels: []physical.Channel{
+			{Name: "level", Address: "holding:1", DataType: physical.DataTypeUint16, Range: &physical.ValueRange{High: ptr.To(100.)}},
 		},
 	}}
-	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: ptr.To(90.)}}
-	unit := &v1alpha1.Unit{ObjectMeta: inSite("mixer"), Spec: v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}}
-	return &line{client: fake.NewSimpleClientset(&controlModule, plc, unit)}
+	overfill := physical.Interlock{Name: "overfill", TagCondition: physical.TagCondition{Tag: "tank/level", Above: ptr.To(90.)}}
+	unit := &physical.Unit{ObjectMeta: inSite("mixer"), Spec: physical.UnitSpec{Interlocks: []physical.Interlock{overfill}}}
+	return &line{client: fake.NewSimpleClientset(tank("mixer", "level"), plc, unit)}
 }
 
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
 	rules := New()
-	rules.SetFieldplaneClient(l.client)
+	rules.client = l.client
 	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
 		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
 			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)
@@ -169,14 +166,10 @@ func TestHoldValueOfAnotherControlModuleStopsTheDevice(t *testing.T) {
 	relay := tank("mixer", "relay")
 	relay.Name = "relay"
 	relay.Spec.Tags[0].HoldValue = ptr.To("0")
-	var servedRelay v1alpha1.ControlModule
-	var servedUnit v1alpha1.Unit
-	require.NoError(t, v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(relay, &servedRelay, nil))
-	require.NoError(t, v1alpha1.Convert_physical_Unit_To_v1alpha1_Unit(unit, &servedUnit, nil))
-	require.NoError(t, l.client.Tracker().Add(&servedRelay))
+	require.NoError(t, l.client.Tracker().Add(relay))
 	require.NoError(t, l.write(t, "units", nil, unit))
 
-	require.NoError(t, l.client.Tracker().Update(v1alpha1.SchemeGroupVersion.WithResource("units"), &servedUnit, "site-a"))
+	require.NoError(t, l.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), unit, "site-a"))
 	edited := relay.DeepCopy()
 	edited.Spec.Tags[0].HoldValue = nil
 	require.NoError(t, l.write(t, "controlmodules", relay, edited))

@@ -11,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
@@ -86,21 +85,11 @@ func (m *moduleReader) read(ctx context.Context, name string) (*v1alpha1.IOModul
 
 // validateControlModule checks the tags of a ControlModule, and warns if it breaks references of its Unit.
 func (r *Rules) validateControlModule(ctx context.Context, a admission.Attributes) error {
-	module, ok := a.GetObject().(*physical.ControlModule)
+	updated, ok := a.GetObject().(*v1alpha1.ControlModule)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a ControlModule, have %T", PluginName, a.GetObject()))
 	}
-	updated := &v1alpha1.ControlModule{}
-	if err := v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(module, updated, nil); err != nil {
-		return apierrors.NewInternalError(err)
-	}
-	var stored *v1alpha1.ControlModule
-	if old, ok := a.GetOldObject().(*physical.ControlModule); ok {
-		stored = &v1alpha1.ControlModule{}
-		if err := v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(old, stored, nil); err != nil {
-			return apierrors.NewInternalError(err)
-		}
-	}
+	stored, _ := a.GetOldObject().(*v1alpha1.ControlModule)
 	modules := r.newModuleReader(a.GetNamespace())
 	// The channel's range may be newer than the tags. Users must still be able to remove a finalizer.
 	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec.Tags, updated.Spec.Tags) {
@@ -138,7 +127,7 @@ func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.C
 	case modules.err != nil:
 		return modules.err
 	case len(errs) > 0:
-		return apierrors.NewInvalid(physical.Kind("ControlModule"), module.Name, errs)
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), module.Name, errs)
 	}
 	return nil
 }

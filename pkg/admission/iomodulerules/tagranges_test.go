@@ -13,16 +13,15 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
 // Req: S-06
 func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
-	pump := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: v1alpha1.IOModuleSpec{
-		Protocol: v1alpha1.ProtocolModbus,
-		Channels: []v1alpha1.Channel{{Name: "flow", Address: "holding:1", Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}},
+	pump := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
+		Protocol: physical.ProtocolModbus,
+		Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
 	}}
 	for _, tc := range []struct {
 		name, module, holdValue string
@@ -75,10 +74,10 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 // Req: S-06
 func TestUnchangedTagsAreNotRefused(t *testing.T) {
 	rules := New()
-	rules.SetFieldplaneClient(fake.NewSimpleClientset(&v1alpha1.IOModule{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus,
-			Channels: []v1alpha1.Channel{{Name: "flow", Address: "holding:1", Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}},
+	rules.SetFieldplaneClient(fake.NewSimpleClientset(&physical.IOModule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
+			Protocol: physical.ProtocolModbus,
+			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
 		},
 	}))
 	stored := &physical.ControlModule{

@@ -17,10 +17,8 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 )
@@ -168,7 +166,7 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 
 // warnOfOperation warns if the end of an approval interrupts an operation. It is no error: users must be able to stop the server.
 func warnOfOperation(ctx context.Context, machine *talos.TalosMachine) {
-	if operation := approvedmachines.ServedMachine(machine).Status.Operation; operation.Underway() {
+	if operation := machine.Status.Operation; operation.Underway() {
 		warning.AddWarning(ctx, "", fmt.Sprintf("the operation %s is in step %s. The Node may be cordoned until status.operation is gone",
 			operation.Type, operation.Step))
 	}
@@ -179,7 +177,7 @@ func sharedHardware(stored *talos.TalosMachine) string {
 	if stored == nil {
 		return ""
 	}
-	condition := meta.FindStatusCondition(stored.Status.Conditions, v1alpha1.ConditionSharesHardware)
+	condition := meta.FindStatusCondition(stored.Status.Conditions, talos.ConditionSharesHardware)
 	switch {
 	case condition == nil || condition.Status != "True":
 		return ""

@@ -10,7 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 )
@@ -80,7 +80,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 // only its end needs the verb.
 func changedFields(cluster *talos.TalosCluster, spec *talos.TalosClusterSpec) []string {
 	stored := &cluster.Spec
-	resumesUpgrade := stored.Paused && !spec.Paused && approvedmachines.ServedCluster(cluster).UpgradeUnfinished()
+	resumesUpgrade := stored.Paused && !spec.Paused && cluster.UpgradeUnfinished()
 	var fields []string
 	for _, member := range []struct {
 		name string

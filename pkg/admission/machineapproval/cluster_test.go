@@ -20,8 +20,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
@@ -43,8 +42,8 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 	}
 	same := cluster(func(*talos.TalosClusterSpec) {})
 	machine := func(namespace, name, cluster string, approved *bool) runtime.Object {
-		return &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
-			Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: cluster}, Approved: approved}}
+		return &talos.TalosMachine{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
+			Spec: talos.TalosMachineSpec{ClusterRef: talos.ClusterReference{Name: cluster}, Approved: approved}}
 	}
 	yes := ptr.To(true)
 	no := ptr.To(false)

@@ -11,8 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -29,8 +28,8 @@ func (p *Approval) selectsOtherPatches(ctx context.Context, stored, machine *tal
 		return false, apierrors.NewServiceUnavailable(
 			fmt.Sprintf("could not read TalosCluster %s to check the labels, try again: %v", machine.Spec.ClusterRef.Name, err))
 	}
-	before := render.PatchesOf(cluster, approvedmachines.ServedMachine(stored))
-	after := render.PatchesOf(cluster, approvedmachines.ServedMachine(machine))
+	before := render.PatchesOf(cluster, stored)
+	after := render.PatchesOf(cluster, machine)
 	return !slices.EqualFunc(before, after, func(a, b render.Patch) bool { return a.Field == b.Field }), nil
 }
 

@@ -8,8 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
@@ -18,12 +17,12 @@ func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 	selector := func(key string, operator metav1.LabelSelectorOperator) *metav1.LabelSelector {
 		return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: operator}}}
 	}
-	cluster := &v1alpha1.TalosCluster{
+	cluster := &talos.TalosCluster{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"},
-		Spec: v1alpha1.TalosClusterSpec{ConfigPatches: []v1alpha1.ConfigPatch{
+		Spec: talos.TalosClusterSpec{ConfigPatches: []talos.ConfigPatch{
 			{Inline: "a", MachineSelector: selector("gpu", metav1.LabelSelectorOpExists)},
 			{Inline: "b", MachineSelector: selector("open", metav1.LabelSelectorOpDoesNotExist)},
-			{Inline: "c", MachineSelector: selector("etcd", metav1.LabelSelectorOpExists), Role: v1alpha1.RoleControlPlane},
+			{Inline: "c", MachineSelector: selector("etcd", metav1.LabelSelectorOpExists), Role: talos.RoleControlPlane},
 		}},
 	}
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})

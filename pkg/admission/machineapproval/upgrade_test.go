@@ -14,15 +14,14 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 )
 
 // editCluster changes a cluster with an approved machine, as a user without the verb.
 func editCluster(stored *talos.TalosCluster, spec talos.TalosClusterSpec) error {
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset(approvedmachines.ServedMachine(approved())))
+	plugin.SetFieldplaneClient(fake.NewSimpleClientset(approved()))
 	stored.ObjectMeta = metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}
 	changed := stored.DeepCopy()
 	changed.Spec = spec

@@ -12,9 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
@@ -69,11 +68,11 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 	case *talos.TalosCluster:
 		stored, _ := a.GetOldObject().(*talos.TalosCluster)
 		name = object.Name
-		errs, err = p.validateCluster(ctx, approvedmachines.ServedCluster(stored), approvedmachines.ServedCluster(object))
+		errs, err = p.validateCluster(ctx, stored, object)
 	case *talos.TalosMachine:
 		stored, _ := a.GetOldObject().(*talos.TalosMachine)
 		name = object.Name
-		errs, err = p.validateMachine(ctx, approvedmachines.ServedMachine(stored), approvedmachines.ServedMachine(object))
+		errs, err = p.validateMachine(ctx, stored, object)
 	}
 	switch {
 	case err != nil:

@@ -19,7 +19,6 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -108,24 +107,14 @@ func (p *plant) AddWarning(_, text string) { p.warnings = append(p.warnings, tex
 // write validates a write. stored is nil for a new object.
 func (p *plant) write(t *testing.T, stored, object runtime.Object) error {
 	t.Helper()
-	scheme := runtime.NewScheme()
-	require.NoError(t, errors.Join(talos.AddToScheme(scheme), v1alpha1.AddToScheme(scheme)))
-	internal := func(in runtime.Object) runtime.Object {
-		if in == nil {
-			return nil
-		}
-		out, err := scheme.ConvertToVersion(in, talos.SchemeGroupVersion)
-		require.NoError(t, err)
-		return out
-	}
 	store, err := bundle.NewStore(p.host.CoreV1(), "system")
 	require.NoError(t, err)
 	plugin := New()
 	plugin.SetFieldplaneClient(fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending))
 	plugin.SetClusterSecrets(store)
 	require.NoError(t, plugin.ValidateInitialization())
-	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(internal(object),
-		internal(stored), schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
+	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(object,
+		stored, schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
 		admission.Update, nil, false, nil), nil)
 }
 

@@ -14,8 +14,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
@@ -163,7 +162,7 @@ func (p *Endpoint) isDeclared(ctx context.Context, namespace, name, endpoint str
 }
 
 // contains reports whether a cluster declares an endpoint. It returns false if the declaration is invalid.
-func contains(cluster *v1alpha1.TalosCluster, endpoint string) bool {
+func contains(cluster *talos.TalosCluster, endpoint string) bool {
 	set, err := ranges.Parse(cluster.Spec.Discovery.Addresses, cluster.Spec.Discovery.Cidrs)
 	return err == nil && set.Contains(endpoint)
 }

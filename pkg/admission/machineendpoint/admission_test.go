@@ -18,8 +18,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	clienttesting "k8s.io/client-go/testing"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
@@ -40,9 +39,9 @@ func (r *recorder) Authorize(_ context.Context, a authorizer.Attributes) (author
 	return r.decision, "", r.err
 }
 
-func cluster(namespace string, addresses, cidrs []string) *v1alpha1.TalosCluster {
-	return &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: namespace},
-		Spec: v1alpha1.TalosClusterSpec{Discovery: v1alpha1.TalosDiscovery{Addresses: addresses, Cidrs: cidrs}}}
+func cluster(namespace string, addresses, cidrs []string) *talos.TalosCluster {
+	return &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: namespace},
+		Spec: talos.TalosClusterSpec{Discovery: talos.TalosDiscovery{Addresses: addresses, Cidrs: cidrs}}}
 }
 
 func machine(endpoint string) *talos.TalosMachine {
@@ -52,9 +51,9 @@ func machine(endpoint string) *talos.TalosMachine {
 
 // plant contains the objects that the plugin can read.
 type plant struct {
-	informed *v1alpha1.TalosCluster // what the informer shows
-	unsynced bool                   // the informer shows nothing yet
-	live     *v1alpha1.TalosCluster // what is stored
+	informed *talos.TalosCluster // what the informer shows
+	unsynced bool                // the informer shows nothing yet
+	live     *talos.TalosCluster // what is stored
 	liveErr  error
 }
 

@@ -22,7 +22,6 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
@@ -150,7 +149,7 @@ func (g *Guard) ValidateInitialization() error {
 // deletecollection, it is called for each object, and the request has no name.
 func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	if a.GetSubresource() != "" {
-		ofUnit := a.GetResource().GroupResource() == physical.Resource(Resource)
+		ofUnit := a.GetResource().GroupResource() == v1alpha1.Resource(Resource)
 		if ofUnit && a.GetSubresource() == Subresource && a.GetOperation() == admission.Create {
 			return g.validateCommand(ctx, a)
 		}
@@ -203,7 +202,7 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 
 // validateCommand requires the verb for a command with override.
 func (g *Guard) validateCommand(ctx context.Context, a admission.Attributes) error {
-	command, ok := a.GetObject().(*physical.UnitCommand)
+	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a UnitCommand, have %T", PluginName, a.GetObject()))
 	}
@@ -219,7 +218,7 @@ func (g *Guard) validateCommand(ctx context.Context, a admission.Attributes) err
 
 // validateWrite requires the verb for a write of tags with override.
 func (g *Guard) validateWrite(ctx context.Context, a admission.Attributes) error {
-	tags, ok := a.GetObject().(*physical.UnitTags)
+	tags, ok := a.GetObject().(*v1alpha1.UnitTags)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected UnitTags, have %T", PluginName, a.GetObject()))
 	}

@@ -26,8 +26,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
@@ -174,16 +173,16 @@ func code(err error) int32 {
 
 func meta(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: namespace, Name: name} }
 
-func servedUnit(name string, state v1alpha1.UnitState) *v1alpha1.Unit {
-	return &v1alpha1.Unit{ObjectMeta: meta(name), Status: v1alpha1.UnitStatus{State: state}}
+func servedUnit(name string, state physical.UnitState) *physical.Unit {
+	return &physical.Unit{ObjectMeta: meta(name), Status: physical.UnitStatus{State: state}}
 }
 
 // controlModule returns a ControlModule with one tag for each module.
-func controlModule(name, unit string, modules ...string) *v1alpha1.ControlModule {
-	module := &v1alpha1.ControlModule{ObjectMeta: meta(name), Spec: v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: unit}}}
+func controlModule(name, unit string, modules ...string) *physical.ControlModule {
+	module := &physical.ControlModule{ObjectMeta: meta(name), Spec: physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: unit}}}
 	for i, ref := range modules {
-		module.Spec.Tags = append(module.Spec.Tags, v1alpha1.Tag{
-			Name: fmt.Sprint("t", i), Address: fmt.Sprint("holding:", i), IOModuleRef: v1alpha1.IOModuleReference{Name: ref},
+		module.Spec.Tags = append(module.Spec.Tags, physical.Tag{
+			Name: fmt.Sprint("t", i), Address: fmt.Sprint("holding:", i), IOModuleRef: physical.IOModuleReference{Name: ref},
 		})
 	}
 	return module
@@ -381,15 +380,11 @@ func (w write) in(state physical.UnitState) (write, []runtime.Object) {
 	}
 	valve := controlModule("valve", "mixer", "missing")
 	valve.Spec.Tags[0].HoldValue = ptr.To("0")
-	heated := &v1alpha1.IOModule{ObjectMeta: meta("heater"), Spec: v1alpha1.IOModuleSpec{
-		Protocol: v1alpha1.ProtocolSimulation, ControllerRef: &v1alpha1.ControllerReference{Name: "sim"},
+	heated := &physical.IOModule{ObjectMeta: meta("heater"), Spec: physical.IOModuleSpec{
+		Protocol: physical.ProtocolSimulation, ControllerRef: &physical.ControllerReference{Name: "sim"},
 	}}
-	press, err := served("IOModule", storedIOModule())
-	if err != nil {
-		panic(err)
-	}
 	return w, []runtime.Object{
-		press.(*v1alpha1.IOModule), servedUnit("mixer", v1alpha1.UnitState(state)), servedUnit("other", v1alpha1.UnitRunning),
+		storedIOModule(), servedUnit("mixer", physical.UnitState(state)), servedUnit("other", physical.UnitRunning),
 		controlModule("drive", "mixer", "press", "press"),
 		controlModule("pump", "other", "tank"), valve, heated, controlModule("heating", "mixer", "heater"),
 	}
@@ -529,17 +524,17 @@ func TestTerminatingNamespaceAllowsDeletions(t *testing.T) {
 // Req: P-16a. The verb is required on each Unit. The error names one for which the user lacks it.
 func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
 	stored := storedIOModule()
-	dying := servedUnit("dying", v1alpha1.UnitRunning)
+	dying := servedUnit("dying", physical.UnitRunning)
 	dying.DeletionTimestamp = &metav1.Time{}
 	dying.Finalizers = []string{"a/b"}
 	elsewhere := controlModule("elsewhere", "far", "press")
 	elsewhere.Namespace = "site-b"
-	far := servedUnit("far", v1alpha1.UnitRunning)
+	far := servedUnit("far", physical.UnitRunning)
 	far.Namespace = "site-b"
 	objects := []runtime.Object{
-		servedUnit("c", v1alpha1.UnitRunning), servedUnit("a", v1alpha1.UnitHeld), servedUnit("b", v1alpha1.UnitCompleting),
-		servedUnit("d", v1alpha1.UnitStarting),
-		servedUnit("idle", v1alpha1.UnitIdle), servedUnit("unrelated", v1alpha1.UnitRunning), dying, elsewhere, far,
+		servedUnit("c", physical.UnitRunning), servedUnit("a", physical.UnitHeld), servedUnit("b", physical.UnitCompleting),
+		servedUnit("d", physical.UnitStarting),
+		servedUnit("idle", physical.UnitIdle), servedUnit("unrelated", physical.UnitRunning), dying, elsewhere, far,
 		controlModule("m1", "c", "x", "press"), controlModule("m2", "a", "press"), controlModule("m3", "b", "press"),
 		controlModule("m4", "d", "press"), controlModule("m5", "idle", "press"),
 		controlModule("m6", "unrelated", "x"), controlModule("m7", "nobody", "press"), controlModule("m8", "dying", "press"),
@@ -575,7 +570,7 @@ func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
 
 // Req: P-16a. Garbage collection deletes the ControlModules of a deleted Unit without the verb.
 func TestControlModulesOfDeletedUnitCanBeDeleted(t *testing.T) {
-	dying := servedUnit("mixer", v1alpha1.UnitRunning)
+	dying := servedUnit("mixer", physical.UnitRunning)
 	dying.DeletionTimestamp = &metav1.Time{}
 	dying.Finalizers = []string{"foregroundDeletion"}
 	for name, objects := range map[string][]runtime.Object{"being deleted": {dying}, "gone": nil} {
@@ -693,18 +688,18 @@ func TestInitialization(t *testing.T) {
 //
 // Req: S-08
 func TestSecondWriterOfOutputIsRefused(t *testing.T) {
-	press := &v1alpha1.IOModule{
+	press := &physical.IOModule{
 		ObjectMeta: meta("press"),
-		Spec: v1alpha1.IOModuleSpec{
-			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.1"},
+		Spec: physical.IOModuleSpec{
+			Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1"},
 		},
 	}
 	spare := press.DeepCopy()
 	spare.Name = "spare"
 	spare.Spec.Modbus.Endpoint = "tcp://192.0.2.9"
-	writer := func(name, unit, module string) *v1alpha1.ControlModule {
+	writer := func(name, unit, module string) *physical.ControlModule {
 		c := controlModule(name, unit, module)
-		c.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
+		c.Spec.Tags[0].Access = physical.AccessReadWrite
 		return c
 	}
 	extra := func(change func(*physical.Tag)) *physical.ControlModule {
@@ -740,8 +735,8 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 			changed(moved, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.1:502" }), true},
 	} {
 		for _, running := range []string{"mixer", "other", "neither"} {
-			states := map[string]v1alpha1.UnitState{"mixer": v1alpha1.UnitIdle, "other": v1alpha1.UnitIdle}
-			states[running] = v1alpha1.UnitRunning
+			states := map[string]physical.UnitState{"mixer": physical.UnitIdle, "other": physical.UnitIdle}
+			states[running] = physical.UnitRunning
 			p := &plant{reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false), objects: []runtime.Object{
 				servedUnit("mixer", states["mixer"]), servedUnit("other", states["other"]), press, spare,
 				writer("drive", "mixer", "press"),
@@ -765,16 +760,16 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 //
 // Req: F-05, S-08
 func TestLateProfileIsGuarded(t *testing.T) {
-	press := &v1alpha1.IOModule{ObjectMeta: meta("press"), Spec: v1alpha1.IOModuleSpec{
-		Protocol:   v1alpha1.ProtocolModbus,
-		ProfileRef: &v1alpha1.DeviceProfileReference{Name: "drive"},
-		Modbus:     &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.1"},
+	press := &physical.IOModule{ObjectMeta: meta("press"), Spec: physical.IOModuleSpec{
+		Protocol:   physical.ProtocolModbus,
+		ProfileRef: &physical.DeviceProfileReference{Name: "drive"},
+		Modbus:     &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1"},
 	}}
-	writer := func(name, unit, channel string) *v1alpha1.ControlModule {
+	writer := func(name, unit, channel string) *physical.ControlModule {
 		c := controlModule(name, unit, "press")
 		c.Spec.Tags[0].Address = ""
 		c.Spec.Tags[0].Channel = channel
-		c.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
+		c.Spec.Tags[0].Access = physical.AccessReadWrite
 		c.Spec.Tags[0].HoldValue = ptr.To("0")
 		return c
 	}
@@ -785,18 +780,18 @@ func TestLateProfileIsGuarded(t *testing.T) {
 		}},
 	}
 	for _, tc := range []struct {
-		state   v1alpha1.UnitState
+		state   physical.UnitState
 		second  string
 		may     []string
 		refusal string
 	}{
-		{v1alpha1.UnitIdle, "torque", nil, ""},
-		{v1alpha1.UnitRunning, "torque", nil, `create DeviceProfile "drive" while Unit "mixer" is Running`},
-		{v1alpha1.UnitRunning, "torque", []string{""}, ""},
-		{v1alpha1.UnitRunning, "speed", []string{""}, "writes the same output"},
+		{physical.UnitIdle, "torque", nil, ""},
+		{physical.UnitRunning, "torque", nil, `create DeviceProfile "drive" while Unit "mixer" is Running`},
+		{physical.UnitRunning, "torque", []string{""}, ""},
+		{physical.UnitRunning, "speed", []string{""}, "writes the same output"},
 	} {
 		p := &plant{reviewer: reviewer{may: tc.may}, informed: site(false), live: site(false), objects: []runtime.Object{
-			servedUnit("mixer", tc.state), servedUnit("other", v1alpha1.UnitIdle), press, writer("drive", "mixer", "speed"),
+			servedUnit("mixer", tc.state), servedUnit("other", physical.UnitIdle), press, writer("drive", "mixer", "speed"),
 			writer("reserve", "other", tc.second),
 		}}
 		err := p.write(t, nil, profile, "ada", true)

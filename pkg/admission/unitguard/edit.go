@@ -3,6 +3,7 @@ package unitguard
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -12,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
@@ -43,19 +43,19 @@ var kinds = map[string]string{
 // editOf converts a request to an edit. It returns nil if the kind is not guarded.
 func editOf(a admission.Attributes) (*edit, error) {
 	kind := kinds[a.GetResource().Resource]
-	if kind == "" || a.GetResource().Group != physical.GroupName {
+	if kind == "" || a.GetResource().Group != v1alpha1.GroupName {
 		return nil, nil
 	}
 	e := &edit{kind: kind}
 	var err error
 	if a.GetOperation() != admission.Create {
-		if e.before, err = served(kind, a.GetOldObject()); err != nil {
+		if e.before, err = objectOfKind(kind, a.GetOldObject()); err != nil {
 			return nil, err
 		}
 		e.key = types.NamespacedName{Namespace: a.GetNamespace(), Name: e.before.GetName()}
 	}
 	if a.GetOperation() != admission.Delete {
-		if e.after, err = served(kind, a.GetObject()); err != nil {
+		if e.after, err = objectOfKind(kind, a.GetObject()); err != nil {
 			return nil, err
 		}
 		e.key = types.NamespacedName{Namespace: a.GetNamespace(), Name: e.after.GetName()}
@@ -68,47 +68,13 @@ func editOf(a admission.Attributes) (*edit, error) {
 	return e, nil
 }
 
-// served converts an object to the served version, from which the effective configuration is computed.
-func served(kind string, object runtime.Object) (metav1.Object, error) {
-	var (
-		converted metav1.Object
-		have      string
-		err       error
-	)
-	switch object := object.(type) {
-	case *physical.Unit:
-		unit := &v1alpha1.Unit{}
-		converted = unit
-		have = "Unit"
-		err = v1alpha1.Convert_physical_Unit_To_v1alpha1_Unit(object, unit, nil)
-	case *physical.ControlModule:
-		module := &v1alpha1.ControlModule{}
-		converted = module
-		have = "ControlModule"
-		err = v1alpha1.Convert_physical_ControlModule_To_v1alpha1_ControlModule(object, module, nil)
-	case *physical.IOModule:
-		module := &v1alpha1.IOModule{}
-		converted = module
-		have = "IOModule"
-		err = v1alpha1.Convert_physical_IOModule_To_v1alpha1_IOModule(object, module, nil)
-	case *physical.DeviceProfile:
-		profile := &v1alpha1.DeviceProfile{}
-		converted = profile
-		have = "DeviceProfile"
-		err = v1alpha1.Convert_physical_DeviceProfile_To_v1alpha1_DeviceProfile(object, profile, nil)
-	case *physical.Controller:
-		controller := &v1alpha1.Controller{}
-		converted = controller
-		have = "Controller"
-		err = v1alpha1.Convert_physical_Controller_To_v1alpha1_Controller(object, controller, nil)
+// objectOfKind returns an error unless the object has the given kind.
+func objectOfKind(kind string, object runtime.Object) (metav1.Object, error) {
+	typed, ok := object.(metav1.Object)
+	if !ok || reflect.TypeOf(object).Elem().Name() != kind {
+		return nil, apierrors.NewInternalError(fmt.Errorf("%s: expected a %s, have %T", PluginName, kind, object))
 	}
-	if have != kind {
-		err = fmt.Errorf("expected a %s, have %T", kind, object)
-	}
-	if err != nil {
-		return nil, apierrors.NewInternalError(fmt.Errorf("%s: %w", PluginName, err))
-	}
-	return converted, nil
+	return typed, nil
 }
 
 // conflicts returns the outputs that have a second writer after the edit.

@@ -2,18 +2,18 @@ package unitguard
 
 import (
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -35,18 +35,7 @@ func assertGuarded(
 			return object
 		}
 		p := &plant{informed: site(false), live: site(false)}
-		for _, object := range append(others, inState(unit)) {
-			kind := "Unit"
-			switch object.(type) {
-			case *physical.ControlModule:
-				kind = "ControlModule"
-			case *physical.IOModule:
-				kind = "IOModule"
-			}
-			converted, err := served(kind, object)
-			require.NoError(t, err)
-			p.objects = append(p.objects, converted.(runtime.Object))
-		}
+		p.objects = append(slices.Clone(others), inState(unit))
 		p.guard = p.plugin(t)
 		want := int32(http.StatusOK)
 		if guarded(state) {
@@ -253,9 +242,7 @@ func TestSecondWriterOfStopCommandNeedsOverride(t *testing.T) {
 	for state, want := range map[physical.UnitState]int32{physical.UnitIdle: http.StatusOK, physical.UnitStopped: http.StatusForbidden} {
 		unit := sequenced(&physical.Sequences{Stop: writeSpeed("1")})
 		unit.Status.State = state
-		stored, err := served("Unit", unit)
-		require.NoError(t, err)
-		p := &plant{objects: []runtime.Object{stored.(runtime.Object)}}
+		p := &plant{objects: []runtime.Object{unit}}
 		p.guard = p.plugin(t)
 		p.inform(t, storedIOModule())
 		p.inform(t, drive)

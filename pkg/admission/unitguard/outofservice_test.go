@@ -13,8 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 // Req: S-12
@@ -26,14 +25,14 @@ func TestTakingDeviceOutOfServiceNeedsOverride(t *testing.T) {
 		return m
 	}
 	uses := func(unit string) runtime.Object {
-		return &v1alpha1.ControlModule{ObjectMeta: named("of-" + unit), Spec: v1alpha1.ControlModuleSpec{
-			UnitRef: v1alpha1.UnitReference{Name: unit},
-			Tags:    []v1alpha1.Tag{{Name: "speed", IOModuleRef: v1alpha1.IOModuleReference{Name: "press"}}},
+		return &physical.ControlModule{ObjectMeta: named("of-" + unit), Spec: physical.ControlModuleSpec{
+			UnitRef: physical.UnitReference{Name: unit},
+			Tags:    []physical.Tag{{Name: "speed", IOModuleRef: physical.IOModuleReference{Name: "press"}}},
 		}}
 	}
 	required := []runtime.Object{
-		&v1alpha1.Unit{ObjectMeta: named("idle"), Status: v1alpha1.UnitStatus{State: v1alpha1.UnitIdle}}, uses("idle"),
-		&v1alpha1.Unit{ObjectMeta: named("runs"), Status: v1alpha1.UnitStatus{State: v1alpha1.UnitRunning}}, uses("runs"),
+		&physical.Unit{ObjectMeta: named("idle"), Status: physical.UnitStatus{State: physical.UnitIdle}}, uses("idle"),
+		&physical.Unit{ObjectMeta: named("runs"), Status: physical.UnitStatus{State: physical.UnitRunning}}, uses("runs"),
 	}
 	out := func(hours int, reason string) *physical.IOModule {
 		return &physical.IOModule{ObjectMeta: named("press"), Spec: physical.IOModuleSpec{

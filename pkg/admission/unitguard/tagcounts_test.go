@@ -4,27 +4,26 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // inform does what an informer does for a new object.
 func (p *plant) inform(t *testing.T, object runtime.Object) {
 	t.Helper()
-	converted, err := served(strings.TrimPrefix(fmt.Sprintf("%T", object), "*physical."), object)
-	require.NoError(t, err)
-	p.guard.index.Changed(nil, converted)
-	p.guard.reservations.stored(converted)
+	stored := object.DeepCopyObject().(metav1.Object)
+	p.guard.index.Changed(nil, stored)
+	p.guard.reservations.stored(stored)
 }
 
 // Req: S-16

@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -56,7 +55,7 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	case t.Alarm != nil && t.Alarm.Deadband != nil && r.DataType == v1alpha1.DataTypeBool:
 		return field.ErrorList{field.Forbidden(path.Child("alarm", "deadband"), "must be absent: the channel has dataType bool. Use delay")}
 	}
-	if errs := c.validate(&r, path); len(errs) > 0 {
+	if errs := validation.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
 		return errs
 	}
 	if t.writes() && c.registers != nil {
@@ -93,23 +92,13 @@ func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	case ptr.Deref(r.Count, 1) > 1:
 		return arrayError(&t, *r.Count, path)
 	}
-	errs := c.validate(&r, path)
+	errs := validation.ValidateChannel(&r.Channel, c.module, path)
 	for _, err := range errs {
 		if err.Field == path.Child("address").String() {
 			err.Field = path.Child(member).String()
 		}
 	}
 	return errs
-}
-
-// validate applies the rules for declared channels to a tag.
-func (c Channels) validate(r *Resolved, path *field.Path) field.ErrorList {
-	// The converted channel shares memory with the original and is only read.
-	var channel physical.Channel
-	if err := v1alpha1.Convert_v1alpha1_Channel_To_physical_Channel(&r.Channel, &channel, nil); err != nil {
-		return field.ErrorList{field.InternalError(path, err)}
-	}
-	return validation.ValidateChannel(&channel, c.module, path)
 }
 
 func arrayError(t *Tag, count int32, path *field.Path) field.ErrorList {

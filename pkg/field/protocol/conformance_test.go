@@ -15,7 +15,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -155,9 +154,7 @@ func (r *rig) set(name string, value any) {
 }
 
 func (r *rig) validate() field.ErrorList {
-	module := physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "module"}}
-	require.NoError(r, v1alpha1.Convert_v1alpha1_IOModuleSpec_To_physical_IOModuleSpec(r.spec, &module.Spec, nil))
-	return validation.ValidateIOModule(&module)
+	return validation.ValidateIOModule(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "module"}, Spec: *r.spec})
 }
 
 func moduleIsValid(r *rig) { assert.Empty(r, r.validate()) }

@@ -23,8 +23,7 @@ import (
 	"k8s.io/utils/clock"
 	"sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/install"
+	"github.com/fieldplane/fieldplane/apis/install"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -474,9 +473,7 @@ func TestShippedProfilesAreValidAndDocumented(t *testing.T) {
 		profile.Namespace = "site"
 		scheme.Default(profile)
 		errs := v1alpha1.Validate_DeviceProfile(t.Context(), operation.Operation{Type: operation.Create}, nil, profile, nil)
-		internal := &physical.DeviceProfile{}
-		require.NoError(t, scheme.Convert(profile, internal, nil))
-		for _, err := range append(errs, validation.ValidateDeviceProfile(internal)...) {
+		for _, err := range append(errs, validation.ValidateDeviceProfile(profile)...) {
 			t.Errorf("%s: %v", name, err)
 		}
 		test, tested := profileTests[name]

@@ -27,8 +27,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"sigs.k8s.io/randfill"
 
-	physicalinstall "github.com/fieldplane/fieldplane/apis/physical/install"
-	talosinstall "github.com/fieldplane/fieldplane/apis/talos/install"
+	"github.com/fieldplane/fieldplane/apis/install"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
@@ -45,8 +44,7 @@ var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func newScheme() *runtime.Scheme {
 	scheme := runtime.NewScheme()
-	physicalinstall.Install(scheme)
-	talosinstall.Install(scheme)
+	install.Install(scheme)
 	return scheme
 }
 
@@ -104,10 +102,10 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			}
 		}
 		k.resource = k.main.DefaultQualifiedResource
-		internal, _, err := scheme.ObjectKinds(k.main.New())
+		kinds, _, err := scheme.ObjectKinds(k.main.New())
 		require.NoError(t, err)
 		for _, version := range scheme.PrioritizedVersionsForGroup(k.resource.Group) {
-			k.gvk = version.WithKind(internal[0].Kind)
+			k.gvk = version.WithKind(kinds[0].Kind)
 		}
 		all = append(all, k)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Object is an internal API object.
+// Object is an API object.
 type Object interface {
 	runtime.Object
 	metav1.Object

@@ -1,8 +1,10 @@
 package object
 
 import (
+	"context"
 	"fmt"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -22,7 +24,7 @@ type Kind struct {
 	Resource, Singular schema.GroupResource
 	// ShortNames are abbreviations for kubectl.
 	ShortNames []string
-	// New and NewList return empty internal objects.
+	// New and NewList return empty objects.
 	New, NewList func() runtime.Object
 	// Attributes returns an object's labels and selectable fields.
 	Attributes storage.AttrFunc
@@ -62,11 +64,20 @@ func NewREST(kind Kind, options generic.RESTOptionsGetter) (*REST, error) {
 		DeleteStrategy:            kind.Strategy,
 		ResetFieldsStrategy:       kind.Strategy,
 		TableConvertor:            kind.Table,
+		BeginUpdate:               clearKinds,
 	}
 	if err := store.CompleteWithOptions(&generic.StoreOptions{RESTOptions: options, AttrFunc: kind.Attributes}); err != nil {
 		return nil, fmt.Errorf("store of %s: %w", kind.Resource, err)
 	}
 	return &REST{Store: store, shortNames: kind.ShortNames}, nil
+}
+
+// clearKinds removes apiVersion and kind, which the field manager sets on some objects and not on others. Otherwise the store would see a
+// difference in an apply that changes nothing, and would write the object again.
+func clearKinds(_ context.Context, obj, old runtime.Object, _ *metav1.UpdateOptions) (genericregistry.FinishFunc, error) {
+	obj.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
+	old.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
+	return func(context.Context, bool) {}, nil
 }
 
 // Attributes returns the attributes of a kind: labels, name, namespace and further selectable fields.

@@ -26,7 +26,7 @@ type Column[T any] struct {
 	Cell func(T) any
 }
 
-// Table prints objects of one internal type. The first column is the name, the last one the age.
+// Table prints objects of one type. The first column is the name, the last one the age.
 type Table[T metav1.Object] struct {
 	// Columns are the columns between name and age.
 	Columns []Column[T]

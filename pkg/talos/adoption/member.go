@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
@@ -113,8 +112,8 @@ func (m *member) takeLabels() {
 			return false
 		}
 		value := c.values[0].Value
-		labelled := talos.TalosMachineSpec{Role: talos.MachineRole(spec.Role), NodeLabels: map[string]string{key: value}}
-		if len(validation.ValidateTalosMachineUpdate(&talos.TalosMachine{Spec: labelled}, nil)) > 0 {
+		labelled := v1alpha1.TalosMachineSpec{Role: spec.Role, NodeLabels: map[string]string{key: value}}
+		if len(validation.ValidateTalosMachineUpdate(&v1alpha1.TalosMachine{Spec: labelled}, nil)) > 0 {
 			return false
 		}
 		if spec.NodeLabels == nil {

@@ -184,7 +184,7 @@ func (c *call) watch(ctx context.Context) (io.ReadCloser, error) {
 	return reader, nil
 }
 
-// decode returns an internal object with its defaults.
+// decode returns an object with its defaults.
 func (c *call) decode(data []byte) (runtime.Object, error) {
 	object, err := runtime.Decode(c.codec, data)
 	if err != nil {

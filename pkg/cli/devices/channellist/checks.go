@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/operation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 )
@@ -205,11 +204,7 @@ func (p *parser) validate() error {
 		profile.Spec.Modbus = &v1alpha1.ModbusProfile{Addressing: p.list.Addressing}
 	}
 	errs := v1alpha1.Validate_DeviceProfile(context.Background(), operation.Operation{Type: operation.Create}, nil, profile, nil)
-	var internal physical.DeviceProfile
-	if err := v1alpha1.Convert_v1alpha1_DeviceProfile_To_physical_DeviceProfile(profile, &internal, nil); err != nil {
-		return err
-	}
-	for _, err := range append(errs, validation.ValidateDeviceProfile(&internal)...) {
+	for _, err := range append(errs, validation.ValidateDeviceProfile(profile)...) {
 		detail := cmp.Or(err.Detail, err.Type.String())
 		if at := channelField.FindStringSubmatch(err.Field); at != nil {
 			p.entries[atoi(at[1])].askField(at[2], detail)

@@ -13,7 +13,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubevalidation "k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -146,18 +145,10 @@ func (p plan) validateFields(ctx context.Context) error {
 	if hostname := p.machine.Spec.Network.Hostname; len(kubevalidation.IsDNS1123Label(hostname)) > 0 {
 		return fmt.Errorf("--hostname %q must have only lower-case letters, digits and -", hostname)
 	}
-	var cluster talos.TalosCluster
-	if err := v1alpha1.Convert_v1alpha1_TalosCluster_To_talos_TalosCluster(p.cluster, &cluster, nil); err != nil {
-		return err
-	}
-	var machine talos.TalosMachine
-	if err := v1alpha1.Convert_v1alpha1_TalosMachine_To_talos_TalosMachine(p.machine, &machine, nil); err != nil {
-		return err
-	}
 	create := operation.Operation{Type: operation.Create}
 	return slices.Concat(
-		validation.ValidateTalosCluster(&cluster), v1alpha1.Validate_TalosCluster(ctx, create, nil, p.cluster, nil),
-		validation.ValidateTalosMachine(&machine), v1alpha1.Validate_TalosMachine(ctx, create, nil, p.machine, nil),
+		validation.ValidateTalosCluster(p.cluster), v1alpha1.Validate_TalosCluster(ctx, create, nil, p.cluster, nil),
+		validation.ValidateTalosMachine(p.machine), v1alpha1.Validate_TalosMachine(ctx, create, nil, p.machine, nil),
 	).ToAggregate()
 }
 

@@ -19,8 +19,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -157,10 +156,7 @@ const declaredToken = "declared-"
 func (r *Reader) simulated(
 	ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery,
 ) (*physical.IOModuleChannels, error) {
-	spec := &v1alpha1.IOModuleSpec{}
-	if err := v1alpha1.Convert_physical_IOModuleSpec_To_v1alpha1_IOModuleSpec(&module.Spec, spec, nil); err != nil {
-		return nil, apierrors.NewInternalError(err)
-	}
+	spec := &module.Spec
 	if name := effective.ProfileName(spec); name != "" {
 		profile, err := r.profiles.DeviceProfiles(module.Namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {

@@ -17,8 +17,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
@@ -282,10 +281,10 @@ func TestSimulationHasValues(t *testing.T) {
 		}
 	})
 	simulated.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "pump"}
-	profiles := physicalfake.NewSimpleClientset(&v1alpha1.DeviceProfile{
+	profiles := physicalfake.NewSimpleClientset(&physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"},
-		Spec: v1alpha1.DeviceProfileSpec{
-			Protocol: v1alpha1.ProtocolSimulation, Channels: []v1alpha1.Channel{{Name: "spare", Address: "c"}},
+		Spec: physical.DeviceProfileSpec{
+			Protocol: physical.ProtocolSimulation, Channels: []physical.Channel{{Name: "spare", Address: "c"}},
 		},
 	})
 	reader := NewReader(fake.NewSimpleClientset().CoreV1(), profiles.PhysicalV1alpha1(), nil)

@@ -3,7 +3,7 @@ package controller
 import (
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 

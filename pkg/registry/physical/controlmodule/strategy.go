@@ -5,8 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -28,6 +27,6 @@ func parts() object.SpecStatus[*physical.ControlModule, physical.ControlModuleSp
 // selectableFields returns the values for field selectors.
 func selectableFields(module *physical.ControlModule) fields.Set {
 	return fields.Set{
-		v1alpha1.ControlModuleUnitRef: module.Spec.UnitRef.Name,
+		physical.ControlModuleUnitRef: module.Spec.UnitRef.Name,
 	}
 }

@@ -5,8 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -45,11 +44,11 @@ func newTable(clock clock.PassiveClock) table {
 // references returns the condition ReferencesResolved, or an empty one before it is known. If the references are resolved, a condition
 // OutputTaken replaces it.
 func references(m *physical.ControlModule) metav1.Condition {
-	resolved := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReferencesResolved)
+	resolved := meta.FindStatusCondition(m.Status.Conditions, physical.ConditionReferencesResolved)
 	if resolved == nil {
 		return metav1.Condition{}
 	}
-	outputConflict := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionOutputTaken)
+	outputConflict := meta.FindStatusCondition(m.Status.Conditions, physical.ConditionOutputTaken)
 	if outputConflict != nil && resolved.Status == metav1.ConditionTrue {
 		return metav1.Condition{Reason: outputConflict.Type, Message: outputConflict.Message}
 	}

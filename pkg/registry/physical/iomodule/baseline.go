@@ -3,26 +3,18 @@ package iomodule
 import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // resetBaseline removes the reports of the former device if the spec names another one. That happens in the write of the spec, so no
 // reader sees the new address with the former baseline.
-func resetBaseline(module, stored *physical.IOModule) {
-	if stored == nil || effective.SameAddress(versionedSpec(module), versionedSpec(stored)) {
+func resetBaseline(module, stored *v1alpha1.IOModule) {
+	if stored == nil || effective.SameAddress(&module.Spec, &stored.Spec) {
 		return
 	}
 	module.Status.Baseline = nil
 	module.Status.Identity = nil
 	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
 	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionNamespacesChanged)
-}
-
-func versionedSpec(module *physical.IOModule) *v1alpha1.IOModuleSpec {
-	var spec v1alpha1.IOModuleSpec
-	// The generated conversion only copies fields, and cannot fail.
-	_ = v1alpha1.Convert_physical_IOModuleSpec_To_v1alpha1_IOModuleSpec(&module.Spec, &spec, nil)
-	return &spec
 }

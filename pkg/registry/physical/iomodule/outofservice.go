@@ -10,13 +10,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 // recordOutOfService writes the condition OutOfService with the user who set or changed spec.outOfService. The module's controller removes
 // the condition when the time is over.
-func recordOutOfService(ctx context.Context, now time.Time, module, stored *physical.IOModule) {
+func recordOutOfService(ctx context.Context, now time.Time, module, stored *v1alpha1.IOModule) {
 	spec := module.Spec.OutOfService
 	switch {
 	case spec == nil:
@@ -41,6 +40,6 @@ func recordOutOfService(ctx context.Context, now time.Time, module, stored *phys
 }
 
 // outOfService returns the condition OutOfService, or nil if the module is in service.
-func outOfService(module *physical.IOModule) *metav1.Condition {
+func outOfService(module *v1alpha1.IOModule) *metav1.Condition {
 	return meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionOutOfService)
 }

@@ -13,8 +13,7 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	clocktesting "k8s.io/utils/clock/testing"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -79,7 +78,7 @@ func TestOutOfServiceIsRecordedAndBounded(t *testing.T) {
 			assert.Contains(t, errs.ToAggregate().Error(), step.refused, step.name)
 			continue
 		}
-		condition := meta.FindStatusCondition(changed.Status.Conditions, v1alpha1.ConditionOutOfService)
+		condition := meta.FindStatusCondition(changed.Status.Conditions, physical.ConditionOutOfService)
 		assert.Empty(t, errs, step.name)
 		assert.Equal(t, step.message != "", condition != nil, step.name)
 		assert.False(t, condition != nil && condition.Message != step.message, "%s: %+v", step.name, condition)
@@ -90,7 +89,7 @@ func TestOutOfServiceIsRecordedAndBounded(t *testing.T) {
 	created := module.DeepCopy()
 	created.Spec.OutOfService = until(time.Hour, "not installed yet")
 	strategy.PrepareForCreate(as("eve"), created)
-	c := meta.FindStatusCondition(created.Status.Conditions, v1alpha1.ConditionOutOfService)
+	c := meta.FindStatusCondition(created.Status.Conditions, physical.ConditionOutOfService)
 	require.NotNil(t, c, "created: %+v", created.Status.Conditions)
 	assert.Contains(t, c.Message, "by eve: not installed yet", "created")
 }

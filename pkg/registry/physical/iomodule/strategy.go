@@ -9,8 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -44,9 +43,9 @@ func parts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModule, physi
 // selectableFields returns the values for field selectors.
 func selectableFields(module *physical.IOModule) fields.Set {
 	return fields.Set{
-		v1alpha1.IOModuleProtocol:      string(module.Spec.Protocol),
-		v1alpha1.IOModuleControllerRef: controllerName(module),
-		v1alpha1.IOModuleState:         string(module.Status.State),
+		physical.IOModuleProtocol:      string(module.Spec.Protocol),
+		physical.IOModuleControllerRef: controllerName(module),
+		physical.IOModuleState:         string(module.Status.State),
 	}
 }
 

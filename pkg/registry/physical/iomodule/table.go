@@ -9,8 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -70,24 +69,20 @@ func newTable(clock clock.PassiveClock) table {
 }
 
 func endpoint(m *physical.IOModule) string {
-	var spec v1alpha1.IOModuleSpec
-	if err := v1alpha1.Convert_physical_IOModuleSpec_To_v1alpha1_IOModuleSpec(&m.Spec, &spec, nil); err != nil {
-		return ""
-	}
-	return protocol.SettingsOf(&spec).Endpoint
+	return protocol.SettingsOf(&m.Spec).Endpoint
 }
 
 // reason begins with OutOfService if the device is out of service, because its state then needs no attention.
 func reason(m *physical.IOModule) string {
 	switch {
 	case outOfService(m) == nil && exchanged(m) != nil:
-		return v1alpha1.ConditionDeviceExchanged
+		return physical.ConditionDeviceExchanged
 	case outOfService(m) == nil:
 		return m.Status.Reason
 	case m.Status.Reason == "":
-		return v1alpha1.ConditionOutOfService
+		return physical.ConditionOutOfService
 	}
-	return v1alpha1.ConditionOutOfService + ", " + m.Status.Reason
+	return physical.ConditionOutOfService + ", " + m.Status.Reason
 }
 
 // exchanged returns the condition DeviceExchanged of an Online module, or nil.
@@ -95,7 +90,7 @@ func exchanged(m *physical.IOModule) *metav1.Condition {
 	if m.Status.State != physical.ModuleOnline {
 		return nil
 	}
-	return meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceExchanged)
 }
 
 func message(m *physical.IOModule) string {

@@ -11,8 +11,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 // Req: A-08
@@ -56,7 +55,7 @@ func TestTableOfIOModules(t *testing.T) {
 					Health:             physical.HealthFunctionCheck,
 					LastTransitionTime: ptr.To(ago(90 * time.Second)),
 					Conditions: []metav1.Condition{{
-						Type:    v1alpha1.ConditionOutOfService,
+						Type:    physical.ConditionOutOfService,
 						Status:  metav1.ConditionTrue,
 						Message: "out of service until 2026-03-01T18:00:00Z by ada: new seal",
 					}},

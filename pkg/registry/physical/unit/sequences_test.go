@@ -16,8 +16,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -79,7 +78,7 @@ func TestParameterOfTakenOutputIsRefused(t *testing.T) {
 	r := &runtimes{}
 	tags, _ := serve(in(physical.UnitIdle), r)
 	drive := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule)
-	drive.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionOutputTaken, Status: metav1.ConditionTrue}}
+	drive.Status.Conditions = []metav1.Condition{{Type: physical.ConditionOutputTaken, Status: metav1.ConditionTrue}}
 	assert.ErrorContains(t, writeOnes(tags, "size"), "OutputTaken")
 	assert.Empty(t, r.sent)
 }

@@ -7,8 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -36,6 +35,6 @@ func parts(clock clock.PassiveClock) object.SpecStatus[*physical.Unit, physical.
 // selectableFields returns the values for field selectors.
 func selectableFields(unit *physical.Unit) fields.Set {
 	return fields.Set{
-		v1alpha1.UnitStateField: string(unit.Status.State),
+		physical.UnitStateField: string(unit.Status.State),
 	}
 }

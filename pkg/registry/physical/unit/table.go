@@ -9,8 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -62,7 +61,7 @@ func newTable(clock clock.PassiveClock) table {
 // holdCause returns a text such as "NotSafe(NotReached),Interlock(overfill)".
 func holdCause(u *physical.Unit) string {
 	var parts []string
-	switch safe := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState); {
+	switch safe := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionSafeState); {
 	case safe == nil:
 	case safe.Status == metav1.ConditionFalse:
 		parts = append(parts, withDetail("NotSafe", safe.Reason))

@@ -17,8 +17,7 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -106,7 +105,7 @@ func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *ph
 	path := module.Name + "/" + tag.Name
 	if tag.Parameter {
 		// Such a Unit cannot start, so a Running one needs no check.
-		if taken := meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionOutputTaken); taken != nil {
+		if taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken); taken != nil {
 			return refuse(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
 				path, taken.Type, taken.Message)
 		}
@@ -178,17 +177,13 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		if err != nil {
 			return err
 		}
-		served := &v1alpha1.Tag{}
-		if err := v1alpha1.Convert_physical_Tag_To_v1alpha1_Tag(tag, served, nil); err != nil {
-			return apierrors.NewInternalError(err)
-		}
 		// If only the device knows that the tag is a bool, the runtime refuses the write.
-		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(served) == v1alpha1.DataTypeBool
+		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(tag) == physical.DataTypeBool
 		key := runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}
 		if !request.Override && commandOrBool && writtenByStep(unit, key.Path()) {
 			return refuse(unit, "%s", runtimeapi.NeedsOverride(key))
 		}
-		errs = append(errs, declared.CheckValue(served, write.Value, path.Child("value"))...)
+		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
 	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
@@ -215,10 +210,7 @@ func (t *Tags) channelsOf(ctx context.Context, name string, known map[string]eff
 	case err != nil:
 		return effective.Channels{}, err
 	default:
-		spec := &v1alpha1.IOModuleSpec{}
-		if err := v1alpha1.Convert_physical_IOModuleSpec_To_v1alpha1_IOModuleSpec(&obj.(*physical.IOModule).Spec, spec, nil); err != nil {
-			return effective.Channels{}, apierrors.NewInternalError(err)
-		}
+		spec := &obj.(*physical.IOModule).Spec
 		profile, err := t.profile(ctx, effective.ProfileName(spec))
 		if err != nil {
 			return effective.Channels{}, err
@@ -229,7 +221,7 @@ func (t *Tags) channelsOf(ctx context.Context, name string, known map[string]eff
 }
 
 // profile returns the specification of a DeviceProfile, or nil if it does not exist or the name is empty.
-func (t *Tags) profile(ctx context.Context, name string) (*v1alpha1.DeviceProfileSpec, error) {
+func (t *Tags) profile(ctx context.Context, name string) (*physical.DeviceProfileSpec, error) {
 	if name == "" {
 		return nil, nil
 	}
@@ -240,12 +232,7 @@ func (t *Tags) profile(ctx context.Context, name string) (*v1alpha1.DeviceProfil
 	case err != nil:
 		return nil, err
 	}
-	spec := &v1alpha1.DeviceProfileSpec{}
-	err = v1alpha1.Convert_physical_DeviceProfileSpec_To_v1alpha1_DeviceProfileSpec(&obj.(*physical.DeviceProfile).Spec, spec, nil)
-	if err != nil {
-		return nil, apierrors.NewInternalError(err)
-	}
-	return spec, nil
+	return &obj.(*physical.DeviceProfile).Spec, nil
 }
 
 // write records the writes, sends them, and records their outcomes. After the first record it also continues if the client

@@ -23,7 +23,6 @@ import (
 	"k8s.io/apiserver/pkg/util/dryrun"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
@@ -56,7 +55,7 @@ var (
 )
 
 // New returns an empty request.
-func (*Access) New() runtime.Object { return &talos.AccessRequest{} }
+func (*Access) New() runtime.Object { return &v1alpha1.AccessRequest{} }
 
 // Destroy does nothing: the subresource has no store.
 func (*Access) Destroy() {}
@@ -65,7 +64,7 @@ func (*Access) Destroy() {}
 func (a *Access) Create(
 	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {
-	request, err := object.Request[*talos.AccessRequest]("AccessRequest", name, obj)
+	request, err := object.Request[*v1alpha1.AccessRequest]("AccessRequest", name, obj)
 	if err != nil {
 		return nil, err
 	}
@@ -74,16 +73,16 @@ func (a *Access) Create(
 		user = info.GetName()
 	}
 	if err := checkUser(user); err != nil {
-		refusal := apierrors.NewForbidden(talos.Resource("talosclusters"), name, err)
+		refusal := apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), name, err)
 		refusal.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: v1alpha1.CauseUserRefused}}
 		return nil, refusal
 	}
 	namespace := genericapirequest.NamespaceValue(ctx)
-	response := &talos.AccessRequest{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: a.withDefaults(request.Spec)}
+	response := &v1alpha1.AccessRequest{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: a.withDefaults(request.Spec)}
 	spec := response.Spec
-	key, errs := a.check(ctx, v1alpha1.AccessRequestSpec(spec))
+	key, errs := a.check(ctx, spec)
 	if len(errs) > 0 {
-		return nil, apierrors.NewInvalid(talos.Kind("AccessRequest"), name, errs)
+		return nil, apierrors.NewInvalid(v1alpha1.Kind("AccessRequest"), name, errs)
 	}
 	if err := validate(ctx, response.DeepCopy()); err != nil {
 		return nil, err
@@ -104,11 +103,11 @@ func (a *Access) Create(
 	if status.Certificate != "" {
 		audit.AddAuditAnnotation(ctx, auditKey, fmt.Sprintf("groups %q for %d seconds", spec.Groups, *spec.ExpirationSeconds))
 	}
-	response.Status = talos.AccessRequestStatus(status)
+	response.Status = status
 	return response, nil
 }
 
-func (a *Access) withDefaults(spec talos.AccessRequestSpec) talos.AccessRequestSpec {
+func (a *Access) withDefaults(spec v1alpha1.AccessRequestSpec) v1alpha1.AccessRequestSpec {
 	if spec.ExpirationSeconds == nil {
 		spec.ExpirationSeconds = ptr.To[int32](v1alpha1.DefaultAccessSeconds)
 	}

@@ -17,17 +17,16 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 )
 
 // recordingIssuer keeps its requests.
 type recordingIssuer struct{ requests []access.Request }
 
-func (r *recordingIssuer) Issue(_ context.Context, request access.Request) (v1alpha1.AccessRequestStatus, error) {
+func (r *recordingIssuer) Issue(_ context.Context, request access.Request) (talos.AccessRequestStatus, error) {
 	r.requests = append(r.requests, request)
-	return v1alpha1.AccessRequestStatus{}, nil
+	return talos.AccessRequestStatus{}, nil
 }
 
 // requestAccess sends a request, and returns what the issuer got. A spec without a key gets a new one.
@@ -74,7 +73,7 @@ func TestReservedNamesGetNoCertificate(t *testing.T) {
 	for _, subresource := range []string{"kubeconfig", "talosconfig"} {
 		for _, name := range names {
 			issued, err := requestAccess(t, subresource, name, talos.AccessRequestSpec{}, rest.ValidateAllObjectFunc)
-			assert.True(t, apierrors.IsForbidden(err) && apierrors.HasStatusCause(err, v1alpha1.CauseUserRefused), "%q: %v", name, err)
+			assert.True(t, apierrors.IsForbidden(err) && apierrors.HasStatusCause(err, talos.CauseUserRefused), "%q: %v", name, err)
 			assert.Empty(t, issued, "%q", name)
 		}
 	}
@@ -82,7 +81,7 @@ func TestReservedNamesGetNoCertificate(t *testing.T) {
 
 // Req: L-04
 func TestCertificatesLastAtMostEightHours(t *testing.T) {
-	const shortest, longest = v1alpha1.MinAccessSeconds, v1alpha1.MaxAccessSeconds
+	const shortest, longest = talos.MinAccessSeconds, talos.MaxAccessSeconds
 	for seconds, valid := range map[int32]bool{0: false, shortest - 1: false, shortest: true, longest: true, longest + 1: false} {
 		spec := talos.AccessRequestSpec{ExpirationSeconds: &seconds}
 		issued, err := requestAccess(t, "kubeconfig", "alice", spec, rest.ValidateAllObjectFunc)

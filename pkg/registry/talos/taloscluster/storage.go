@@ -3,8 +3,7 @@ package taloscluster
 import (
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -25,7 +24,7 @@ func Install(group object.Group, issuer Issuer, planner Planner) error {
 	status := group.Served["talosclusters/status"].(*object.Subresource)
 	group.Served["talosclusters/discover"] = &Discover{status: status, clock: group.Clock}
 	group.Served["talosclusters/upgradeplan"] = &UpgradePlan{clusters: status, planner: planner}
-	for _, subresource := range []string{v1alpha1.SubresourceKubeconfig, v1alpha1.SubresourceTalosconfig} {
+	for _, subresource := range []string{talos.SubresourceKubeconfig, talos.SubresourceTalosconfig} {
 		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer}
 	}
 	return nil

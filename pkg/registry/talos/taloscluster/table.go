@@ -8,8 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -105,12 +104,12 @@ func newTable(clock clock.PassiveClock) table {
 // reason returns the most important problem of the cluster. The conditions are in the order in which they block the machines.
 func reason(c *talos.TalosCluster) string {
 	if c.Spec.Paused {
-		return v1alpha1.ReasonPaused
+		return talos.ReasonPaused
 	}
-	for _, kind := range []string{v1alpha1.ConditionBundleReady, v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
+	for _, kind := range []string{talos.ConditionBundleReady, talos.ConditionDiscoveryReady, talos.ConditionBootstrapped} {
 		condition := meta.FindStatusCondition(c.Status.Conditions, kind)
 		// NoRanges is not a problem: some users register their machines manually.
-		if condition != nil && condition.Status == metav1.ConditionFalse && condition.Reason != v1alpha1.ReasonNoRanges {
+		if condition != nil && condition.Status == metav1.ConditionFalse && condition.Reason != talos.ReasonNoRanges {
 			return condition.Reason
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // Req: A-08

@@ -9,7 +9,6 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -32,7 +31,7 @@ var (
 )
 
 // New returns an empty request.
-func (*UpgradePlan) New() runtime.Object { return &talos.UpgradePlan{} }
+func (*UpgradePlan) New() runtime.Object { return &v1alpha1.UpgradePlan{} }
 
 // Destroy does nothing: the subresource has no store.
 func (*UpgradePlan) Destroy() {}
@@ -41,12 +40,12 @@ func (*UpgradePlan) Destroy() {}
 func (u *UpgradePlan) Create(
 	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, _ *metav1.CreateOptions,
 ) (runtime.Object, error) {
-	request, err := object.Request[*talos.UpgradePlan]("UpgradePlan", name, obj)
+	request, err := object.Request[*v1alpha1.UpgradePlan]("UpgradePlan", name, obj)
 	if err != nil {
 		return nil, err
 	}
 	if errs := validation.ValidateUpgradePlan(request); len(errs) > 0 {
-		return nil, apierrors.NewInvalid(talos.Kind("UpgradePlan"), name, errs)
+		return nil, apierrors.NewInvalid(v1alpha1.Kind("UpgradePlan"), name, errs)
 	}
 	if err := validate(ctx, request.DeepCopy()); err != nil {
 		return nil, err
@@ -57,11 +56,10 @@ func (u *UpgradePlan) Create(
 
 	namespace := genericapirequest.NamespaceValue(ctx)
 	plan, err := object.Inspect(ctx, "plan the upgrade", func(ctx context.Context) (v1alpha1.UpgradePlanStatus, error) {
-		return u.planner.PlanUpgrade(ctx, namespace, name, v1alpha1.UpgradePlanSpec(request.Spec))
+		return u.planner.PlanUpgrade(ctx, namespace, name, request.Spec)
 	})
 	if err != nil {
 		return nil, err
 	}
-	response := &talos.UpgradePlan{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: request.Spec}
-	return response, v1alpha1.Convert_v1alpha1_UpgradePlanStatus_To_talos_UpgradePlanStatus(&plan, &response.Status, nil)
+	return &v1alpha1.UpgradePlan{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Spec: request.Spec, Status: plan}, nil
 }

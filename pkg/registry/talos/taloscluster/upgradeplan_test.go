@@ -13,8 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // plannedClusters has all clusters except "gone". The machines of "silent" do not answer.
@@ -28,13 +27,13 @@ func (plannedClusters) Get(_ context.Context, name string, _ *metav1.GetOptions)
 }
 
 func (plannedClusters) PlanUpgrade(
-	ctx context.Context, namespace, cluster string, spec v1alpha1.UpgradePlanSpec,
-) (v1alpha1.UpgradePlanStatus, error) {
+	ctx context.Context, namespace, cluster string, spec talos.UpgradePlanSpec,
+) (talos.UpgradePlanStatus, error) {
 	if cluster == "silent" {
 		<-ctx.Done()
 	}
-	machine := v1alpha1.PlannedMachine{Name: namespace + "/" + cluster, Image: spec.TalosVersion}
-	return v1alpha1.UpgradePlanStatus{Machines: []v1alpha1.PlannedMachine{machine}}, ctx.Err()
+	machine := talos.PlannedMachine{Name: namespace + "/" + cluster, Image: spec.TalosVersion}
+	return talos.UpgradePlanStatus{Machines: []talos.PlannedMachine{machine}}, ctx.Err()
 }
 
 // Req: L-01, A-04

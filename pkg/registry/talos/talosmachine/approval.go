@@ -8,7 +8,6 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
@@ -23,11 +22,11 @@ func installationConditions() []string {
 
 // recordApproval updates status.approval and the phase after a write. A user who changes a field that the approval covers
 // becomes the approver. Admission checks whether the user may approve.
-func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stored *talos.TalosMachine) {
-	wasApproved := talos.IsApproved(stored)
-	isApproved := talos.IsApproved(machine)
+func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stored *v1alpha1.TalosMachine) {
+	wasApproved := v1alpha1.IsApproved(stored)
+	isApproved := v1alpha1.IsApproved(machine)
 	switch {
-	case isApproved && (!wasApproved || len(talos.ChangedApproval(&stored.Spec, &machine.Spec)) > 0):
+	case isApproved && (!wasApproved || len(v1alpha1.ChangedApproval(&stored.Spec, &machine.Spec)) > 0):
 		machine.Status.Approval = approvalOf(ctx, clock, machine)
 	case !isApproved:
 		machine.Status.Approval = nil
@@ -35,7 +34,7 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	if wasApproved && !isApproved {
 		removeWatchedConditions(&machine.Status)
 		// Otherwise a later approval could erase or reboot the machine. The controller ends an operation that has begun.
-		if operation := machine.Status.Operation; operation != nil && operation.Step == talos.StepWaiting {
+		if operation := machine.Status.Operation; operation != nil && operation.Step == v1alpha1.StepWaiting {
 			machine.Status.Operation = nil
 		}
 	}
@@ -53,16 +52,16 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	}
 	switch {
 	case isApproved && !wasApproved:
-		machine.Status.Phase = talos.MachineApproved
+		machine.Status.Phase = v1alpha1.MachineApproved
 	case !isApproved && machine.Spec.Rejected != nil:
-		machine.Status.Phase = talos.MachineRejected
+		machine.Status.Phase = v1alpha1.MachineRejected
 	case !isApproved && (wasApproved || stored.Spec.Rejected != nil || machine.Status.Phase == ""):
-		machine.Status.Phase = talos.MachinePending
+		machine.Status.Phase = v1alpha1.MachinePending
 	}
 }
 
-func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *talos.TalosMachine) *talos.MachineApproval {
-	approval := &talos.MachineApproval{
+func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {
+	approval := &v1alpha1.MachineApproval{
 		Time:                  metav1.NewTime(clock.Now()),
 		Identity:              *machine.Spec.Identity.DeepCopy(),
 		Fingerprint:           machine.Spec.AcceptedFingerprint,
@@ -79,7 +78,7 @@ func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *talos.Ta
 
 // resetConfiguration removes the status of the configuration that a machine received before it came back in maintenance
 // mode. The new approval leads to a new configuration.
-func resetConfiguration(status *talos.TalosMachineStatus) {
+func resetConfiguration(status *v1alpha1.TalosMachineStatus) {
 	status.Configuration = nil
 	status.ConfigHash = ""
 	status.Update = nil
@@ -96,7 +95,7 @@ func resetConfiguration(status *talos.TalosMachineStatus) {
 }
 
 // removeWatchedConditions removes the conditions that are valid only while a controller monitors the machine.
-func removeWatchedConditions(status *talos.TalosMachineStatus) {
+func removeWatchedConditions(status *v1alpha1.TalosMachineStatus) {
 	status.Drift = ""
 	for _, condition := range []string{
 		v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted, v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
@@ -108,8 +107,8 @@ func removeWatchedConditions(status *talos.TalosMachineStatus) {
 
 // setDerived completes the status of a machine that is not approved, because no controller processes it. Without the condition Ready,
 // GitOps tools consider the machine applied, while kubectl wait waits for the approval.
-func setDerived(machine *talos.TalosMachine) {
-	if talos.IsApproved(machine) {
+func setDerived(machine *v1alpha1.TalosMachine) {
+	if v1alpha1.IsApproved(machine) {
 		return
 	}
 	machine.Status.ObservedGeneration = machine.Generation
@@ -117,30 +116,9 @@ func setDerived(machine *talos.TalosMachine) {
 }
 
 // installDisk returns the reported disk that spec.install selects. It returns nil if no disk or several disks match.
-func installDisk(machine *talos.TalosMachine) *talos.MachineDisk {
+func installDisk(machine *v1alpha1.TalosMachine) *v1alpha1.MachineDisk {
 	if machine.Status.Hardware == nil || machine.Spec.Install == nil {
 		return nil
 	}
-	// installdisk uses the served types.
-	var install v1alpha1.MachineInstall
-	if err := v1alpha1.Convert_talos_MachineInstall_To_v1alpha1_MachineInstall(machine.Spec.Install.DeepCopy(), &install, nil); err != nil {
-		return nil
-	}
-	disks := make([]v1alpha1.MachineDisk, len(machine.Status.Hardware.Disks))
-	for i := range disks {
-		err := v1alpha1.Convert_talos_MachineDisk_To_v1alpha1_MachineDisk(&machine.Status.Hardware.Disks[i], &disks[i], nil)
-		if err != nil {
-			return nil
-		}
-	}
-	choice := installdisk.Choose(&install, disks)
-	if choice.Count != 1 {
-		return nil
-	}
-	for i, chosen := range choice.Chosen {
-		if chosen {
-			return machine.Status.Hardware.Disks[i].DeepCopy()
-		}
-	}
-	return nil
+	return installdisk.Only(machine.Spec.Install, machine.Status.Hardware.Disks).DeepCopy()
 }

@@ -14,8 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/registry/rest"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -51,14 +50,14 @@ func (c *Consent) Create(
 	if err != nil {
 		return nil, err
 	}
-	c.record(ctx, machine, options, v1alpha1.ReasonConsentChanged, describeConsent(machine.Status.Operation.Type, request.Spec.Consent))
+	c.record(ctx, machine, options, talos.ReasonConsentChanged, describeConsent(machine.Status.Operation.Type, request.Spec.Consent))
 	return &talos.ConsentRequest{ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: name}, Spec: request.Spec}, nil
 }
 
 func validateConsent(ctx context.Context, request *talos.ConsentRequest) field.ErrorList {
 	// The library runs the generated validation only for objects that it stores.
-	served := v1alpha1.Consent(request.Spec.Consent)
-	errs := v1alpha1.Validate_Consent(ctx, operation.Operation{Type: operation.Create}, field.NewPath("spec", "consent"), &served, nil)
+	path := field.NewPath("spec", "consent")
+	errs := talos.Validate_Consent(ctx, operation.Operation{Type: operation.Create}, path, &request.Spec.Consent, nil)
 	if len(errs) > 0 {
 		return errs
 	}

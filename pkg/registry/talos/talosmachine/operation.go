@@ -15,8 +15,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // eventTimeout limits the time for which a caller waits for the Event.
@@ -67,7 +66,7 @@ func (o operations) record(ctx context.Context, machine *talos.TalosMachine, opt
 	_, err := o.events.Events(machine.Namespace).Create(ctx, &corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("%s.%x", machine.Name, now.UnixNano())},
 		InvolvedObject: corev1.ObjectReference{
-			APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: "TalosMachine",
+			APIVersion: talos.SchemeGroupVersion.String(), Kind: "TalosMachine",
 			Namespace: machine.Namespace, Name: machine.Name, UID: machine.UID,
 		},
 		Source:         corev1.EventSource{Component: o.eventSource},

@@ -19,8 +19,7 @@ import (
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 var dryRun = []string{metav1.DryRunAll}
@@ -28,7 +27,7 @@ var dryRun = []string{metav1.DryRunAll}
 // world has one stored machine, the result of its checks, and its Events.
 type world struct {
 	machine  *talos.TalosMachine
-	effects  v1alpha1.RemovalRequestStatus
+	effects  talos.RemovalRequestStatus
 	checkErr error
 	// duringCheck, if set, runs between the check and the write.
 	duringCheck func()
@@ -76,7 +75,7 @@ func (w *world) ChangeStatus(_ context.Context, _ string, dryRun []string, chang
 	return changed, err
 }
 
-func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ v1alpha1.OperationType) (v1alpha1.RemovalRequestStatus, error) {
+func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ talos.OperationType) (talos.RemovalRequestStatus, error) {
 	if _, limited := ctx.Deadline(); !limited {
 		return w.effects, errors.New("the check has no timeout")
 	}
@@ -184,7 +183,7 @@ func TestRefusedRemovalChangesNothing(t *testing.T) {
 func TestDryRunOfRemovalOnlyShowsEffects(t *testing.T) {
 	for _, refusals := range [][]string{nil, {"the quorum"}} {
 		w := running(nil)
-		w.effects = v1alpha1.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}
+		w.effects = talos.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}
 		response, err := w.remove(talos.OperationReset, "", dryRun...)
 		require.NoError(t, err)
 		assert.Equal(t, talos.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}, response.(*talos.RemovalRequest).Status)
@@ -341,7 +340,7 @@ func TestRequestsEndWithTheApproval(t *testing.T) {
 		assert.Equal(t, want, withdrawn.Status.Operation)
 
 		// A new installation does not continue the operation of the former one.
-		withdrawn.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
+		withdrawn.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
 		again := withdrawn.DeepCopy()
 		again.Spec.Approved = ptr.To(true)
 		recordApproval(t.Context(), noon, again, withdrawn)

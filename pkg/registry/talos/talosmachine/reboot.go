@@ -9,8 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -46,7 +45,7 @@ func (r *Reboot) Create(
 	}
 	if request.Spec.AcceptQuorumLoss {
 		consent := talos.Consent{User: user, AcceptQuorumLoss: true}
-		r.record(ctx, machine, options, v1alpha1.ReasonConsentChanged, describeConsent(talos.OperationReboot, consent))
+		r.record(ctx, machine, options, talos.ReasonConsentChanged, describeConsent(talos.OperationReboot, consent))
 	}
 	return &talos.RebootRequest{
 		ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: machine.Name},
@@ -72,7 +71,7 @@ func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, us
 			update.Hash, spec.Hash)
 	}
 	// Keep an active request and its operation, because the controllers record their progress in them.
-	active := requestActive(machine)
+	active := machine.RebootRequested()
 	if !active || !hasOperation(machine, talos.OperationReboot) {
 		if err := checkRebootable(machine); err != nil {
 			return err
@@ -113,10 +112,4 @@ func checkRebootable(machine *talos.TalosMachine) error {
 		return conflict(machine, "the machine waits for the operation %s, which removes it from its cluster", operation.Type)
 	}
 	return nil
-}
-
-// requestActive reports whether the controller processes, or will process, a request for the waiting configuration.
-func requestActive(machine *talos.TalosMachine) bool {
-	var served v1alpha1.TalosMachine
-	return v1alpha1.Convert_talos_TalosMachine_To_v1alpha1_TalosMachine(machine, &served, nil) == nil && served.RebootRequested()
 }

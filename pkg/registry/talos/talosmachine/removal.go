@@ -13,14 +13,13 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // RemovalChecker reports the effects of a reset or replacement, and the reasons against it. It changes nothing.
 type RemovalChecker interface {
-	CheckRemoval(ctx context.Context, namespace, machine string, kind v1alpha1.OperationType) (v1alpha1.RemovalRequestStatus, error)
+	CheckRemoval(ctx context.Context, namespace, machine string, kind talos.OperationType) (talos.RemovalRequestStatus, error)
 }
 
 // Removal serves talosmachines/reset or talosmachines/replace. POST requests that the machine leaves its cluster.
@@ -82,19 +81,14 @@ func (r *Removal) Create(
 	if err != nil {
 		return nil, err
 	}
-	r.record(ctx, changed, options, v1alpha1.ReasonRemovalRequested, fmt.Sprintf("user %q requests the operation %s", user, r.kind))
+	r.record(ctx, changed, options, talos.ReasonRemovalRequested, fmt.Sprintf("user %q requests the operation %s", user, r.kind))
 	return response, nil
 }
 
 func (r *Removal) effects(ctx context.Context, machine *talos.TalosMachine) (talos.RemovalRequestStatus, error) {
-	var effects talos.RemovalRequestStatus
-	served, err := object.Inspect(ctx, "check the removal", func(ctx context.Context) (v1alpha1.RemovalRequestStatus, error) {
-		return r.checker.CheckRemoval(ctx, machine.Namespace, machine.Name, v1alpha1.OperationType(r.kind))
+	return object.Inspect(ctx, "check the removal", func(ctx context.Context) (talos.RemovalRequestStatus, error) {
+		return r.checker.CheckRemoval(ctx, machine.Namespace, machine.Name, r.kind)
 	})
-	if err == nil {
-		err = v1alpha1.Convert_v1alpha1_RemovalRequestStatus_To_talos_RemovalRequestStatus(&served, &effects, nil)
-	}
-	return effects, err
 }
 
 // checkRemovable returns an error if the state of a machine does not allow a removal.

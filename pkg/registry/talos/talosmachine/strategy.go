@@ -16,8 +16,7 @@ import (
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -27,7 +26,7 @@ type (
 	statusOnly = object.StatusOnly[*talos.TalosMachine, talos.TalosMachineSpec, talos.TalosMachineStatus]
 )
 
-var versions = []string{v1alpha1.SchemeGroupVersion.String()}
+var versions = []string{talos.SchemeGroupVersion.String()}
 
 func parts() object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpec, talos.TalosMachineStatus] {
 	return object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpec, talos.TalosMachineStatus]{
@@ -166,9 +165,9 @@ func keepAbsentApproval(spec *talos.TalosMachineSpec, stored talos.TalosMachineS
 // selectableFields returns the values for field selectors.
 func selectableFields(machine *talos.TalosMachine) fields.Set {
 	return fields.Set{
-		v1alpha1.MachineClusterRefField: machine.Spec.ClusterRef.Name,
-		v1alpha1.MachineApprovedField:   strconv.FormatBool(talos.IsApproved(machine)),
-		v1alpha1.MachineRoleField:       string(machine.Spec.Role),
-		v1alpha1.MachinePhaseField:      string(machine.Status.Phase),
+		talos.MachineClusterRefField: machine.Spec.ClusterRef.Name,
+		talos.MachineApprovedField:   strconv.FormatBool(talos.IsApproved(machine)),
+		talos.MachineRoleField:       string(machine.Spec.Role),
+		talos.MachinePhaseField:      string(machine.Status.Phase),
 	}
 }

@@ -19,9 +19,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/install"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/install"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 const (
@@ -47,7 +46,7 @@ func as(name, verb, subresource string) context.Context {
 	ctx := genericapirequest.WithNamespace(context.Background(), "plant")
 	ctx = genericapirequest.WithUser(ctx, &user.DefaultInfo{Name: name})
 	return genericapirequest.WithRequestInfo(ctx, &genericapirequest.RequestInfo{
-		IsResourceRequest: true, Verb: verb, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1",
+		IsResourceRequest: true, Verb: verb, APIGroup: talos.GroupName, APIVersion: "v1alpha1",
 		Namespace: "plant", Resource: "talosmachines", Subresource: subresource, Name: uuid,
 	})
 }
@@ -368,7 +367,6 @@ func TestApprovalFieldsAgree(t *testing.T) {
 		known[path[1].(string)] = true
 	}
 
-	wire := reflect.TypeFor[v1alpha1.TalosMachineSpec]()
 	members := 0
 	for i := range reflect.TypeOf(from).NumField() {
 		name := reflect.TypeOf(from).Field(i).Name
@@ -377,9 +375,7 @@ func TestApprovalFieldsAgree(t *testing.T) {
 		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(copied).Field(i).Interface(), value), "copyApproval takes over %s", name)
 		kept := belongs && name != "NodeLabels" && name != "NodeTaints" // these follow the manifest
 		assert.Equal(t, kept, reflect.DeepEqual(reflect.ValueOf(silent).Field(i).Interface(), value), "keepAbsentApproval keeps %s", name)
-		served, ok := wire.FieldByName(name)
-		require.True(t, ok, "%s is not served", name)
-		tag, _, _ := strings.Cut(served.Tag.Get("json"), ",")
+		tag, _, _ := strings.Cut(reflect.TypeOf(from).Field(i).Tag.Get("json"), ",")
 		assert.Equal(t, belongs, known[tag], "approvalFields has %s", tag)
 		if belongs {
 			members++
@@ -426,11 +422,10 @@ func TestManifestWithoutRoleKeepsNetworkAndDiskRoles(t *testing.T) {
 
 // Req: T-13. JSON distinguishes an empty field from an absent one. An empty field replaces the stored value.
 func TestEmptyFieldReplacesStoredValue(t *testing.T) {
-	var sent v1alpha1.TalosMachine
+	var sent talos.TalosMachine
 	err := json.Unmarshal([]byte(`{"spec":{"nodeLabels":{},"nodeTaints":[],"diskRoles":[],"network":{},"approved":false}}`), &sent)
 	require.NoError(t, err)
-	var spec talos.TalosMachineSpec
-	require.NoError(t, v1alpha1.Convert_v1alpha1_TalosMachineSpec_To_talos_TalosMachineSpec(&sent.Spec, &spec, nil))
+	spec := sent.Spec
 	keepAbsentApproval(&spec, full(t, "a"))
 	assert.Empty(t, spec.NodeLabels, "an empty field was treated as absent")
 	assert.Empty(t, spec.NodeTaints, "an empty field was treated as absent")

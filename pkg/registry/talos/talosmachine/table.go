@@ -9,8 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/talos"
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -96,7 +95,7 @@ func reason(m *talos.TalosMachine) string {
 	problem := mainProblem(m)
 	operation := m.Status.Operation
 	if operation == nil || !talos.IsApproved(m) ||
-		operation.Step == talos.StepWaiting && problem != "" && problem != v1alpha1.ConditionRebootRequired {
+		operation.Step == talos.StepWaiting && problem != "" && problem != talos.ConditionRebootRequired {
 		return problem
 	}
 	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)
@@ -113,16 +112,16 @@ func mainProblem(m *talos.TalosMachine) string {
 		// showReason shows the condition's reason instead of its type.
 		showReason bool
 	}{
-		{v1alpha1.ConditionApprovalLapsed, metav1.ConditionTrue, false},
-		{v1alpha1.ConditionBackInMaintenance, metav1.ConditionTrue, false},
-		{v1alpha1.ConditionSharesHardware, metav1.ConditionTrue, false},
-		{v1alpha1.ConditionConfigured, metav1.ConditionFalse, true},
-		{v1alpha1.ConditionReady, metav1.ConditionFalse, true},
-		{v1alpha1.ConditionReady, metav1.ConditionUnknown, true},
-		{v1alpha1.ConditionPaused, metav1.ConditionTrue, false},
-		{v1alpha1.ConditionRebootRequired, metav1.ConditionTrue, false},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, true},
-		{v1alpha1.ConditionDrifted, metav1.ConditionTrue, false},
+		{talos.ConditionApprovalLapsed, metav1.ConditionTrue, false},
+		{talos.ConditionBackInMaintenance, metav1.ConditionTrue, false},
+		{talos.ConditionSharesHardware, metav1.ConditionTrue, false},
+		{talos.ConditionConfigured, metav1.ConditionFalse, true},
+		{talos.ConditionReady, metav1.ConditionFalse, true},
+		{talos.ConditionReady, metav1.ConditionUnknown, true},
+		{talos.ConditionPaused, metav1.ConditionTrue, false},
+		{talos.ConditionRebootRequired, metav1.ConditionTrue, false},
+		{talos.ConditionUpToDate, metav1.ConditionFalse, true},
+		{talos.ConditionDrifted, metav1.ConditionTrue, false},
 	} {
 		condition := meta.FindStatusCondition(m.Status.Conditions, problem.condition)
 		switch {
@@ -130,7 +129,7 @@ func mainProblem(m *talos.TalosMachine) string {
 		case problem.showReason:
 			return condition.Reason
 		// If the approver accepted it, it is not a problem.
-		case problem.condition == v1alpha1.ConditionSharesHardware && m.Spec.AcceptSharedHardware:
+		case problem.condition == talos.ConditionSharesHardware && m.Spec.AcceptSharedHardware:
 		default:
 			return problem.condition
 		}

@@ -11,8 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -65,11 +64,10 @@ func TestDeliveredValueCostsFewBytesAndAllocations(t *testing.T) {
 	var bytes int
 	allocations := testing.AllocsPerRun(10, func() {
 		runtime <- change
-		var served v1alpha1.UnitTags
 		event := <-watch.ResultChan()
-		require.NoError(t, v1alpha1.Convert_physical_UnitTags_To_v1alpha1_UnitTags(event.Object.(*physical.UnitTags), &served, nil))
-		require.Len(t, served.Items, count)
-		encoded, err := served.Marshal()
+		tags := event.Object.(*physical.UnitTags)
+		require.Len(t, tags.Items, count)
+		encoded, err := tags.Marshal()
 		require.NoError(t, err)
 		bytes = len(encoded)
 	})

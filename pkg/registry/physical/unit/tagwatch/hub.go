@@ -21,7 +21,7 @@ import (
 	"k8s.io/apiserver/pkg/util/flowcontrol"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/apis/physical"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 

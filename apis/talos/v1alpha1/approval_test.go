@@ -1,4 +1,4 @@
-package talos
+package v1alpha1
 
 import (
 	"reflect"

@@ -29,7 +29,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
 	"github.com/fieldplane/fieldplane/pkg/admission/exempt"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
@@ -245,9 +246,9 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.Authorization = nil
 	others.CoreAPI = nil
 	others.FeatureGate = config.FeatureGate
-	identity := initializer.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
+	identity := setup.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
 	plugins := *others.Admission
-	plugins.Decorators = append(slices.Clone(plugins.Decorators), exempt.Safety(identity, OwnAdmissionPlugins()))
+	plugins.Decorators = append(slices.Clone(plugins.Decorators), exempt.Safety(identity))
 	others.Admission = &plugins
 	others.SecureServing.ServerCert.GeneratedCert = settings.Serving
 	// Without authorization options, the library allows all requests. ApplyTo calls this
@@ -256,22 +257,28 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.ExtraAdmissionInitializers = func(config *genericapiserver.RecommendedConfig) ([]admission.PluginInitializer, error) {
 		config.Authorization.Authorizer = authorizer
 		authorized = true
-		if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
-			return nil, err
-		}
-		initializers := []admission.PluginInitializer{
-			initializer.New(server.Informers, server.Client, uncached, identity), initializer.ClusterSecrets{Store: server.bundles},
-		}
-		if settings.LoopbackMachines {
-			initializers = append(initializers, initializer.LoopbackMachines{})
-		}
-		return initializers, nil
+		return []admission.PluginInitializer{objectCountQuotas{}}, nil
 	}
 	if err := others.ApplyTo(config); err != nil {
 		return err
 	}
 	if !authorized {
 		return errors.New("the server would run without its authorizer")
+	}
+	if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
+		return err
+	}
+	config.AdmissionControl, err = withOwnPlugins(setup.Dependencies{
+		Client:           server.Client,
+		Informers:        server.Informers,
+		Authorizer:       uncached,
+		Server:           identity,
+		Namespaces:       terminating.NewNamespaces(server.HostClient, server.HostInformers),
+		ClusterSecrets:   server.bundles,
+		LoopbackMachines: settings.LoopbackMachines,
+	}, config.AdmissionControl)
+	if err != nil {
+		return fmt.Errorf("admission: %w", err)
 	}
 	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,
 		config.Authentication.RequestHeaderConfig)

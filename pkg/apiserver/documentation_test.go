@@ -20,5 +20,5 @@ func TestDocumentedAdmissionOrder(t *testing.T) {
 	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z][A-Za-z, ]+) \|`).FindAllStringSubmatch(section, -1) {
 		got = append(got, strings.Split(row[1], ", ")...)
 	}
-	assert.Equal(t, AdmissionOrder(), got)
+	assert.Equal(t, admissionOrder(t), got)
 }

@@ -2,15 +2,17 @@ package apiserver
 
 import (
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/admission/initializer"
+	admissionmetrics "k8s.io/apiserver/pkg/admission/metrics"
 	"k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle"
 	mutatingadmissionpolicy "k8s.io/apiserver/pkg/admission/plugin/policy/mutating"
 	validatingadmissionpolicy "k8s.io/apiserver/pkg/admission/plugin/policy/validating"
 	"k8s.io/apiserver/pkg/admission/plugin/resourcequota"
 	mutatingwebhook "k8s.io/apiserver/pkg/admission/plugin/webhook/mutating"
 	validatingwebhook "k8s.io/apiserver/pkg/admission/plugin/webhook/validating"
+	"k8s.io/apiserver/pkg/quota/v1/generic"
+	genericoptions "k8s.io/apiserver/pkg/server/options"
 
-	"github.com/fieldplane/fieldplane/pkg/admission/accesspermission"
-	"github.com/fieldplane/fieldplane/pkg/admission/consentpermission"
 	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
 	"github.com/fieldplane/fieldplane/pkg/admission/discoveryranges"
 	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
@@ -18,61 +20,72 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/machineconfig"
 	"github.com/fieldplane/fieldplane/pkg/admission/machineendpoint"
 	"github.com/fieldplane/fieldplane/pkg/admission/memoryguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/publishpermission"
-	"github.com/fieldplane/fieldplane/pkg/admission/scanpermission"
-	"github.com/fieldplane/fieldplane/pkg/admission/statuswriters"
+	"github.com/fieldplane/fieldplane/pkg/admission/permissionrules"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
 )
 
-// AdmissionOrder returns the order in which all admission plugins run. The server
-// runs all mutating plugins before all validating ones, so that policies, webhooks
-// and fieldplane's plugins validate the final object.
-func AdmissionOrder() []string {
-	order := append([]string{lifecycle.PluginName}, OwnAdmissionPlugins()...)
-	return append(order,
+// namedPlugin is one of fieldplane's admission plugins. They only validate, so they see an object after all mutations.
+type namedPlugin struct {
+	name   string
+	plugin admission.ValidationInterface
+}
+
+// ownPlugins returns fieldplane's plugins in their order.
+func ownPlugins(d setup.Dependencies) ([]namedPlugin, error) {
+	unitGuard, err := unitguard.New(d)
+	if err != nil {
+		return nil, err
+	}
+	return []namedPlugin{
+		{iomodulerules.PluginName, iomodulerules.New(d)},
+		{discoveryranges.PluginName, discoveryranges.New(d)},
+		{permissionrules.PluginName, permissionrules.New(d)},
+		{machineapproval.PluginName, machineapproval.New(d)},
+		{machineendpoint.PluginName, machineendpoint.New(d)},
+		{machineconfig.PluginName, machineconfig.New(d)},
+		{deleteguard.PluginName, deleteguard.New(d)},
+		{unitguard.PluginName, unitGuard},
+		{memoryguard.PluginName, memoryguard.New(d)},
+	}, nil
+}
+
+// withOwnPlugins puts fieldplane's plugins before those of Kubernetes. They are not among the options, so no flag can disable them:
+// without MachineApproval, for example, all users who may write could approve.
+func withOwnPlugins(d setup.Dependencies, kubernetes admission.Interface) (admission.Interface, error) {
+	plugins, err := ownPlugins(d)
+	if err != nil {
+		return nil, err
+	}
+	var chain []admission.Interface
+	for _, own := range plugins {
+		chain = append(chain, admissionmetrics.WithControllerMetrics(own.plugin, own.name))
+	}
+	return admission.NewChainHandler(append(chain, kubernetes)...), nil
+}
+
+// NewAdmissionOptions returns the options of the admission plugins of Kubernetes.
+func NewAdmissionOptions() *genericoptions.AdmissionOptions {
+	options := genericoptions.NewAdmissionOptions()
+	resourcequota.Register(options.Plugins)
+	options.RecommendedPluginOrder = []string{
+		lifecycle.PluginName,
 		mutatingadmissionpolicy.PluginName,
 		mutatingwebhook.PluginName,
 		validatingadmissionpolicy.PluginName,
 		validatingwebhook.PluginName,
 		// ResourceQuota is last, because it must not count requests that other plugins refuse.
 		resourcequota.PluginName,
-	)
-}
-
-// OwnAdmissionPlugins returns the names of fieldplane's plugins. They cannot be
-// disabled: without MachineApproval, for example, all users who may write could approve.
-func OwnAdmissionPlugins() []string {
-	return []string{
-		iomodulerules.PluginName,
-		discoveryranges.PluginName,
-		scanpermission.PluginName,
-		publishpermission.PluginName,
-		accesspermission.PluginName,
-		consentpermission.PluginName,
-		machineapproval.PluginName,
-		machineendpoint.PluginName,
-		machineconfig.PluginName,
-		deleteguard.PluginName,
-		statuswriters.PluginName,
-		unitguard.PluginName,
-		memoryguard.PluginName,
 	}
+	return options
 }
 
-// RegisterAdmissionPlugins registers fieldplane's plugins and ResourceQuota. Kubernetes registers the others.
-func RegisterAdmissionPlugins(plugins *admission.Plugins) {
-	resourcequota.Register(plugins)
-	iomodulerules.Register(plugins)
-	discoveryranges.Register(plugins)
-	scanpermission.Register(plugins)
-	publishpermission.Register(plugins)
-	accesspermission.Register(plugins)
-	consentpermission.Register(plugins)
-	machineapproval.Register(plugins)
-	machineendpoint.Register(plugins)
-	machineconfig.Register(plugins)
-	deleteguard.Register(plugins)
-	statuswriters.Register(plugins)
-	unitguard.Register(plugins)
-	memoryguard.Register(plugins)
+// objectCountQuotas lets ResourceQuota limit the number of objects: count/RESOURCE.GROUP.
+type objectCountQuotas struct{}
+
+// Initialize implements admission.PluginInitializer.
+func (objectCountQuotas) Initialize(plugin admission.Interface) {
+	if wants, ok := plugin.(initializer.WantsQuotaConfiguration); ok {
+		wants.SetQuotaConfiguration(generic.NewConfiguration(nil, nil))
+	}
 }

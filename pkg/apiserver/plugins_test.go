@@ -5,31 +5,60 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	genericoptions "k8s.io/apiserver/pkg/server/options"
+	"github.com/stretchr/testify/require"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
+
+func newOwnPlugins(t *testing.T) []namedPlugin {
+	t.Helper()
+	plugins, err := ownPlugins(setup.Dependencies{Informers: informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)})
+	require.NoError(t, err)
+	return plugins
+}
+
+// admissionOrder returns the names of all plugins. NamespaceLifecycle is a mutating plugin, so it runs before those of fieldplane.
+func admissionOrder(t *testing.T) []string {
+	t.Helper()
+	var own []string
+	for _, plugin := range newOwnPlugins(t) {
+		own = append(own, plugin.name)
+	}
+	return slices.Insert(NewAdmissionOptions().RecommendedPluginOrder, 1, own...)
+}
 
 // Req: A-04. A registered plugin that is not in the order would never run. A plugin
 // in the order that is not registered would prevent the server from starting.
 func TestAdmissionOrderContainsRegisteredPlugins(t *testing.T) {
-	options := genericoptions.NewAdmissionOptions()
-	RegisterAdmissionPlugins(options.Plugins)
+	options := NewAdmissionOptions()
+	assert.ElementsMatch(t, options.Plugins.Registered(), options.RecommendedPluginOrder)
 
-	order := AdmissionOrder()
-	registered := options.Plugins.Registered()
-	for _, name := range registered {
-		assert.Contains(t, order, name)
-	}
-	for _, name := range order {
-		assert.Contains(t, registered, name)
-	}
+	order := admissionOrder(t)
+	assert.Less(t, slices.Index(order, "MachineApproval"), slices.Index(order, "MachineEndpoint"))
+	assert.Less(t, slices.Index(order, "MachineApproval"), slices.Index(order, "MachineConfig"))
+	assert.Equal(t, "ResourceQuota", order[len(order)-1])
+}
 
-	before := func(first, second string) {
-		assert.LessOrEqual(t, slices.Index(order, first), slices.Index(order, second))
+// Req: A-04
+func TestOwnPluginsOnlyValidateTheirOperations(t *testing.T) {
+	writes := []admission.Operation{admission.Create, admission.Update}
+	exceptions := map[string][]admission.Operation{
+		"DeleteGuard": {admission.Delete},
+		"UnitGuard":   {admission.Create, admission.Update, admission.Delete},
+		"MemoryGuard": {admission.Create},
 	}
-	before("NamespaceLifecycle", "IOModuleRules")
-	before("MachineApproval", "MachineEndpoint")
-	before("MutatingAdmissionPolicy", "ValidatingAdmissionPolicy")
-	before("StatusWriters", "ValidatingAdmissionPolicy")
-	before("UnitGuard", "ValidatingAdmissionPolicy")
-	before("ValidatingAdmissionWebhook", "ResourceQuota")
+	for _, own := range newOwnPlugins(t) {
+		want, isException := exceptions[own.name]
+		if !isException {
+			want = writes
+		}
+		for _, operation := range []admission.Operation{admission.Create, admission.Update, admission.Delete, admission.Connect} {
+			assert.Equal(t, slices.Contains(want, operation), own.plugin.Handles(operation), "%s handles %s", own.name, operation)
+		}
+		// The direct client skips mutating admission.
+		assert.NotImplements(t, (*admission.MutationInterface)(nil), own.plugin, own.name)
+	}
 }

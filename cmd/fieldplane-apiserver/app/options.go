@@ -93,8 +93,7 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 	// Each delete waits for the disk three times: admission reads the Unit, then the store reads and deletes the object. Parallel workers
 	// share the waits.
 	o.Recommended.Etcd.DeleteCollectionWorkers = 64
-	apiserver.RegisterAdmissionPlugins(o.Recommended.Admission.Plugins)
-	o.Recommended.Admission.RecommendedPluginOrder = apiserver.AdmissionOrder()
+	o.Recommended.Admission = apiserver.NewAdmissionOptions()
 	// Only /debug/pprof redirects, which a handler of an aggregated server must not do.
 	// Enable it with --profiling if necessary.
 	o.Recommended.Features.EnableProfiling = false
@@ -227,11 +226,6 @@ func (o *Options) Validate() error {
 	if !slices.Contains([]string{apiserver.StorageMediaType, "application/json"}, o.Recommended.Etcd.DefaultStorageMediaType) {
 		errs = append(errs, fmt.Errorf("--storage-media-type %q must be %s or application/json",
 			o.Recommended.Etcd.DefaultStorageMediaType, apiserver.StorageMediaType))
-	}
-	for _, plugin := range o.Recommended.Admission.DisablePlugins {
-		if slices.Contains(apiserver.OwnAdmissionPlugins(), plugin) {
-			errs = append(errs, fmt.Errorf("--disable-admission-plugins must not contain %s: fieldplane needs this plugin", plugin))
-		}
 	}
 	errs = append(errs, o.Backups.validate(dataDir)...)
 	errs = append(errs, recommended.Validate()...)

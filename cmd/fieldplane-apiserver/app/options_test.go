@@ -74,7 +74,7 @@ func TestValidateNamesWrongFlags(t *testing.T) {
 		{
 			name:  "Fieldplane's admission plugin disabled",
 			args:  []string{"--disable-admission-plugins=MutatingAdmissionWebhook,MachineApproval"},
-			wrong: []string{"--disable-admission-plugins", "MachineApproval"},
+			wrong: []string{"disable-admission-plugins", "MachineApproval"},
 		},
 		{name: "Kubernetes' admission plugin disabled", args: []string{"--disable-admission-plugins=MutatingAdmissionWebhook"}},
 		{

@@ -7,30 +7,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
-	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
-// PluginName is the name under which the plugin is registered.
+// PluginName is the name of the plugin in errors and metrics.
 const PluginName = "DeleteGuard"
-
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
 
 // Guard is the plugin.
 type Guard struct {
@@ -39,30 +32,9 @@ type Guard struct {
 	terminating.Namespaces
 }
 
-var (
-	_ admission.ValidationInterface                       = &Guard{}
-	_ initializer.WantsFieldplaneClient                   = &Guard{}
-	_ genericinitializer.WantsExternalKubeClientSet       = &Guard{}
-	_ genericinitializer.WantsExternalKubeInformerFactory = &Guard{}
-)
-
-// New returns the plugin. It needs a fieldplane client, and a client and informers of the host cluster.
-func New() *Guard {
-	return &Guard{Handler: admission.NewHandler(admission.Delete)}
-}
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (g *Guard) SetFieldplaneClient(client versioned.Interface) { g.client = client }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (g *Guard) ValidateInitialization() error {
-	switch {
-	case g.client == nil:
-		return errors.New(PluginName + " needs a fieldplane client")
-	case !g.Initialized():
-		return errors.New(PluginName + " needs a client and an informer for namespaces")
-	}
-	return nil
+// New returns the plugin.
+func New(d setup.Dependencies) *Guard {
+	return &Guard{Handler: admission.NewHandler(admission.Delete), client: d.Client, Namespaces: d.Namespaces}
 }
 
 // Validate implements admission.ValidationInterface. For a deletecollection, it is called for each object, and the request

@@ -16,7 +16,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
-	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 	kubeinformers "k8s.io/client-go/informers"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
@@ -25,7 +24,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 )
 
 const namespace = "site-a"
@@ -69,11 +69,7 @@ func (p plant) plugin(t *testing.T) (*Guard, *fake.Clientset) {
 	if p.informed != nil {
 		require.NoError(t, factory.Core().V1().Namespaces().Informer().GetIndexer().Add(p.informed))
 	}
-	guard := New()
-	guard.SetFieldplaneClient(client)
-	guard.SetExternalKubeClientSet(host)
-	guard.SetExternalKubeInformerFactory(factory)
-	require.NoError(t, guard.ValidateInitialization())
+	guard := New(setup.Dependencies{Client: client, Namespaces: terminating.NewNamespaces(host, factory)})
 	guard.Synced = func() bool { return !p.unsynced }
 	return guard, client
 }
@@ -257,23 +253,6 @@ func TestOnlyUnexpectedObjectsAreRefused(t *testing.T) {
 			err := guard.Validate(context.Background(), deletion(old, resource, "x", false), nil)
 			assert.True(t, apierrors.IsInternalError(err), "%s with %T: have %v", resource, old, err)
 		}
-	}
-}
-
-func TestInitialization(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	host := kubefake.NewSimpleClientset()
-	ours := initializer.New(nil, fake.NewSimpleClientset(), nil, initializer.NewServerIdentity())
-	theirs := genericinitializer.New(host, nil, kubeinformers.NewSharedInformerFactory(host, 0), nil, nil, nil, nil, nil)
-	plugin, err := plugins.InitPlugin(PluginName, nil, admission.PluginInitializers{ours, theirs})
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Delete), "handles the wrong operations")
-	assert.False(t, plugin.Handles(admission.Create))
-	assert.False(t, plugin.Handles(admission.Update))
-	for name, some := range map[string]admission.PluginInitializer{"our client": theirs, "the host's": ours} {
-		_, err := plugins.InitPlugin(PluginName, nil, some)
-		assert.Error(t, err, "initialized without %s", name)
 	}
 }
 

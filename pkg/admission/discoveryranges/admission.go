@@ -5,7 +5,6 @@ package discoveryranges
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/netip"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -16,17 +15,12 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 )
 
-// PluginName is the name under which the plugin is registered.
+// PluginName is the name of the plugin in errors and metrics.
 const PluginName = "DiscoveryRanges"
-
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
 
 // Ranges is the plugin.
 type Ranges struct {
@@ -34,18 +28,10 @@ type Ranges struct {
 	allowLoopback bool
 }
 
-var (
-	_ admission.ValidationInterface     = &Ranges{}
-	_ initializer.WantsLoopbackMachines = &Ranges{}
-)
-
-// New returns the plugin. It refuses loopback addresses.
-func New() *Ranges {
-	return &Ranges{Handler: admission.NewHandler(admission.Create, admission.Update)}
+// New returns the plugin.
+func New(d setup.Dependencies) *Ranges {
+	return &Ranges{Handler: admission.NewHandler(admission.Create, admission.Update), allowLoopback: d.LoopbackMachines}
 }
-
-// AllowLoopbackMachines implements initializer.WantsLoopbackMachines.
-func (r *Ranges) AllowLoopbackMachines() { r.allowLoopback = true }
 
 // Validate implements admission.ValidationInterface. It checks only changed fields, so that objects from before a new rule
 // can still be written.

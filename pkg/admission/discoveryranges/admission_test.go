@@ -15,8 +15,11 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
+
+// strict returns the plugin as it runs in a plant.
+func strict() *Ranges { return New(setup.Dependencies{}) }
 
 func attributes(obj, old runtime.Object, resource, subresource string) admission.Attributes {
 	op := admission.Create
@@ -63,10 +66,7 @@ func TestRangesOfDeviceScans(t *testing.T) {
 		{"the metadata service of a cloud", []string{"169.254.169.254"}, nil, true, []string{"spec.addresses[0]", "metadata"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			plugin := New()
-			if tc.loopback {
-				plugin.AllowLoopbackMachines()
-			}
+			plugin := New(setup.Dependencies{LoopbackMachines: tc.loopback})
 			scan := &physical.DeviceScan{
 				ObjectMeta: metav1.ObjectMeta{Name: "c1"}, Spec: physical.DeviceScanSpec{Addresses: tc.addresses, Cidrs: tc.cidrs},
 			}
@@ -104,45 +104,35 @@ func TestDiscovery(t *testing.T) {
 			[]string{"spec.discovery.addresses[0]", "spec.discovery.cidrs[0]"}},
 	} {
 		t.Run("create: "+tc.name, func(t *testing.T) {
-			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), nil, "talosclusters", ""), nil),
+			check(t, strict().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), nil, "talosclusters", ""), nil),
 				tc.refused)
 		})
 		t.Run("update: "+tc.name, func(t *testing.T) {
 			old := cluster([]string{"203.0.113.1"}, nil)
-			check(t, New().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), old, "talosclusters", ""), nil),
+			check(t, strict().Validate(context.Background(), attributes(cluster(tc.addresses, tc.cidrs), old, "talosclusters", ""), nil),
 				tc.refused)
 		})
 		t.Run("stored and unchanged: "+tc.name, func(t *testing.T) {
 			stored := cluster(tc.addresses, tc.cidrs)
-			check(t, New().Validate(context.Background(), attributes(stored.DeepCopy(), stored, "talosclusters", ""), nil), nil)
+			check(t, strict().Validate(context.Background(), attributes(stored.DeepCopy(), stored, "talosclusters", ""), nil), nil)
 		})
 	}
 }
 
 func TestUnexpectedObjectsAreRefused(t *testing.T) {
 	for _, resource := range []string{"talosclusters", "talosmachines"} {
-		err := New().Validate(context.Background(), attributes(&metav1.Status{}, nil, resource, ""), nil)
+		err := strict().Validate(context.Background(), attributes(&metav1.Status{}, nil, resource, ""), nil)
 		assert.True(t, apierrors.IsInternalError(err), "%s: have %v", resource, err)
 	}
 	other := admission.NewAttributesRecord(&metav1.Status{}, nil, schema.GroupVersionKind{}, "", "",
 		schema.GroupVersionResource{Resource: "talosclusters"}, "", admission.Create, nil, false, nil)
-	assert.NoError(t, New().Validate(context.Background(), other, nil), "another group")
+	assert.NoError(t, strict().Validate(context.Background(), other, nil), "another group")
 	for subresource, request := range map[string]admission.Attributes{
 		"discover": attributes(&talos.DiscoveryRequest{}, nil, "talosclusters", "discover"),
 		"reboot":   attributes(&talos.RebootRequest{}, nil, "talosmachines", "reboot"),
 	} {
-		assert.NoError(t, New().Validate(context.Background(), request, nil), "a request to %s", subresource)
+		assert.NoError(t, strict().Validate(context.Background(), request, nil), "a request to %s", subresource)
 	}
-}
-
-func TestRegistration(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	plugin, err := plugins.InitPlugin(PluginName, nil, admission.PluginInitializers{})
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Create), "handles the wrong operations")
-	assert.True(t, plugin.Handles(admission.Update))
-	assert.False(t, plugin.Handles(admission.Delete))
 }
 
 // Users who can edit TalosClusters or TalosMachines choose the addresses to which the server connects.
@@ -179,9 +169,9 @@ func TestAddressesOfServerItselfAreRefused(t *testing.T) {
 		{"static link-local address", "talosmachines", at("192.0.2.7", "169.254.1.1/30"), nil, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			plugin := New()
+			plugin := strict()
 			check(t, plugin.Validate(context.Background(), attributes(tc.object, nil, tc.resource, ""), nil), tc.refused)
-			initializer.LoopbackMachines{}.Initialize(plugin)
+			plugin = New(setup.Dependencies{LoopbackMachines: true})
 			check(t, plugin.Validate(context.Background(), attributes(tc.object, nil, tc.resource, ""), nil), tc.simulated)
 		})
 	}

@@ -6,21 +6,17 @@ package exempt
 
 import (
 	"context"
-	"slices"
 
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/admission/plugin/resourcequota"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
-// Safety returns a decorator that exempts these requests from all plugins except own.
-func Safety(server initializer.ServerIdentity, own []string) admission.Decorator {
+// Safety returns a decorator that exempts these requests from a plugin.
+func Safety(server setup.ServerIdentity) admission.Decorator {
 	return admission.DecoratorFunc(func(handler admission.Interface, name string) admission.Interface {
-		if slices.Contains(own, name) {
-			return handler
-		}
 		return &plugin{Interface: handler, server: server, quota: name == resourcequota.PluginName}
 	})
 }
@@ -28,7 +24,7 @@ func Safety(server initializer.ServerIdentity, own []string) admission.Decorator
 // plugin is an admission plugin that does not see exempt requests.
 type plugin struct {
 	admission.Interface
-	server initializer.ServerIdentity
+	server setup.ServerIdentity
 	// quota is true for the plugin ResourceQuota.
 	quota bool
 }

@@ -14,7 +14,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 var errNo = errors.New("the webhook does not answer")
@@ -37,7 +37,7 @@ func TestOtherPluginsDoNotSeeStatusWrites(t *testing.T) {
 		server = "system:serviceaccount:fieldplane-system:fieldplane-apiserver"
 		alice  = "alice"
 	)
-	decorate := Safety(initializer.NewServerIdentity(server, "system:apiserver"), []string{"UnitGuard"}).Decorate
+	decorate := Safety(setup.NewServerIdentity(server, "system:apiserver")).Decorate
 	for _, tc := range []struct {
 		name        string
 		user        user.Info
@@ -77,15 +77,13 @@ func TestOtherPluginsDoNotSeeStatusWrites(t *testing.T) {
 				// The decorator does not add an interface that the plugin lacks.
 				assert.NoError(t, decorate(mutating{all}, name).(admission.ValidationInterface).Validate(t.Context(), a, nil), name)
 			}
-			_, still := decorate(validating{}, "UnitGuard").(validating)
-			assert.True(t, still, "a fieldplane plugin is decorated")
 		})
 	}
 }
 
 // Req: S-09
 func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
-	decorate := Safety(initializer.NewServerIdentity("server", "system:apiserver"), []string{"UnitGuard"}).Decorate
+	decorate := Safety(setup.NewServerIdentity("server", "system:apiserver")).Decorate
 	stop := map[physical.UnitCommandName]bool{physical.CommandHold: true, physical.CommandStop: true, physical.CommandAbort: true}
 	command := func(name physical.UnitCommandName) runtime.Object {
 		return &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: name}}
@@ -126,7 +124,7 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 
 // Quotas apply only to users. The server must always be able to register machines and store faults.
 func TestQuotaDoesNotLimitServer(t *testing.T) {
-	decorate := Safety(initializer.NewServerIdentity("system:apiserver"), nil).Decorate
+	decorate := Safety(setup.NewServerIdentity("system:apiserver")).Decorate
 	for name, exempt := range map[string]bool{"system:apiserver": true, "alice": false} {
 		a := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "plant", "m",
 			talos.Resource("talosmachines").WithVersion("v1alpha1"), "",

@@ -5,7 +5,6 @@ package iomodulerules
 import (
 	"context"
 	"fmt"
-	"io"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -14,15 +13,11 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
-// PluginName is the name under which the plugin is registered.
+// PluginName is the name of the plugin in errors and metrics.
 const PluginName = "IOModuleRules"
-
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
 
 // Rules is the plugin.
 type Rules struct {
@@ -30,11 +25,9 @@ type Rules struct {
 	client versioned.Interface
 }
 
-var _ admission.ValidationInterface = &Rules{}
-
-// New returns the plugin. It needs a fieldplane client.
-func New() *Rules {
-	return &Rules{Handler: admission.NewHandler(admission.Create, admission.Update)}
+// New returns the plugin.
+func New(d setup.Dependencies) *Rules {
+	return &Rules{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client}
 }
 
 // Validate implements admission.ValidationInterface.

@@ -13,8 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 func attributes(obj, old runtime.Object, subresource string, op admission.Operation, dryRun bool) admission.Attributes {
@@ -25,6 +24,7 @@ func attributes(obj, old runtime.Object, subresource string, op admission.Operat
 
 // Req: P-02, P-09, P-17
 func TestBinding(t *testing.T) {
+	rules := New(setup.Dependencies{})
 	controller := &physical.ControllerReference{Name: "plc-1"}
 	pinned := &physical.ProbePlacement{NodeSelector: map[string]string{"zone": "b"}}
 	network := []physical.Protocol{physical.ProtocolModbus, physical.ProtocolOPCUA, physical.ProtocolEtherNetIP}
@@ -74,7 +74,7 @@ func TestBinding(t *testing.T) {
 						if op == admission.Update {
 							old = module.DeepCopy()
 						}
-						err := New().Validate(context.Background(), attributes(module, old, "", op, dryRun), nil)
+						err := rules.Validate(context.Background(), attributes(module, old, "", op, dryRun), nil)
 						if len(tc.refused) == 0 {
 							assert.NoError(t, err, "refused")
 							return
@@ -91,21 +91,12 @@ func TestBinding(t *testing.T) {
 }
 
 func TestOtherResourcesAndSubresourcesPass(t *testing.T) {
+	rules := New(setup.Dependencies{})
 	invalid := &physical.IOModule{Spec: physical.IOModuleSpec{Protocol: physical.ProtocolSimulation}}
-	assert.NoError(t, New().Validate(context.Background(), attributes(invalid, invalid, "status", admission.Update, false), nil), "status")
+	assert.NoError(t, rules.Validate(context.Background(), attributes(invalid, invalid, "status", admission.Update, false), nil), "status")
 	other := admission.NewAttributesRecord(invalid, nil, schema.GroupVersionKind{}, "", "",
 		schema.GroupVersionResource{Group: "example.com", Resource: "iomodules"}, "", admission.Create, nil, false, nil)
-	assert.NoError(t, New().Validate(context.Background(), other, nil), "another group")
-	err := New().Validate(context.Background(), attributes(&physical.Unit{}, nil, "", admission.Create, false), nil)
+	assert.NoError(t, rules.Validate(context.Background(), other, nil), "another group")
+	err := rules.Validate(context.Background(), attributes(&physical.Unit{}, nil, "", admission.Create, false), nil)
 	assert.True(t, apierrors.IsInternalError(err), "a wrong object: %v", err)
-}
-
-func TestRegistration(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, fake.NewSimpleClientset(), nil, initializer.ServerIdentity{}))
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Create), "handles the wrong operations")
-	assert.True(t, plugin.Handles(admission.Update))
-	assert.False(t, plugin.Handles(admission.Delete))
 }

@@ -11,6 +11,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 )
 
@@ -68,8 +69,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 			}
 			assert.Equal(t, tc.readable, len(validation.ValidateDeviceProfile(profile)) == 0, "DeviceProfile")
 
-			rules := New()
-			rules.SetFieldplaneClient(fake.NewSimpleClientset(stored))
+			rules := New(setup.Dependencies{Client: fake.NewSimpleClientset(stored)})
 			tags := &physical.ControlModule{ObjectMeta: meta, Spec: physical.ControlModuleSpec{
 				Tags: []physical.Tag{{Name: "value", IOModuleRef: physical.IOModuleReference{Name: "plc"}, Address: tc.address}},
 			}}

@@ -10,15 +10,16 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // Req: F-05
 func TestProfileMustHaveProtocolOfModule(t *testing.T) {
-	rules := New()
-	rules.SetFieldplaneClient(fake.NewSimpleClientset(&physical.DeviceProfile{
+	client := fake.NewSimpleClientset(&physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"},
 		Spec:       physical.DeviceProfileSpec{Protocol: physical.ProtocolModbus},
-	}))
+	})
+	rules := New(setup.Dependencies{Client: client})
 	for _, tc := range []struct {
 		profile  string
 		protocol physical.Protocol

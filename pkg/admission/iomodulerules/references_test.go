@@ -17,6 +17,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
@@ -51,8 +52,7 @@ func newLine(t *testing.T) *line {
 }
 
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
-	rules := New()
-	rules.client = l.client
+	rules := New(setup.Dependencies{Client: l.client})
 	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
 		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
 			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)

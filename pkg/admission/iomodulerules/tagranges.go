@@ -2,7 +2,6 @@ package iomodulerules
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -12,23 +11,8 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
-
-var _ initializer.WantsFieldplaneClient = &Rules{}
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (r *Rules) SetFieldplaneClient(client versioned.Interface) { r.client = client }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (r *Rules) ValidateInitialization() error {
-	if r.client == nil {
-		return errors.New(PluginName + " needs a client for the physical group")
-	}
-	return nil
-}
 
 // profile returns a DeviceProfile, or nil if it does not exist or the name is empty.
 func (r *Rules) profile(ctx context.Context, namespace, name string) (*v1alpha1.DeviceProfile, error) {

@@ -15,6 +15,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // Req: S-06
@@ -40,9 +41,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 					return true, nil, errors.New("the store is away")
 				})
 			}
-			rules := New()
-			assert.Error(t, rules.ValidateInitialization(), "ready without a client")
-			rules.SetFieldplaneClient(client)
+			rules := New(setup.Dependencies{Client: client})
 			module := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "dosing"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
 					{
@@ -73,13 +72,13 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 //
 // Req: S-06
 func TestUnchangedTagsAreNotRefused(t *testing.T) {
-	rules := New()
-	rules.SetFieldplaneClient(fake.NewSimpleClientset(&physical.IOModule{
+	client := fake.NewSimpleClientset(&physical.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
 			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
 		},
-	}))
+	})
+	rules := New(setup.Dependencies{Client: client})
 	stored := &physical.ControlModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{

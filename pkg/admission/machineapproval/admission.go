@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -19,12 +18,12 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 const (
-	// PluginName is the name under which the plugin is registered.
+	// PluginName is the name of the plugin in errors and metrics.
 	PluginName = "MachineApproval"
 
 	// Verb is the required RBAC verb.
@@ -34,58 +33,26 @@ const (
 	Subresource = "approval"
 )
 
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
-
 // Approval is the plugin.
 type Approval struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
 	client     versioned.Interface
-	server     initializer.ServerIdentity
+	server     setup.ServerIdentity
 	// approvals are pending approvals of machines. edits are pending changes of clusters by users who may not approve.
 	approvals, edits *pendingWrites
 }
 
-var (
-	_ admission.ValidationInterface       = &Approval{}
-	_ initializer.WantsUncachedAuthorizer = &Approval{}
-	_ initializer.WantsFieldplaneClient   = &Approval{}
-	_ initializer.WantsServerIdentity     = &Approval{}
-)
-
-// New returns the plugin. It needs an uncached authorizer, a fieldplane client and the server's identity.
-func New() *Approval {
+// New returns the plugin.
+func New(d setup.Dependencies) *Approval {
 	return &Approval{
-		Handler:   admission.NewHandler(admission.Create, admission.Update),
-		approvals: newPendingWrites(), edits: newPendingWrites(),
+		Handler:    admission.NewHandler(admission.Create, admission.Update),
+		authorizer: d.Authorizer,
+		client:     d.Client,
+		server:     d.Server,
+		approvals:  newPendingWrites(),
+		edits:      newPendingWrites(),
 	}
-}
-
-// SetUncachedAuthorizer implements initializer.WantsUncachedAuthorizer.
-func (p *Approval) SetUncachedAuthorizer(authz authorizer.UnconditionalAuthorizer) {
-	p.authorizer = authz
-}
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (p *Approval) SetFieldplaneClient(client versioned.Interface) { p.client = client }
-
-// SetServerIdentity implements initializer.WantsServerIdentity.
-func (p *Approval) SetServerIdentity(server initializer.ServerIdentity) { p.server = server }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (p *Approval) ValidateInitialization() error {
-	switch {
-	case p.authorizer == nil:
-		return errors.New(PluginName + " needs an authorizer that is not cached")
-	case p.client == nil:
-		return errors.New(PluginName + " needs a client for the talos group")
-	case p.server.Empty():
-		return errors.New(PluginName + " needs the server's identity")
-	}
-	return nil
 }
 
 // Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation, so the

@@ -21,7 +21,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 const (
@@ -73,11 +73,8 @@ func with(machine *talos.TalosMachine, change func(*talos.TalosMachineSpec)) *ta
 }
 
 func newPlugin(authz authorizer.UnconditionalAuthorizer) *Approval {
-	plugin := New()
-	plugin.SetUncachedAuthorizer(authz)
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset())
-	plugin.SetServerIdentity(initializer.NewServerIdentity(serviceAccount, loopback))
-	return plugin
+	server := setup.NewServerIdentity(serviceAccount, loopback)
+	return New(setup.Dependencies{Authorizer: authz, Client: fake.NewSimpleClientset(), Server: server})
 }
 
 func validate(plugin *Approval, stored, machine *talos.TalosMachine, subresource string, dryRun bool, who string) error {
@@ -491,25 +488,5 @@ func TestUnexpectedObjectsAreRefused(t *testing.T) {
 			"discover", admission.Create, nil, false, nil),
 	} {
 		assert.NoError(t, plugin.Validate(context.Background(), a, nil), name)
-	}
-}
-
-func TestInitialization(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	server := initializer.NewServerIdentity(loopback)
-	client := fake.NewSimpleClientset()
-	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, client, &recorder{}, server))
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Create), "handles the wrong operations")
-	assert.True(t, plugin.Handles(admission.Update))
-	assert.False(t, plugin.Handles(admission.Delete))
-	for name, without := range map[string]admission.PluginInitializer{
-		"authorizer": initializer.New(nil, client, nil, server),
-		"client":     initializer.New(nil, nil, &recorder{}, server),
-		"identity":   initializer.New(nil, client, &recorder{}, initializer.NewServerIdentity()),
-	} {
-		_, err := plugins.InitPlugin(PluginName, nil, without)
-		assert.Error(t, err, "initialized without %s", name)
 	}
 }

@@ -118,7 +118,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 						}
 						authz := &recorder{decision: answer.decision, err: answer.err}
 						plugin := newPlugin(authz)
-						plugin.SetFieldplaneClient(client)
+						plugin.client = client
 						err := validateCluster(plugin, write.stored, write.written, "", dryRun, "alice")
 
 						wantCode := int32(http.StatusOK)
@@ -160,7 +160,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 
 	// The server may write the status, but not fields that affect machines.
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset(machine("site-a", "m1", "c1", yes)))
+	plugin.client = fake.NewSimpleClientset(machine("site-a", "m1", "c1", yes))
 	assert.NoError(t, validateCluster(plugin, same, same, "status", false, loopback), "the server's write of status")
 	changed := cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = nil })
 	err := validateCluster(plugin, same, changed, "", false, loopback)

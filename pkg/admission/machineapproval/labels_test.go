@@ -26,7 +26,7 @@ func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 		}},
 	}
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset(cluster))
+	plugin.client = fake.NewSimpleClientset(cluster)
 	for key, want := range map[string]int32{
 		"gpu": http.StatusForbidden, "open": http.StatusForbidden, "etcd": http.StatusOK, "other": http.StatusOK,
 	} {

@@ -21,7 +21,7 @@ import (
 // editCluster changes a cluster with an approved machine, as a user without the verb.
 func editCluster(stored *talos.TalosCluster, spec talos.TalosClusterSpec) error {
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset(approved()))
+	plugin.client = fake.NewSimpleClientset(approved())
 	stored.ObjectMeta = metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}
 	changed := stored.DeepCopy()
 	changed.Spec = spec

@@ -4,9 +4,7 @@ package machineconfig
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -14,17 +12,12 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
-// PluginName is the name under which the plugin is registered.
+// PluginName is the name of the plugin in errors and metrics.
 const PluginName = "MachineConfig"
-
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
 
 // Plugin is the plugin. It must run after MachineApproval, so that only approvers can make it render all machines of a cluster.
 type Plugin struct {
@@ -33,29 +26,9 @@ type Plugin struct {
 	secrets *bundle.Store
 }
 
-var (
-	_ admission.ValidationInterface     = &Plugin{}
-	_ initializer.WantsFieldplaneClient = &Plugin{}
-	_ initializer.WantsClusterSecrets   = &Plugin{}
-)
-
-// New returns the plugin. It needs a fieldplane client and the Secrets of clusters.
-func New() *Plugin {
-	return &Plugin{Handler: admission.NewHandler(admission.Create, admission.Update)}
-}
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (p *Plugin) SetFieldplaneClient(client versioned.Interface) { p.client = client }
-
-// SetClusterSecrets implements initializer.WantsClusterSecrets.
-func (p *Plugin) SetClusterSecrets(secrets *bundle.Store) { p.secrets = secrets }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (p *Plugin) ValidateInitialization() error {
-	if p.client == nil || p.secrets == nil {
-		return errors.New(PluginName + " needs a client for the talos group and the Secrets of clusters")
-	}
-	return nil
+// New returns the plugin.
+func New(d setup.Dependencies) *Plugin {
+	return &Plugin{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client, secrets: d.ClusterSecrets}
 }
 
 // Validate implements admission.ValidationInterface. It checks only what a write changes, so that an object can still be written if a

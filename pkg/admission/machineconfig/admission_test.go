@@ -21,6 +21,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
@@ -109,10 +110,7 @@ func (p *plant) write(t *testing.T, stored, object runtime.Object) error {
 	t.Helper()
 	store, err := bundle.NewStore(p.host.CoreV1(), "system")
 	require.NoError(t, err)
-	plugin := New()
-	plugin.SetFieldplaneClient(fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending))
-	plugin.SetClusterSecrets(store)
-	require.NoError(t, plugin.ValidateInitialization())
+	plugin := New(setup.Dependencies{Client: fake.NewSimpleClientset(p.cluster, p.control, p.worker, p.pending), ClusterSecrets: store})
 	return plugin.Validate(warning.WithWarningRecorder(context.Background(), p), admission.NewAttributesRecord(object,
 		stored, schema.GroupVersionKind{}, "site-a", "", schema.GroupVersionResource{}, "",
 		admission.Update, nil, false, nil), nil)

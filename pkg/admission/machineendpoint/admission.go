@@ -4,9 +4,7 @@ package machineendpoint
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,15 +14,14 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/generated/informers"
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/ranges"
 )
 
 const (
-	// PluginName is the name under which the plugin is registered.
+	// PluginName is the name of the plugin in errors and metrics.
 	PluginName = "MachineEndpoint"
 
 	// Verb is the RBAC verb that is required for an endpoint outside the declared ranges.
@@ -33,63 +30,27 @@ const (
 	Subresource = "endpoint"
 )
 
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
-
 // Endpoint is the plugin.
 type Endpoint struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
-	server     initializer.ServerIdentity
+	server     setup.ServerIdentity
 	client     versioned.Interface
 	clusters   listers.TalosClusterLister
 	synced     cache.InformerSynced
 }
 
-var (
-	_ admission.ValidationInterface        = &Endpoint{}
-	_ initializer.WantsFieldplaneInformers = &Endpoint{}
-	_ initializer.WantsFieldplaneClient    = &Endpoint{}
-	_ initializer.WantsUncachedAuthorizer  = &Endpoint{}
-	_ initializer.WantsServerIdentity      = &Endpoint{}
-)
-
-// New returns the plugin. It needs an uncached authorizer, the server's identity, and a fieldplane client and informers.
-func New() *Endpoint {
-	return &Endpoint{Handler: admission.NewHandler(admission.Create, admission.Update)}
-}
-
-// SetFieldplaneInformers implements initializer.WantsFieldplaneInformers.
-func (p *Endpoint) SetFieldplaneInformers(f informers.SharedInformerFactory) {
-	clusters := f.Talos().V1alpha1().TalosClusters()
-	p.clusters = clusters.Lister()
-	p.synced = clusters.Informer().HasSynced
-}
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (p *Endpoint) SetFieldplaneClient(client versioned.Interface) { p.client = client }
-
-// SetUncachedAuthorizer implements initializer.WantsUncachedAuthorizer.
-func (p *Endpoint) SetUncachedAuthorizer(authz authorizer.UnconditionalAuthorizer) {
-	p.authorizer = authz
-}
-
-// SetServerIdentity implements initializer.WantsServerIdentity.
-func (p *Endpoint) SetServerIdentity(server initializer.ServerIdentity) { p.server = server }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (p *Endpoint) ValidateInitialization() error {
-	switch {
-	case p.authorizer == nil:
-		return errors.New(PluginName + " needs an authorizer that is not cached")
-	case p.server.Empty():
-		return errors.New(PluginName + " needs the server's identity")
-	case p.client == nil || p.clusters == nil:
-		return errors.New(PluginName + " needs a client and informers for the talos group")
+// New returns the plugin.
+func New(d setup.Dependencies) *Endpoint {
+	clusters := d.Informers.Talos().V1alpha1().TalosClusters()
+	return &Endpoint{
+		Handler:    admission.NewHandler(admission.Create, admission.Update),
+		authorizer: d.Authorizer,
+		server:     d.Server,
+		client:     d.Client,
+		clusters:   clusters.Lister(),
+		synced:     clusters.Informer().HasSynced,
 	}
-	return nil
 }
 
 // Validate implements admission.ValidationInterface.

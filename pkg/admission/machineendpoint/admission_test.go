@@ -21,7 +21,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 const loopback = "system:apiserver"
@@ -72,8 +72,7 @@ func (p plant) plugin(t *testing.T, authz authorizer.UnconditionalAuthorizer) (*
 	if p.informed != nil {
 		require.NoError(t, factory.Talos().V1alpha1().TalosClusters().Informer().GetIndexer().Add(p.informed))
 	}
-	plugin := New()
-	initializer.New(factory, client, authz, initializer.NewServerIdentity(loopback)).Initialize(plugin)
+	plugin := New(setup.Dependencies{Client: client, Informers: factory, Authorizer: authz, Server: setup.NewServerIdentity(loopback)})
 	plugin.synced = func() bool { return !p.unsynced }
 	return plugin, client
 }
@@ -235,25 +234,4 @@ func TestUnexpectedObjectsAreRefused(t *testing.T) {
 	request := admission.NewAttributesRecord(&talos.RebootRequest{}, nil, schema.GroupVersionKind{}, "", "", resource, "reboot",
 		admission.Create, nil, false, nil)
 	assert.NoError(t, plugin.Validate(context.Background(), request, nil), "a request to reboot")
-}
-
-func TestInitialization(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	client := fake.NewSimpleClientset()
-	server := initializer.NewServerIdentity(loopback)
-	factory := informers.NewSharedInformerFactory(client, 0)
-	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(factory, client, &recorder{}, server))
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Create), "handles the wrong operations")
-	assert.True(t, plugin.Handles(admission.Update))
-	assert.False(t, plugin.Handles(admission.Delete))
-	for name, without := range map[string]admission.PluginInitializer{
-		"authorizer": initializer.New(factory, client, nil, server),
-		"identity":   initializer.New(factory, client, &recorder{}, initializer.NewServerIdentity()),
-		"client":     initializer.New(factory, nil, &recorder{}, server),
-	} {
-		_, err := plugins.InitPlugin(PluginName, nil, without)
-		assert.Error(t, err, "initialized without %s", name)
-	}
 }

@@ -5,9 +5,7 @@ package memoryguard
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"runtime/debug"
 	"runtime/metrics"
@@ -16,43 +14,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
-// PluginName is the name under which the plugin is registered.
+// PluginName is the name of the plugin in errors and metrics.
 const PluginName = "MemoryGuard"
-
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(currentMemory), nil })
-}
 
 // Guard is the plugin.
 type Guard struct {
 	*admission.Handler
-	server initializer.ServerIdentity
+	server setup.ServerIdentity
 	memory func() Memory
 }
 
-var (
-	_ admission.ValidationInterface   = &Guard{}
-	_ initializer.WantsServerIdentity = &Guard{}
-)
-
-// New returns the plugin. It needs the server's identity.
-func New(memory func() Memory) *Guard {
-	return &Guard{Handler: admission.NewHandler(admission.Create), memory: memory}
-}
-
-// SetServerIdentity implements initializer.WantsServerIdentity.
-func (g *Guard) SetServerIdentity(server initializer.ServerIdentity) { g.server = server }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (g *Guard) ValidateInitialization() error {
-	if g.server.Empty() {
-		return errors.New(PluginName + " needs the server's identity")
-	}
-	return nil
+// New returns the plugin.
+func New(d setup.Dependencies) *Guard {
+	return &Guard{Handler: admission.NewHandler(admission.Create), server: d.Server, memory: currentMemory}
 }
 
 // Validate implements admission.ValidationInterface. The server itself creates few objects, and needs them.

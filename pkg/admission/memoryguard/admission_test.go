@@ -11,7 +11,7 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // A server without free memory refuses new objects, and nothing else.
@@ -31,8 +31,8 @@ func TestFullServerRefusesNewObjects(t *testing.T) {
 		{"create by the server", "server", "", full, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			guard := New(func() Memory { return tc.memory })
-			guard.SetServerIdentity(initializer.NewServerIdentity("server"))
+			guard := New(setup.Dependencies{Server: setup.NewServerIdentity("server")})
+			guard.memory = func() Memory { return tc.memory }
 			err := guard.Validate(t.Context(),
 				admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "site", "a", physical.Resource("units").WithVersion(""),
 					tc.subresource, admission.Create, nil, false, &user.DefaultInfo{Name: tc.user}), nil)
@@ -43,7 +43,7 @@ func TestFullServerRefusesNewObjects(t *testing.T) {
 			}
 		})
 	}
-	assert.False(t, New(currentMemory).Handles(admission.Update), "a full server refuses changes")
+	assert.False(t, New(setup.Dependencies{}).Handles(admission.Update), "a full server refuses changes")
 	use := currentMemory()
 	assert.NotZero(t, use.Limit)
 	assert.False(t, use.full())

@@ -13,7 +13,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// Namespaces is embedded in a plugin. The embedded methods make Kubernetes initialize it with a client and informers of the host cluster.
+// Namespaces reads the namespaces of the host cluster.
 type Namespaces struct {
 	// Synced reports whether the informer has synced.
 	Synced cache.InformerSynced
@@ -22,18 +22,11 @@ type Namespaces struct {
 	lister corelisters.NamespaceLister
 }
 
-// SetExternalKubeClientSet implements initializer.WantsExternalKubeClientSet of k8s.io/apiserver.
-func (n *Namespaces) SetExternalKubeClientSet(client kubernetes.Interface) { n.host = client }
-
-// SetExternalKubeInformerFactory implements initializer.WantsExternalKubeInformerFactory of k8s.io/apiserver.
-func (n *Namespaces) SetExternalKubeInformerFactory(f kubeinformers.SharedInformerFactory) {
-	namespaces := f.Core().V1().Namespaces()
-	n.lister = namespaces.Lister()
-	n.Synced = namespaces.Informer().HasSynced
+// NewNamespaces adds the informer of namespaces to the factory.
+func NewNamespaces(host kubernetes.Interface, informers kubeinformers.SharedInformerFactory) Namespaces {
+	namespaces := informers.Core().V1().Namespaces()
+	return Namespaces{Synced: namespaces.Informer().HasSynced, host: host, lister: namespaces.Lister()}
 }
-
-// Initialized reports whether the client and the informer are set.
-func (n *Namespaces) Initialized() bool { return n.host != nil && n.lister != nil }
 
 // IsTerminating reports whether the namespace is being deleted or no longer exists. Before it returns false, it reads the namespace live.
 func (n *Namespaces) IsTerminating(ctx context.Context, name string) (bool, error) {

@@ -6,9 +6,7 @@ package unitguard
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"time"
@@ -16,7 +14,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
-	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/tools/cache"
@@ -25,15 +22,15 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 const (
-	// PluginName is the name under which the plugin is registered.
+	// PluginName is the name of the plugin in errors and metrics.
 	PluginName = "UnitGuard"
 
 	// Verb is the required RBAC verb.
@@ -43,47 +40,32 @@ const (
 	Subresource = "command"
 )
 
-// Register registers the plugin.
-func Register(plugins *admission.Plugins) {
-	plugins.Register(PluginName, func(io.Reader) (admission.Interface, error) { return New(), nil })
-}
-
 // Guard is the plugin.
 type Guard struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
 	client     versioned.Interface
-	server     initializer.ServerIdentity
+	server     setup.ServerIdentity
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
 	index        *effective.Index
 	reservations reservations
 	terminating.Namespaces
 }
 
-var (
-	_ admission.ValidationInterface                       = &Guard{}
-	_ initializer.WantsUncachedAuthorizer                 = &Guard{}
-	_ initializer.WantsFieldplaneClient                   = &Guard{}
-	_ initializer.WantsFieldplaneInformers                = &Guard{}
-	_ initializer.WantsServerIdentity                     = &Guard{}
-	_ genericinitializer.WantsExternalKubeClientSet       = &Guard{}
-	_ genericinitializer.WantsExternalKubeInformerFactory = &Guard{}
-)
-
-// New returns the plugin. It needs an uncached authorizer, a fieldplane client and informers, a client and informers of the
-// host cluster, and the server's identity.
-func New() *Guard {
-	return &Guard{Handler: admission.NewHandler(admission.Create, admission.Update, admission.Delete)}
+// New returns the plugin.
+func New(d setup.Dependencies) (*Guard, error) {
+	guard := &Guard{
+		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
+		authorizer: d.Authorizer,
+		client:     d.Client,
+		server:     d.Server,
+		Namespaces: d.Namespaces,
+	}
+	return guard, guard.watch(d.Informers)
 }
 
-// SetUncachedAuthorizer implements initializer.WantsUncachedAuthorizer.
-func (g *Guard) SetUncachedAuthorizer(authz authorizer.UnconditionalAuthorizer) { g.authorizer = authz }
-
-// SetFieldplaneClient implements initializer.WantsFieldplaneClient.
-func (g *Guard) SetFieldplaneClient(client versioned.Interface) { g.client = client }
-
-// SetFieldplaneInformers implements initializer.WantsFieldplaneInformers.
-func (g *Guard) SetFieldplaneInformers(f informers.SharedInformerFactory) {
+// watch fills the index from informers.
+func (g *Guard) watch(f informers.SharedInformerFactory) error {
 	index := effective.NewIndex()
 	changed := func(before, after metav1.Object) {
 		// The controllers have the same index. They fail the object, and stop the orders of its Units.
@@ -106,7 +88,7 @@ func (g *Guard) SetFieldplaneInformers(f informers.SharedInformerFactory) {
 	} {
 		registration, err := informer.AddEventHandler(events)
 		if err != nil {
-			return
+			return fmt.Errorf("%s: %w", PluginName, err)
 		}
 		synced = append(synced, registration.HasSynced)
 	}
@@ -114,6 +96,7 @@ func (g *Guard) SetFieldplaneInformers(f informers.SharedInformerFactory) {
 	g.SetReadyFunc(func() bool {
 		return !slices.ContainsFunc(synced, func(has cache.InformerSynced) bool { return !has() })
 	})
+	return nil
 }
 
 // objectOf returns the object of an informer's event.
@@ -123,26 +106,6 @@ func objectOf(event any) metav1.Object {
 	}
 	object, _ := event.(metav1.Object)
 	return object
-}
-
-// SetServerIdentity implements initializer.WantsServerIdentity.
-func (g *Guard) SetServerIdentity(server initializer.ServerIdentity) { g.server = server }
-
-// ValidateInitialization implements admission.InitializationValidator.
-func (g *Guard) ValidateInitialization() error {
-	switch {
-	case g.authorizer == nil:
-		return errors.New(PluginName + " needs an authorizer that is not cached")
-	case g.client == nil:
-		return errors.New(PluginName + " needs a client for the physical group")
-	case g.index == nil:
-		return errors.New(PluginName + " needs informers for the physical group that are not stopped")
-	case g.server.Empty():
-		return errors.New(PluginName + " needs the server's identity")
-	case !g.Initialized():
-		return errors.New(PluginName + " needs a client and an informer for namespaces")
-	}
-	return nil
 }
 
 // Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation. For a

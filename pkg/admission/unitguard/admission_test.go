@@ -29,7 +29,8 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -98,20 +99,20 @@ func (p *plant) plugin(t *testing.T) *Guard {
 	if p.informed != nil {
 		require.NoError(t, factory.Core().V1().Namespaces().Informer().GetIndexer().Add(p.informed))
 	}
-	guard := New()
-	guard.SetUncachedAuthorizer(&p.reviewer)
-	guard.SetFieldplaneClient(client)
-	guard.SetFieldplaneInformers(informers.NewSharedInformerFactory(client, 0))
+	guard, err := New(setup.Dependencies{
+		Client:     client,
+		Informers:  informers.NewSharedInformerFactory(client, 0),
+		Authorizer: &p.reviewer,
+		Server:     setup.NewServerIdentity(loopback),
+		Namespaces: terminating.NewNamespaces(host, factory),
+	})
+	require.NoError(t, err)
 	guard.SetReadyFunc(func() bool { return true })
 	for _, object := range p.objects {
 		if object, ok := object.(metav1.Object); ok {
 			guard.index.Changed(nil, object)
 		}
 	}
-	guard.SetServerIdentity(initializer.NewServerIdentity(loopback))
-	guard.SetExternalKubeClientSet(host)
-	guard.SetExternalKubeInformerFactory(factory)
-	require.NoError(t, guard.ValidateInitialization())
 	guard.Synced = func() bool { return !p.unsynced }
 	return guard
 }
@@ -651,36 +652,6 @@ func TestOnlyUnexpectedObjectsAreRefused(t *testing.T) {
 	} {
 		err := guard.Validate(context.Background(), a, nil)
 		assert.True(t, apierrors.IsInternalError(err), "%s: have %v", name, err)
-	}
-}
-
-func TestInitialization(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	guard, err := plugins.InitPlugin(PluginName, nil, admission.PluginInitializers{})
-	assert.Error(t, err, "have %v, want an error without dependencies", guard)
-	host := kubefake.NewSimpleClientset()
-	factory := kubeinformers.NewSharedInformerFactory(host, 0)
-	identity := initializer.NewServerIdentity(loopback)
-	for name, leave := range map[string]func(*Guard){
-		"authorizer":  func(g *Guard) { g.SetUncachedAuthorizer(nil) },
-		"client":      func(g *Guard) { g.SetFieldplaneClient(nil) },
-		"informers":   func(g *Guard) { g.index = nil },
-		"identity":    func(g *Guard) { g.SetServerIdentity(initializer.NewServerIdentity()) },
-		"host client": func(g *Guard) { g.SetExternalKubeClientSet(nil) },
-		"nothing":     nil,
-	} {
-		g := New()
-		g.SetUncachedAuthorizer(&reviewer{})
-		g.SetFieldplaneClient(fake.NewSimpleClientset())
-		g.SetFieldplaneInformers(informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0))
-		g.SetServerIdentity(identity)
-		g.SetExternalKubeClientSet(host)
-		g.SetExternalKubeInformerFactory(factory)
-		if leave != nil {
-			leave(g)
-		}
-		assert.Equal(t, leave == nil, g.ValidateInitialization() == nil, "without %s", name)
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/admission"
-	genericinitializer "k8s.io/apiserver/pkg/admission/initializer"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/registry/rest"
 	kubeinformers "k8s.io/client-go/informers"
@@ -18,9 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
 	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
-	"github.com/fieldplane/fieldplane/pkg/admission/statuswriters"
+	"github.com/fieldplane/fieldplane/pkg/admission/permissionrules"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
@@ -90,26 +90,21 @@ func (s *server) registry() map[string]rest.Storage {
 }
 
 func (s *server) admission() admission.Interface {
-	pluginInitializer := initializer.New(s.informers, s.client, onlyAdministrator{}, initializer.NewServerIdentity(serverUser))
-	plugins := []admission.Interface{iomodulerules.New(), deleteguard.New(), statuswriters.New(), unitguard.New()}
-	for _, plugin := range plugins {
-		pluginInitializer.Initialize(plugin)
-		if wants, ok := plugin.(genericinitializer.WantsExternalKubeClientSet); ok {
-			wants.SetExternalKubeClientSet(s.cluster.host)
-		}
-		if wants, ok := plugin.(genericinitializer.WantsExternalKubeInformerFactory); ok {
-			wants.SetExternalKubeInformerFactory(s.hostInformers)
-		}
-		check(admission.ValidateInitialization(plugin))
+	d := setup.Dependencies{
+		Client:     s.client,
+		Informers:  s.informers,
+		Authorizer: onlyAdministrator{},
+		Server:     setup.NewServerIdentity(serverUser),
+		Namespaces: terminating.NewNamespaces(s.cluster.host, s.hostInformers),
 	}
-	return admission.NewChainHandler(plugins...)
+	return admission.NewChainHandler(iomodulerules.New(d), permissionrules.New(d), deleteguard.New(d), must(unitguard.New(d)))
 }
 
-// onlyAdministrator grants the additional permissions that admission plugins ask for.
+// onlyAdministrator grants the additional permissions that admission plugins ask for. All users may watch tags.
 type onlyAdministrator struct{}
 
 func (onlyAdministrator) Authorize(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-	if a.GetUser().GetName() == string(history.Administrator) {
+	if a.GetUser().GetName() == string(history.Administrator) || a.GetVerb() == "watch" {
 		return authorizer.DecisionAllow, "", nil
 	}
 	return authorizer.DecisionDeny, "", nil

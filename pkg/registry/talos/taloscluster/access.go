@@ -43,7 +43,7 @@ type Issuer interface {
 }
 
 // Access serves talosclusters/kubeconfig or talosclusters/talosconfig. POST returns a client certificate in the name of the caller.
-// The admission plugin AccessPermission decides who gets groups.
+// The admission plugin PermissionRules decides who gets groups.
 type Access struct {
 	subresource string
 	issuer      Issuer

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Consent serves talosmachines/consent. POST accepts effects of the machine's operation. The admission plugin ConsentPermission decides
+// Consent serves talosmachines/consent. POST accepts effects of the machine's operation. The admission plugin PermissionRules decides
 // who may name a namespace.
 type Consent struct{ operations }
 

@@ -1,4 +1,4 @@
-package consentpermission
+package permissionrules
 
 import (
 	"context"
@@ -16,26 +16,26 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // The user has the verb in the namespace of the machine and in "own". The host cluster does not answer for "away".
 //
 // Req: L-03
 func TestConsentNeedsOverrideInEachNamespace(t *testing.T) {
-	plugin := New()
-	plugin.SetUncachedAuthorizer(
-		authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-			// Without a name, the verb is required on all Units.
-			assert.Equal(t, "override physical.fieldplane.dev units/command ",
-				fmt.Sprintf("%s %s %s/%s %s", a.GetVerb(), a.GetAPIGroup(), a.GetResource(), a.GetSubresource(), a.GetName()))
-			switch a.GetNamespace() {
-			case "machines", "own":
-				return authorizer.DecisionAllow, "", nil
-			case "away":
-				return authorizer.DecisionNoOpinion, "", errors.New("no answer")
-			}
-			return authorizer.DecisionNoOpinion, "", nil
-		}))
+	authz := authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+		// Without a name, the verb is required on all Units.
+		assert.Equal(t, "override physical.fieldplane.dev units/command ",
+			fmt.Sprintf("%s %s %s/%s %s", a.GetVerb(), a.GetAPIGroup(), a.GetResource(), a.GetSubresource(), a.GetName()))
+		switch a.GetNamespace() {
+		case "machines", "own":
+			return authorizer.DecisionAllow, "", nil
+		case "away":
+			return authorizer.DecisionNoOpinion, "", errors.New("no answer")
+		}
+		return authorizer.DecisionNoOpinion, "", nil
+	})
+	plugin := New(setup.Dependencies{Authorizer: authz})
 	for _, tc := range []struct {
 		namespaces []string
 		code       int32

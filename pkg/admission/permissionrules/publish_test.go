@@ -1,4 +1,4 @@
-package publishpermission
+package permissionrules
 
 import (
 	"context"
@@ -14,20 +14,20 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // Req: R-02
 func TestPublishingNeedsWatchOnTags(t *testing.T) {
-	plugin := New()
 	// The name of each user is the one permission that the user has.
-	plugin.SetUncachedAuthorizer(
-		authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-			asked := fmt.Sprintf("%s %s/%s %s/%s", a.GetVerb(), a.GetResource(), a.GetSubresource(), a.GetNamespace(), a.GetName())
-			if a.GetUser().GetName() == asked {
-				return authorizer.DecisionAllow, "", nil
-			}
-			return authorizer.DecisionNoOpinion, "", nil
-		}))
+	authz := authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+		asked := fmt.Sprintf("%s %s/%s %s/%s", a.GetVerb(), a.GetResource(), a.GetSubresource(), a.GetNamespace(), a.GetName())
+		if a.GetUser().GetName() == asked {
+			return authorizer.DecisionAllow, "", nil
+		}
+		return authorizer.DecisionNoOpinion, "", nil
+	})
+	plugin := New(setup.Dependencies{Authorizer: authz})
 	unit := func(publish *physical.UnitPublish) runtime.Object {
 		u := &physical.Unit{Spec: physical.UnitSpec{Publish: publish.DeepCopy()}}
 		u.Name = "mixing"

@@ -1,4 +1,4 @@
-package statuswriters
+package permissionrules
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/admission/initializer"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // Req: A-05
@@ -47,14 +47,14 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 			false},
 		{"user writes the approval of a TalosMachine", talos.GroupName, "talosmachines", "approval", []string{"alice"}, false},
 		{"user requests a sweep", talos.GroupName, "talosclusters", "discover", []string{"alice"}, false},
+		{"user writes the status of a DeviceScan", physical.GroupName, "devicescans", "status", []string{"alice"}, true},
 		{"user writes the spec of an IOModule", physical.GroupName, "iomodules", "", []string{"alice"}, false},
 		{"user writes the status of another group's units", "example.com", "units", "status", []string{"alice"}, false},
 	} {
 		for _, name := range tc.users {
 			for _, dryRun := range []bool{false, true} {
 				t.Run(tc.name, func(t *testing.T) {
-					plugin := New()
-					plugin.SetServerIdentity(initializer.NewServerIdentity(serviceAccount, loopback))
+					plugin := New(setup.Dependencies{Server: setup.NewServerIdentity(serviceAccount, loopback)})
 					err := plugin.Validate(context.Background(),
 						admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "site-a", "x",
 							schema.GroupVersionResource{Group: tc.group, Version: "v1alpha1", Resource: tc.resource}, tc.subresource,
@@ -69,15 +69,4 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestInitialization(t *testing.T) {
-	plugins := admission.NewPlugins()
-	Register(plugins)
-	plugin, err := plugins.InitPlugin(PluginName, nil, initializer.New(nil, nil, nil, initializer.NewServerIdentity("system:apiserver")))
-	require.NoError(t, err)
-	assert.True(t, plugin.Handles(admission.Update), "handles the wrong operations")
-	assert.False(t, plugin.Handles(admission.Delete))
-	_, err = plugins.InitPlugin(PluginName, nil, initializer.New(nil, nil, nil, initializer.NewServerIdentity()))
-	assert.Error(t, err, "initialized without an identity")
 }

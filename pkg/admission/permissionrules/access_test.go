@@ -1,4 +1,4 @@
-package accesspermission
+package permissionrules
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
 
 // The user has all permissions in the namespace, and each combination of verbs for all namespaces.
@@ -32,16 +33,15 @@ func TestPrivilegedCredentialsNeedClusterWideVerbs(t *testing.T) {
 		{"talosconfig", []string{"os:impersonator"}, []string{"create", "escalate"}},
 	} {
 		for _, granted := range [][]string{nil, {"create"}, {"escalate"}, {"create", "escalate"}} {
-			plugin := New()
-			plugin.SetUncachedAuthorizer(
-				authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-					assert.Equal(t, []string{"talosclusters", test.subresource, "plant"},
-						[]string{a.GetResource(), a.GetSubresource(), a.GetName()})
-					if a.GetNamespace() == "site-a" || slices.Contains(granted, a.GetVerb()) {
-						return authorizer.DecisionAllow, "", nil
-					}
-					return authorizer.DecisionNoOpinion, "", nil
-				}))
+			authz := authorizer.AuthorizerFunc(func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+				assert.Equal(t, []string{"talosclusters", test.subresource, "plant"},
+					[]string{a.GetResource(), a.GetSubresource(), a.GetName()})
+				if a.GetNamespace() == "site-a" || slices.Contains(granted, a.GetVerb()) {
+					return authorizer.DecisionAllow, "", nil
+				}
+				return authorizer.DecisionNoOpinion, "", nil
+			})
+			plugin := New(setup.Dependencies{Authorizer: authz})
 			request := &talos.AccessRequest{Spec: talos.AccessRequestSpec{Groups: test.groups}}
 			err := plugin.Validate(t.Context(), admission.NewAttributesRecord(request, nil, schema.GroupVersionKind{}, "site-a", "plant",
 				talos.Resource("talosclusters").WithVersion("v1alpha1"), test.subresource, admission.Create, nil, false,

@@ -393,6 +393,11 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	Hardware *MachineHardware `json:"hardware,omitempty" protobuf:"bytes,4,opt,name=hardware"`
+	// All that the machine gets if it is approved. Only the response to a dry run of
+	// talosmachines/approval has it. It is never stored.
+	// +optional
+	// +k8s:optional
+	Review *MachineReview `json:"review,omitempty" protobuf:"bytes,25,opt,name=review"`
 	// Who approved the machine, when, and for which identity and fingerprint. The server
 	// writes it at the approval.
 	// +optional

@@ -1,0 +1,119 @@
+package v1alpha1
+
+// MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.
+type MachineReview struct {
+	// Identifies this review. If a write to talosmachines/approval has it, the write fails
+	// with 409 after a change of the machine, its cluster or their Secrets.
+	// +optional
+	// +k8s:optional
+	Hash string `json:"hash,omitempty" protobuf:"bytes,1,opt,name=hash"`
+	// Identity that the machine must report.
+	// +optional
+	Identity MachineIdentity `json:"identity,omitempty" protobuf:"bytes,2,opt,name=identity"`
+	// Address to which the configuration is sent.
+	// +optional
+	// +k8s:optional
+	Endpoint string `json:"endpoint,omitempty" protobuf:"bytes,3,opt,name=endpoint"`
+	// Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.
+	// +optional
+	// +k8s:optional
+	InstallDisk *MachineDisk `json:"installDisk,omitempty" protobuf:"bytes,4,opt,name=installDisk"`
+	// Whether Talos will be installed, which erases the install disk.
+	// +optional
+	// +k8s:optional
+	ErasesDisk bool `json:"erasesDisk,omitempty" protobuf:"varint,5,opt,name=erasesDisk"`
+	// Installer image after all patches. It is *** if it comes from a Secret, and absent
+	// if the configuration cannot be rendered.
+	// +optional
+	// +k8s:optional
+	Installer string `json:"installer,omitempty" protobuf:"bytes,6,opt,name=installer"`
+	// URL of the Kubernetes API that the machine joins.
+	// +optional
+	// +k8s:optional
+	ControlPlaneEndpoint string `json:"controlPlaneEndpoint,omitempty" protobuf:"bytes,7,opt,name=controlPlaneEndpoint"`
+	// Kubernetes version of the cluster.
+	// +optional
+	// +k8s:optional
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" protobuf:"bytes,8,opt,name=kubernetesVersion"`
+	// The other values of the machine's spec, including those that other users have set.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Settings []ReviewedSetting `json:"settings,omitempty" protobuf:"bytes,9,rep,name=settings"`
+	// Patches of the cluster and of the machine that apply, in their order.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Patches []ReviewedPatch `json:"patches,omitempty" protobuf:"bytes,10,rep,name=patches"`
+	// Doubts about the machine, and reasons why it would get no configuration.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Warnings []ReviewWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
+}
+
+// ReviewedPatch shows what a patch changes in the configuration of one machine.
+type ReviewedPatch struct {
+	// Where the patch is declared, for example "cluster spec.configPatches[0]".
+	Source string `json:"source" protobuf:"bytes,1,opt,name=source"`
+	// Secret that contains the patch.
+	// +optional
+	// +k8s:optional
+	SecretRef *SecretKeyReference `json:"secretRef,omitempty" protobuf:"bytes,2,opt,name=secretRef"`
+	// Settings that the patch adds, changes or removes.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Settings []ReviewedSetting `json:"settings,omitempty" protobuf:"bytes,3,rep,name=settings"`
+}
+
+// ReviewedSetting is one value of a machine's spec or configuration.
+type ReviewedSetting struct {
+	// Path of the value, for example machine.files[0].content.
+	Path string `json:"path" protobuf:"bytes,1,opt,name=path"`
+	// The complete value, or *** if it comes from a Secret. Invisible characters other than
+	// line feeds are written as escape sequences.
+	// +optional
+	// +k8s:optional
+	Value string `json:"value,omitempty" protobuf:"bytes,2,opt,name=value"`
+	// Whether the patch removes the setting.
+	// +optional
+	// +k8s:optional
+	Removed bool `json:"removed,omitempty" protobuf:"varint,3,opt,name=removed"`
+	// Manifest, Pod, File or Image if the setting decides which code runs.
+	// +optional
+	// +k8s:optional
+	Mark ReviewMark `json:"mark,omitempty" protobuf:"bytes,4,opt,name=mark,casttype=ReviewMark"`
+}
+
+// ReviewMark is the way in which a setting decides which code runs.
+// +enum
+// +k8s:enum
+type ReviewMark string
+
+const (
+	// MarkManifest marks objects that Talos creates in Kubernetes as an administrator.
+	MarkManifest ReviewMark = "Manifest"
+	// MarkPod marks static pods.
+	MarkPod ReviewMark = "Pod"
+	// MarkFile marks files that Talos writes on the machine.
+	MarkFile ReviewMark = "File"
+	// MarkImage marks images, and the registries from which they come.
+	MarkImage ReviewMark = "Image"
+)
+
+// ReviewWarning is a problem that an approver should know.
+type ReviewWarning struct {
+	// Kind of the problem, for programs.
+	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
+	// The problem, for users.
+	Message string `json:"message" protobuf:"bytes,2,opt,name=message"`
+}
+
+// Reasons of a ReviewWarning, besides those of conditions.
+const (
+	// WarningMarkedSettings: the patches have settings with a mark.
+	WarningMarkedSettings = "MarkedSettings"
+	// WarningOtherAddress: the machine last responded at another address than spec.endpoint.
+	WarningOtherAddress = "OtherAddress"
+)

@@ -36,8 +36,10 @@ const (
 	StepDraining OperationStep = "Draining"
 	// StepRebooting: the machine reboots, or has rebooted and is not ready yet.
 	StepRebooting OperationStep = "Rebooting"
-	// StepRemoving: the machine leaves etcd and Kubernetes. A reset also erases it.
+	// StepRemoving: the machine leaves etcd and Kubernetes.
 	StepRemoving OperationStep = "Removing"
+	// StepErasing: the machine erases its data for a reset, and reboots into maintenance mode.
+	StepErasing OperationStep = "Erasing"
 	// StepFailed: the operation has stopped. The message shows what to do.
 	StepFailed OperationStep = "Failed"
 )
@@ -47,7 +49,7 @@ type MachineOperation struct {
 	// Upgrade, Reboot, Restart, Reset or Replace.
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
-	// Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.
+	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.
 	// +k8s:required
 	Step OperationStep `json:"step" protobuf:"bytes,2,opt,name=step,casttype=OperationStep"`
 	// What the operation does or waits for. After a failure: what to do.
@@ -80,6 +82,8 @@ type MachineOperation struct {
 	// +optional
 	// +k8s:optional
 	Consent *Consent `json:"consent,omitempty" protobuf:"bytes,10,opt,name=consent"`
+	// What the operation waits for, and its effects.
+	Assessment `json:",inline" protobuf:"bytes,11,opt,name=assessment"`
 }
 
 // MachineUpgrade is an upgrade of Talos on one machine.
@@ -240,4 +244,6 @@ type RemovalRequestStatus struct {
 	// Effects on Units.
 	// +optional
 	Impact RebootImpact `json:"impact,omitempty" protobuf:"bytes,4,opt,name=impact"`
+	// What the removal would wait for, and its effects. The server refuses a request if a blocker is not overridable.
+	Assessment `json:",inline" protobuf:"bytes,5,opt,name=assessment"`
 }

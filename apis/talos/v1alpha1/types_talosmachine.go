@@ -725,4 +725,6 @@ type RebootRequestStatus struct {
 	// +optional
 	// +k8s:optional
 	Hash string `json:"hash,omitempty" protobuf:"bytes,2,opt,name=hash"`
+	// What the reboot would wait for, and its effects. Only a dry run returns it.
+	Assessment `json:",inline" protobuf:"bytes,3,opt,name=assessment"`
 }

@@ -149,6 +149,10 @@ type UpgradeProgress struct {
 	// +optional
 	// +k8s:optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,11,opt,name=completedAt"`
+	// What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.
+	// +optional
+	// +k8s:optional
+	Blocker *Blocker `json:"blocker,omitempty" protobuf:"bytes,12,opt,name=blocker"`
 }
 
 // KubernetesComponents has the version of each component of Kubernetes, for example v1.36.2.
@@ -215,6 +219,16 @@ type UpgradePlanStatus struct {
 	// +optional
 	// +k8s:optional
 	Kubernetes *KubernetesPlan `json:"kubernetes,omitempty" protobuf:"bytes,2,opt,name=kubernetes"`
+	// Findings that would stop the upgrade, such as a machine without an installer image, or a removed flag or API.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Blockers []Blocker `json:"blockers,omitempty" protobuf:"bytes,3,rep,name=blockers"`
+	// Why no machine would begin now: a pause, or a closed maintenance window.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Warnings []Blocker `json:"warnings,omitempty" protobuf:"bytes,4,rep,name=warnings"`
 }
 
 // PlannedMachine is the upgrade of Talos on one machine.
@@ -241,6 +255,8 @@ type PlannedMachine struct {
 	// Effects of the reboot.
 	// +optional
 	Impact RebootImpact `json:"impact,omitempty" protobuf:"bytes,6,opt,name=impact"`
+	// Effects of the reboot. The machine will wait for its blockers.
+	Assessment `json:",inline" protobuf:"bytes,7,opt,name=assessment"`
 }
 
 // KubernetesPlan is the plan of an upgrade of Kubernetes.

@@ -1,0 +1,53 @@
+package v1alpha1
+
+// Assessment is the server's answer to whether an operation may go on, and what it does to Units and the cluster.
+type Assessment struct {
+	// Why the operation waits or is refused, the most important first. At most 64 Units are listed.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Blockers []Blocker `json:"blockers,omitempty" protobuf:"bytes,1,rep,name=blockers"`
+	// Effects that do not block the operation: Units that move, and blockers that a user has
+	// accepted. At most 64 moving Units are listed.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Warnings []Blocker `json:"warnings,omitempty" protobuf:"bytes,2,rep,name=warnings"`
+	// Consent that accepts all overridable blockers and warnings. Absent if there are none.
+	// +optional
+	// +k8s:optional
+	RequiredConsent *Consent `json:"requiredConsent,omitempty" protobuf:"bytes,3,opt,name=requiredConsent"`
+}
+
+// Blocker is one reason why an operation or an upgrade cannot go on. In a list of warnings, it does not block.
+type Blocker struct {
+	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
+	// +k8s:required
+	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
+	// Object that is the cause. Absent if there is no single one.
+	// +optional
+	// +k8s:optional
+	Object *BlockerObject `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
+	// Whether a user's consent can override it.
+	// +optional
+	// +k8s:optional
+	Overridable bool `json:"overridable,omitempty" protobuf:"varint,3,opt,name=overridable"`
+	// Explanation for people. Its wording may change.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
+}
+
+// BlockerObject names the object that causes a blocker.
+type BlockerObject struct {
+	// Unit, Node, TalosMachine or TalosCluster.
+	// +k8s:required
+	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
+	// Namespace of the object. A Node has none.
+	// +optional
+	// +k8s:optional
+	Namespace string `json:"namespace,omitempty" protobuf:"bytes,2,opt,name=namespace"`
+	// Name of the object.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,3,opt,name=name"`
+}

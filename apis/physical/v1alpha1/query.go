@@ -25,6 +25,7 @@ func decodeChannelQuery(query url.Values, options *ChannelListOptions) error {
 	return errors.Join(
 		runtime.Convert_Slice_string_To_int64(new(query["limit"]), &options.Limit, nil),
 		runtime.Convert_Slice_string_To_bool(new(query["values"]), &options.Values, nil),
+		runtime.Convert_Slice_string_To_bool(new(query["quirks"]), &options.Quirks, nil),
 	)
 }
 

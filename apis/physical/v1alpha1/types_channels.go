@@ -26,6 +26,10 @@ type ChannelListOptions struct {
 	// +optional
 	// +k8s:optional
 	Values bool `json:"values,omitempty" protobuf:"varint,4,opt,name=values"`
+	// Return the quirks that the probe has observed, instead of channels. This also works while the channels are unknown.
+	// +optional
+	// +k8s:optional
+	Quirks bool `json:"quirks,omitempty" protobuf:"varint,5,opt,name=quirks"`
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -49,6 +53,19 @@ type IOModuleChannels struct {
 	Truncated bool `json:"truncated,omitempty" protobuf:"varint,3,opt,name=truncated"`
 	// The channels of this page.
 	Items []ModuleChannel `json:"items" protobuf:"bytes,4,rep,name=items"`
+	// Quirks of the device. Only in requests for quirks.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	Quirks []DeviceQuirk `json:"quirks,omitempty" protobuf:"bytes,5,rep,name=quirks"`
+}
+
+// DeviceQuirk is a deviation of a device from its protocol, or from the settings of its IOModule.
+type DeviceQuirk struct {
+	// What the probe has observed, in a sentence.
+	Evidence string `json:"evidence" protobuf:"bytes,1,opt,name=evidence"`
+	// The setting that helps, in a sentence.
+	Remedy string `json:"remedy" protobuf:"bytes,2,opt,name=remedy"`
 }
 
 // ModuleChannel is one value of a device.

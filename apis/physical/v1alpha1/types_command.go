@@ -27,7 +27,7 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=128
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// START, HOLD, RESTART, STOP, ABORT or RESET.
+	// START, HOLD, RESTART, STOP, ABORT or RESET. START, RESTART and RESET also require the verb start on units/command.
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
 	// Why you send the command, at most 1024 characters. Required with override.
@@ -35,8 +35,7 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=1024
 	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
-	// START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond.
-	// RESET even if the equipment does not show its safe state.
+	// Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as a module that is not Online.
 	// Requires a reason and the verb override on units/command. It never ignores an interlock.
 	// +optional
 	// +k8s:optional

@@ -164,6 +164,10 @@ type TagValue struct {
 	// +listType=atomic
 	// +k8s:optional
 	Trend []TagInterval `json:"trend,omitempty" protobuf:"bytes,15,rep,name=trend"`
+	// Why the device delivers no values at all, in one word, for example Timeout or Refused. Absent while it answers.
+	// +optional
+	// +k8s:optional
+	Reason string `json:"reason,omitempty" protobuf:"bytes,16,opt,name=reason"`
 }
 
 // TagInterval summarizes the values of a tag in 10 seconds.

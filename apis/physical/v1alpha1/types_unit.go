@@ -241,6 +241,41 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=64
 	Interlocks []TrippedInterlock `json:"interlocks,omitempty" protobuf:"bytes,16,rep,name=interlocks"`
+	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
+	// At most 32; those that no override ignores come first. The permissive is only read when a command is sent.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Blockers []UnitBlocker `json:"blockers,omitempty" protobuf:"bytes,17,rep,name=blockers"`
+	// Number of blockers, including those that blockers does not list.
+	// +optional
+	// +k8s:optional
+	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,18,opt,name=blockerCount"`
+	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
+	// +optional
+	// +k8s:optional
+	RestoreID string `json:"restoreID,omitempty" protobuf:"bytes,19,opt,name=restoreID"`
+}
+
+// UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
+type UnitBlocker struct {
+	// The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// +k8s:required
+	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
+	// Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind.
+	// Absent for the Unit itself.
+	// +optional
+	// +k8s:optional
+	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
+	// Whether a command with override ignores the problem.
+	// +optional
+	// +k8s:optional
+	Overridable bool `json:"overridable,omitempty" protobuf:"varint,3,opt,name=overridable"`
+	// The problem in a sentence.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
 }
 
 // UnitAlarm is an active alarm of a tag.
@@ -267,6 +302,10 @@ type UnitAlarm struct {
 	// +optional
 	// +k8s:optional
 	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,6,opt,name=since"`
+	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
+	// +optional
+	// +k8s:optional
+	Reason string `json:"reason,omitempty" protobuf:"bytes,7,opt,name=reason"`
 }
 
 // OverriddenModule is an IOModule that a command ignored by override.
@@ -420,6 +459,34 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,8,opt,name=override"`
+	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
+	// In recentCommands only the message names them.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	Blockers []UnitBlocker `json:"blockers,omitempty" protobuf:"bytes,9,rep,name=blockers"`
+	// Number of blockers, including those that blockers does not list.
+	// +optional
+	// +k8s:optional
+	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,10,opt,name=blockerCount"`
+	// What the sender of an executed START or RESTART should know, at most 16.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	Warnings []CommandWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
+}
+
+// CommandWarning is a risk that does not block a command.
+type CommandWarning struct {
+	// The risk in one word, for example AlarmsActive or NoHoldValue.
+	// +k8s:required
+	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
+	// The risk in a sentence, with the first objects that it concerns.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,2,opt,name=message"`
 }
 
 // WriteOutcome is the outcome of a write.

@@ -3,7 +3,6 @@ package v1alpha1
 import (
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 )
@@ -36,8 +35,8 @@ func SetDefaults_UnitPublish(publish *UnitPublish) {
 	if publish.Format == "" {
 		publish.Format = PublishSparkplugB
 	}
-	if publish.QueueSize == nil {
-		publish.QueueSize = resource.NewQuantity(32<<20, resource.BinarySI)
+	if publish.QueueSize == "" {
+		publish.QueueSize = "32Mi"
 	}
 }
 

@@ -1,10 +1,20 @@
 package v1alpha1
 
-import "k8s.io/apimachinery/pkg/api/resource"
+import (
+	"strconv"
+	"strings"
+)
 
-// ValidPublishQueueSize reports whether a size is from 1Mi to 256Mi.
-func ValidPublishQueueSize(size *resource.Quantity) bool {
-	// An exact comparison would compute all digits of a size such as 1e1000000000.
-	bytes := size.AsApproximateFloat64()
-	return bytes >= 1<<20 && bytes <= 256<<20
+// maxPublishQueueMiB is the largest queueSize.
+const maxPublishQueueMiB = 256
+
+// PublishQueueBytes returns a queueSize in bytes, or 0 if it is not a whole number of Mi from 1Mi to 256Mi.
+func PublishQueueBytes(size string) int64 {
+	// The field is not a resource.Quantity, whose decoder computes all digits of a value such as 1e-2000000000.
+	number, hasUnit := strings.CutSuffix(size, "Mi")
+	mebibytes, err := strconv.ParseUint(number, 10, 16)
+	if !hasUnit || err != nil || mebibytes > maxPublishQueueMiB {
+		return 0
+	}
+	return int64(mebibytes) << 20
 }

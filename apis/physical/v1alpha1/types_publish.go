@@ -1,9 +1,5 @@
 package v1alpha1
 
-import (
-	"k8s.io/apimachinery/pkg/api/resource"
-)
-
 // UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.
 type UnitPublish struct {
 	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
@@ -39,10 +35,12 @@ type UnitPublish struct {
 	// +k8s:optional
 	// +k8s:maxLength=128
 	PrimaryHost string `json:"primaryHost,omitempty" protobuf:"bytes,6,opt,name=primaryHost"`
-	// Memory for values that wait for the broker, 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.
+	// Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi.
+	// When it is full, the oldest values are dropped.
 	// +optional
 	// +k8s:optional
-	QueueSize *resource.Quantity `json:"queueSize,omitempty" protobuf:"bytes,7,opt,name=queueSize"`
+	// +k8s:maxLength=5
+	QueueSize string `json:"queueSize,omitempty" protobuf:"bytes,8,opt,name=queueSize"`
 }
 
 // PublishFormat is the format of MQTT topics and messages.

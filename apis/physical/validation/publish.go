@@ -45,8 +45,8 @@ func validatePublish(publish *physical.UnitPublish, path *field.Path) field.Erro
 	case strings.ContainsFunc(host, notInTopic):
 		errs = append(errs, field.Invalid(path.Child("primaryHost"), Cut(host), "must be printable characters without /, + and #"))
 	}
-	if size := publish.QueueSize; size != nil && !physical.ValidPublishQueueSize(size) {
-		errs = append(errs, field.Invalid(path.Child("queueSize"), field.OmitValueType{}, "must be from 1Mi to 256Mi"))
+	if size := publish.QueueSize; size != "" && physical.PublishQueueBytes(size) == 0 {
+		errs = append(errs, field.Invalid(path.Child("queueSize"), Cut(size), "must be a whole number of Mi, from 1Mi to 256Mi"))
 	}
 	return errs
 }

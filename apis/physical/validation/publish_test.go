@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -48,10 +47,10 @@ func TestPublishSettingsAreValidated(t *testing.T) {
 	}
 	check("publish.primaryHost", physical.UnitPublish{PrimaryHost: "scada", Format: physical.PublishJSON})
 	check("publish.credentialsKey", physical.UnitPublish{CredentialsKey: "a/b"})
-	for _, size := range []string{"1Mi", "256Mi", "10M"} {
-		check("", physical.UnitPublish{QueueSize: new(resource.MustParse(size))})
+	for _, size := range []string{"1Mi", "256Mi", "10Mi"} {
+		check("", physical.UnitPublish{QueueSize: size})
 	}
-	for _, size := range []string{"0", "-32Mi", "1048575", "268435457", "32m", "1e100000"} {
-		check("publish.queueSize", physical.UnitPublish{QueueSize: new(resource.MustParse(size))})
+	for _, size := range []string{"0Mi", "-32Mi", "+32Mi", "257Mi", "1.5Mi", "Mi", "32", "32m", "1e-2000000000"} {
+		check("publish.queueSize", physical.UnitPublish{QueueSize: size})
 	}
 }

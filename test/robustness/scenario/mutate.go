@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/kube-openapi/pkg/common"
 	"k8s.io/kube-openapi/pkg/util"
@@ -102,9 +101,6 @@ func (m *mutator) fill(value reflect.Value, field string) {
 	case *metav1.Duration:
 		target.Duration = pick(m.r, 0, 50*time.Millisecond, 100*time.Millisecond, time.Second, 3*time.Second, 30*time.Second, time.Hour)
 		return
-	case *resource.Quantity:
-		*target = resource.MustParse(pick(m.r, "0", "1Mi", "64Mi", "1Gi"))
-		return
 	case *metav1.Time:
 		target.Time = time.Now().Add(pick(m.r, 20*time.Second, time.Hour))
 		return
@@ -148,7 +144,7 @@ func (m *mutator) text(field string) string {
 	if known := m.texts[field]; len(known) > 0 && !oneIn(m.r, 3) {
 		return pick(m.r, known...)
 	}
-	return pick(m.r, "0", "1", "8", "true", "other", "*")
+	return pick(m.r, "0", "1", "8", "true", "other", "*", "64Mi")
 }
 
 // learn adds the enum of a struct's field to texts, and returns the field's key.

@@ -13,8 +13,8 @@ import (
 // RuntimeLoad returns the load of a Unit's runtime. specs has the existing modules by name, with their profiles.
 func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
-	if config.Unit != nil && config.Unit.Publish != nil && config.Unit.Publish.QueueSize != nil {
-		load.QueueBytes = config.Unit.Publish.QueueSize.Value()
+	if config.Unit != nil && config.Unit.Publish != nil {
+		load.QueueBytes = v1alpha1.PublishQueueBytes(config.Unit.Publish.QueueSize)
 	}
 	type read struct {
 		module string

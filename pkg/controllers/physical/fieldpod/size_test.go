@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -22,7 +21,7 @@ import (
 func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period time.Duration, queue string) Load {
 	config := effective.Config{Unit: &v1alpha1.UnitSpec{}}
 	if queue != "" {
-		config.Unit.Publish = &v1alpha1.UnitPublish{QueueSize: new(resource.MustParse(queue))}
+		config.Unit.Publish = &v1alpha1.UnitPublish{QueueSize: queue}
 	}
 	specs := map[string]*v1alpha1.IOModuleSpec{}
 	for i := range devices {

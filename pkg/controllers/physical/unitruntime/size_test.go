@@ -39,7 +39,7 @@ func (c *cluster) edit(change func(*v1alpha1.Unit)) {
 // queue sets the queue for MQTT. Up to 20 MiB need size xs, 57 s, 93 m, 130 l, and more xl.
 func (c *cluster) queue(mib int64) {
 	c.edit(func(u *v1alpha1.Unit) {
-		u.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://192.0.2.9:1883", QueueSize: resource.NewQuantity(mib<<20, resource.BinarySI)}
+		u.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://192.0.2.9:1883", QueueSize: fmt.Sprintf("%dMi", mib)}
 	})
 }
 
@@ -254,7 +254,7 @@ func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
 			c.become(v1alpha1.UnitIdle)
 			c.run(3 * handover)
 			c.wantOneRuntime()
-			load := fieldpod.Load{QueueBytes: c.unit.Spec.Publish.QueueSize.Value(), ConfigBytes: len(c.config("mixer"))}
+			load := fieldpod.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize), ConfigBytes: len(c.config("mixer"))}
 			assert.True(t, load.Suits(fieldpod.SizeOf(c.pods()[0])), "size %s for %+v", c.writerSize(), load)
 		})
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/eclipse/paho.golang/packets"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -191,7 +190,7 @@ func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 // Req: R-02 (smartme_mqtt#92: a full queue left a hole in seq). The consumer checks each seq.
 func TestOverflowDropsOldestAndKeepsSequence(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
-		s.settings.QueueSize = new(resource.MustParse("1Mi"))
+		s.settings.QueueSize = "1Mi"
 		tags := manyTags(10, 100)
 		s.start(tags...)
 		s.broker.Cut(true)
@@ -219,7 +218,7 @@ func TestOverflowDropsOldestAndKeepsSequence(t *testing.T) {
 // Req: R-02
 func TestDroppedLastChangeIsNotMissed(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
-		s.settings.QueueSize = new(resource.MustParse("1Mi"))
+		s.settings.QueueSize = "1Mi"
 		s.consumer = mqtttest.NewConsumer(t, func(v mqtttest.Value) {
 			if v.Tag == "tank/level" {
 				s.history.Add(v)
@@ -290,7 +289,7 @@ func TestEditsCauseOnlyNecessaryBirthsAndConnections(t *testing.T) {
 			after(time.Second)
 			return s.consumer.TakeKinds()
 		}
-		s.settings.QueueSize = new(resource.MustParse("2Mi"))
+		s.settings.QueueSize = "2Mi"
 		s.settings.Deadbands = []v1alpha1.Deadband{{Tags: "*", Absolute: 1}}
 		assert.Empty(t, effect("agitator/speed", "pump/speed"))
 		assert.Equal(t, []string{"NBIRTH", "DBIRTH/pump", "DDATA/pump"}, effect("pump/current", "pump/speed"))

@@ -50,12 +50,12 @@ func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
 		return &Selection{err: fmt.Errorf("broker %w", err)}
 	case settings.Format != v1alpha1.PublishSparkplugB && settings.Format != v1alpha1.PublishJSON:
 		return &Selection{err: fmt.Errorf("format %q is unknown", settings.Format)}
-	case !v1alpha1.ValidPublishQueueSize(settings.QueueSize):
-		return &Selection{err: fmt.Errorf("queueSize %s is out of range", settings.QueueSize)}
+	case v1alpha1.PublishQueueBytes(settings.QueueSize) == 0:
+		return &Selection{err: fmt.Errorf("queueSize %q is out of range", settings.QueueSize)}
 	}
 	s := &Selection{
 		target:    target{unit.Name, broker, settings.Format, settings.CredentialsKey, settings.PrimaryHost},
-		queueSize: int(settings.QueueSize.Value()),
+		queueSize: int(v1alpha1.PublishQueueBytes(settings.QueueSize)),
 	}
 	for _, t := range tags {
 		if path := t.Path(); t.Access != driver.AccessWrite && wildcard.Patterns(settings.Tags).Match(path) {

@@ -20,6 +20,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 	// Group=physical.fieldplane.dev, Version=v1alpha1
 	case v1alpha1.SchemeGroupVersion.WithKind("Channel"):
 		return &physicalv1alpha1.ChannelApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("CommandWarning"):
+		return &physicalv1alpha1.CommandWarningApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Controller"):
 		return &physicalv1alpha1.ControllerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ControllerReference"):
@@ -120,6 +122,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitAlarm"):
 		return &physicalv1alpha1.UnitAlarmApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitBlocker"):
+		return &physicalv1alpha1.UnitBlockerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitCommandRecord"):
 		return &physicalv1alpha1.UnitCommandRecordApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitHold"):
@@ -144,8 +148,14 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.WriteStepApplyConfiguration{}
 
 		// Group=talos.fieldplane.dev, Version=v1alpha1
+	case talosv1alpha1.SchemeGroupVersion.WithKind("Assessment"):
+		return &applyconfigurationtalosv1alpha1.AssessmentApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("BackupStatus"):
 		return &applyconfigurationtalosv1alpha1.BackupStatusApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("Blocker"):
+		return &applyconfigurationtalosv1alpha1.BlockerApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("BlockerObject"):
+		return &applyconfigurationtalosv1alpha1.BlockerObjectApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBackup"):
 		return &applyconfigurationtalosv1alpha1.ClusterBackupApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBootstrap"):
@@ -198,6 +208,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MachineRebootStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineRejection"):
 		return &applyconfigurationtalosv1alpha1.MachineRejectionApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineReview"):
+		return &applyconfigurationtalosv1alpha1.MachineReviewApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpdate"):
 		return &applyconfigurationtalosv1alpha1.MachineUpdateApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpgrade"):
@@ -208,6 +220,12 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.NodeTaintApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("RebootImpact"):
 		return &applyconfigurationtalosv1alpha1.RebootImpactApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedPatch"):
+		return &applyconfigurationtalosv1alpha1.ReviewedPatchApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedSetting"):
+		return &applyconfigurationtalosv1alpha1.ReviewedSettingApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewWarning"):
+		return &applyconfigurationtalosv1alpha1.ReviewWarningApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretKeyReference"):
 		return &applyconfigurationtalosv1alpha1.SecretKeyReferenceApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("SecretReference"):

@@ -21,6 +21,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 	return map[string]common.OpenAPIDefinition{
 		v1alpha1.Channel{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Channel(ref),
 		v1alpha1.ChannelListOptions{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref),
+		v1alpha1.CommandWarning{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref),
 		v1alpha1.ControlModule{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ControlModule(ref),
 		v1alpha1.ControlModuleList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_ControlModuleList(ref),
 		v1alpha1.ControlModuleSpec{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref),
@@ -37,6 +38,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.DeviceProfileList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_DeviceProfileList(ref),
 		v1alpha1.DeviceProfileReference{}.OpenAPIModelName():      schema_fieldplane_apis_physical_v1alpha1_DeviceProfileReference(ref),
 		v1alpha1.DeviceProfileSpec{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref),
+		v1alpha1.DeviceQuirk{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_DeviceQuirk(ref),
 		v1alpha1.DeviceScan{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_DeviceScan(ref),
 		v1alpha1.DeviceScanList{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceScanList(ref),
 		v1alpha1.DeviceScanSpec{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceScanSpec(ref),
@@ -83,6 +85,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.TrippedInterlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref),
 		v1alpha1.Unit{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Unit(ref),
 		v1alpha1.UnitAlarm{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref),
+		v1alpha1.UnitBlocker{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref),
 		v1alpha1.UnitCommand{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitCommand(ref),
 		v1alpha1.UnitCommandRecord{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref),
 		v1alpha1.UnitCommandSpec{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref),
@@ -102,7 +105,10 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.AccessRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_AccessRequest(ref),
 		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
 		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
+		talosv1alpha1.Assessment{}.OpenAPIModelName():             schema_fieldplane_apis_talos_v1alpha1_Assessment(ref),
 		talosv1alpha1.BackupStatus{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref),
+		talosv1alpha1.Blocker{}.OpenAPIModelName():                schema_fieldplane_apis_talos_v1alpha1_Blocker(ref),
+		talosv1alpha1.BlockerObject{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_BlockerObject(ref),
 		talosv1alpha1.ClusterBackup{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref),
 		talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref),
 		talosv1alpha1.ClusterNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref),
@@ -134,6 +140,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.MachineOperation{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref),
 		talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref),
 		talosv1alpha1.MachineRejection{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineRejection(ref),
+		talosv1alpha1.MachineReview{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref),
 		talosv1alpha1.MachineUpdate{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref),
 		talosv1alpha1.MachineUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref),
 		talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref),
@@ -146,6 +153,9 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.RemovalRequest{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_RemovalRequest(ref),
 		talosv1alpha1.RemovalRequestSpec{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_RemovalRequestSpec(ref),
 		talosv1alpha1.RemovalRequestStatus{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref),
+		talosv1alpha1.ReviewWarning{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_ReviewWarning(ref),
+		talosv1alpha1.ReviewedPatch{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_ReviewedPatch(ref),
+		talosv1alpha1.ReviewedSetting{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_ReviewedSetting(ref),
 		talosv1alpha1.SecretKeyReference{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_SecretKeyReference(ref),
 		talosv1alpha1.SecretReference{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_SecretReference(ref),
 		talosv1alpha1.TalosCluster{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_TalosCluster(ref),
@@ -393,7 +403,43 @@ func schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref common.Refe
 							Format:      "",
 						},
 					},
+					"quirks": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Return the quirks that the probe has observed, instead of channels. This also works while the channels are unknown.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "CommandWarning is a risk that does not block a command.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The risk in one word, for example AlarmsActive or NoHoldValue.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The risk in a sentence, with the first objects that it concerns.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason"},
 			},
 		},
 	}
@@ -1147,6 +1193,36 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref common.Refer
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_DeviceQuirk(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "DeviceQuirk is a deviation of a device from its protocol, or from the settings of its IOModule.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"evidence": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the probe has observed, in a sentence.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"remedy": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The setting that helps, in a sentence.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"evidence", "remedy"},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_DeviceScan(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -1705,12 +1781,30 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleChannels(ref common.Refere
 							},
 						},
 					},
+					"quirks": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Quirks of the device. Only in requests for quirks.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.DeviceQuirk{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 				Required: []string{"items"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ModuleChannel{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.DeviceQuirk{}.OpenAPIModelName(), v1alpha1.ModuleChannel{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3872,6 +3966,13 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 							},
 						},
 					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the device delivers no values at all, in one word, for example Timeout or Refused. Absent while it answers.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"controlModule", "name", "quality", "statusCode"},
 			},
@@ -4132,12 +4233,62 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCall
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"controlModule", "name"},
 			},
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitBlocker is a problem for which the server refuses START, RESTART or RESET.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind. Absent for the Unit itself.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"overridable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether a command with override ignores the problem.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The problem in a sentence.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason"},
+			},
+		},
 	}
 }
 
@@ -4256,11 +4407,54 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							Format:      "",
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32. In recentCommands only the message names them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.UnitBlocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"blockerCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of blockers, including those that blockers does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "What the sender of an executed START or RESTART should know, at most 16.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.CommandWarning{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			v1alpha1.CommandWarning{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4280,7 +4474,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START, HOLD, RESTART, STOP, ABORT or RESET.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "START, HOLD, RESTART, STOP, ABORT or RESET. START, RESTART and RESET also require the verb start on units/command.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4296,7 +4490,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START or RESTART even if a required module is not Online or not yet measured, or if the runtime does not respond. RESET even if the equipment does not show its safe state. Requires a reason and the verb override on units/command. It never ignores an interlock.",
+							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as a module that is not Online. Requires a reason and the verb override on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -4640,8 +4834,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 					},
 					"queueSize": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Memory for values that wait for the broker, 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
-							Ref:         ref(resource.Quantity{}.OpenAPIModelName()),
+							Description: "Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 				},
@@ -4649,7 +4844,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Deadband{}.OpenAPIModelName(), resource.Quantity{}.OpenAPIModelName()},
+			v1alpha1.Deadband{}.OpenAPIModelName()},
 	}
 }
 
@@ -5020,11 +5215,43 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states. At most 32; those that no override ignores come first. The permissive is only read when a command is sent.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.UnitBlocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"blockerCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of blockers, including those that blockers does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"restoreID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the last restore of the store from a snapshot that the server has applied to this Unit.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.OverriddenModule{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.OverriddenModule{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -5429,6 +5656,63 @@ func schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref common.Refere
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_Assessment(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Assessment is the server's answer to whether an operation may go on, and what it does to Units and the cluster.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the operation waits or is refused, the most important first. At most 64 Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that do not block the operation: Units that move, and blockers that a user has accepted. At most 64 moving Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"requiredConsent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Consent that accepts all overridable blockers and warnings. Absent if there are none.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -5474,6 +5758,87 @@ func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCall
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_Blocker(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Blocker is one reason why an operation or an upgrade cannot go on. In a list of warnings, it does not block.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object that is the cause. Absent if there is no single one.",
+							Ref:         ref(talosv1alpha1.BlockerObject{}.OpenAPIModelName()),
+						},
+					},
+					"overridable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether a user's consent can override it.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Explanation for people. Its wording may change.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.BlockerObject{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_BlockerObject(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "BlockerObject names the object that causes a blocker.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Unit, Node, TalosMachine or TalosCluster.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Namespace of the object. A Node has none.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"kind", "name"},
+			},
+		},
 	}
 }
 
@@ -6950,11 +7315,11 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"step": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Draining\"` : the pods leave the Node.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes. A reset also erases it.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
+							Description: "Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Draining\"` : the pods leave the Node.\n - `\"Erasing\"` : the machine erases its data for a reset, and reboots into maintenance mode.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Draining", "Failed", "Installing", "Rebooting", "Removing", "Waiting"},
+							Enum:        []interface{}{"Draining", "Erasing", "Failed", "Installing", "Rebooting", "Removing", "Waiting"},
 						},
 					},
 					"message": {
@@ -7008,12 +7373,54 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the operation waits or is refused, the most important first. At most 64 Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that do not block the operation: Units that move, and blockers that a user has accepted. At most 64 moving Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"requiredConsent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Consent that accepts all overridable blockers and warnings. Absent if there are none.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"type", "step", "createdAt"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7083,6 +7490,130 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineRejection(ref common.Reference
 				Required: []string{"reason"},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"hash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identifies this review. If a write to talosmachines/approval has it, the write fails with 409 after a change of the machine, its cluster or their Secrets.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"identity": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Identity that the machine must report.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.MachineIdentity{}.OpenAPIModelName()),
+						},
+					},
+					"endpoint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Address to which the configuration is sent.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"installDisk": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Disk that spec.install selects. Absent if the machine has not reported exactly one such disk.",
+							Ref:         ref(talosv1alpha1.MachineDisk{}.OpenAPIModelName()),
+						},
+					},
+					"erasesDisk": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether Talos will be installed, which erases the install disk.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"installer": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Installer image after all patches. It is *** if it comes from a Secret, and absent if the configuration cannot be rendered.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"controlPlaneEndpoint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "URL of the Kubernetes API that the machine joins.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"kubernetesVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kubernetes version of the cluster.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"settings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The other values of the machine's spec, including those that other users have set.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.ReviewedSetting{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"patches": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Patches of the cluster and of the machine that apply, in their order.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.ReviewedPatch{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Doubts about the machine, and reasons why it would get no configuration.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.MachineDisk{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.ReviewWarning{}.OpenAPIModelName(), talosv1alpha1.ReviewedPatch{}.OpenAPIModelName(), talosv1alpha1.ReviewedSetting{}.OpenAPIModelName()},
 	}
 }
 
@@ -7327,12 +7858,54 @@ func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCa
 							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the operation waits or is refused, the most important first. At most 64 Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that do not block the operation: Units that move, and blockers that a user has accepted. At most 64 moving Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"requiredConsent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Consent that accepts all overridable blockers and warnings. Absent if there are none.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"name"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
 	}
 }
 
@@ -7531,11 +8104,53 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 							Format:      "",
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the operation waits or is refused, the most important first. At most 64 Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that do not block the operation: Units that move, and blockers that a user has accepted. At most 64 moving Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"requiredConsent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Consent that accepts all overridable blockers and warnings. Absent if there are none.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7680,11 +8295,175 @@ func schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref common.Refer
 							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the operation waits or is refused, the most important first. At most 64 Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Effects that do not block the operation: Units that move, and blockers that a user has accepted. At most 64 moving Units are listed.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"requiredConsent": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Consent that accepts all overridable blockers and warnings. Absent if there are none.",
+							Ref:         ref(talosv1alpha1.Consent{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ReviewWarning(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ReviewWarning is a problem that an approver should know.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind of the problem, for programs.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The problem, for users.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason", "message"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ReviewedPatch(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ReviewedPatch shows what a patch changes in the configuration of one machine.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"source": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Where the patch is declared, for example \"cluster spec.configPatches[0]\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"secretRef": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Secret that contains the patch.",
+							Ref:         ref(talosv1alpha1.SecretKeyReference{}.OpenAPIModelName()),
+						},
+					},
+					"settings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Settings that the patch adds, changes or removes.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.ReviewedSetting{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"source"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.ReviewedSetting{}.OpenAPIModelName(), talosv1alpha1.SecretKeyReference{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_ReviewedSetting(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ReviewedSetting is one value of a machine's spec or configuration.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"path": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Path of the value, for example machine.files[0].content.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"value": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The complete value, or *** if it comes from a Secret. Invisible characters other than line feeds are written as escape sequences.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"removed": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the patch removes the setting.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"mark": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Manifest, Pod, File or Image if the setting decides which code runs.\n\nPossible enum values:\n - `\"File\"` marks files that Talos writes on the machine.\n - `\"Image\"` marks images, and the registries from which they come.\n - `\"Manifest\"` marks objects that Talos creates in Kubernetes as an administrator.\n - `\"Pod\"` marks static pods.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"File", "Image", "Manifest", "Pod"},
+						},
+					},
+				},
+				Required: []string{"path"},
+			},
+		},
 	}
 }
 
@@ -8382,6 +9161,12 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							Ref:         ref(talosv1alpha1.MachineHardware{}.OpenAPIModelName()),
 						},
 					},
+					"review": {
+						SchemaProps: spec.SchemaProps{
+							Description: "All that the machine gets if it is approved. Only the response to a dry run of talosmachines/approval has it. It is never stored.",
+							Ref:         ref(talosv1alpha1.MachineReview{}.OpenAPIModelName()),
+						},
+					},
 					"approval": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Who approved the machine, when, and for which identity and fingerprint. The server writes it at the approval.",
@@ -8512,7 +9297,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineReview{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -8624,11 +9409,47 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref common.Referenc
 							Ref:         ref(talosv1alpha1.KubernetesPlan{}.OpenAPIModelName()),
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Findings that would stop the upgrade, such as a machine without an installer image, or a removed flag or API.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why no machine would begin now: a pause, or a closed maintenance window.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.KubernetesPlan{}.OpenAPIModelName(), talosv1alpha1.PlannedMachine{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.KubernetesPlan{}.OpenAPIModelName(), talosv1alpha1.PlannedMachine{}.OpenAPIModelName()},
 	}
 }
 
@@ -8714,11 +9535,17 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceC
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
+					"blocker": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.",
+							Ref:         ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

@@ -16,6 +16,11 @@ func (in ChannelListOptions) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in CommandWarning) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CommandWarning"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ControlModule) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControlModule"
 }
@@ -93,6 +98,11 @@ func (in DeviceProfileReference) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in DeviceProfileSpec) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceProfileSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in DeviceQuirk) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceQuirk"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -323,6 +333,11 @@ func (in Unit) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitAlarm) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitBlocker) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

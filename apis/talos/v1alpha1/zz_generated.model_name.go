@@ -21,8 +21,23 @@ func (in AccessRequestStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Assessment) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Assessment"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in BackupStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Blocker) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in BlockerObject) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BlockerObject"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -181,6 +196,11 @@ func (in MachineRejection) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MachineReview) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineUpdate) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate"
 }
@@ -238,6 +258,21 @@ func (in RemovalRequestSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RemovalRequestStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RemovalRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ReviewWarning) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ReviewedPatch) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedPatch"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ReviewedSetting) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedSetting"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

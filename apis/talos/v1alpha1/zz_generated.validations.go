@@ -425,6 +425,109 @@ func Validate_AccessRequestStatus(
 	return errs
 }
 
+// Validate_Assessment validates an instance of Assessment according
+// to declarative validation rules in the API schema.
+func Validate_Assessment(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Assessment) (errs field.ErrorList) {
+
+	{ // field Assessment.Blockers
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Blocker,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Assessment) []Blocker {
+				return oldObj.Blockers
+			})
+		errs = append(errs, fn(fldPath.Child("blockers"), obj.Blockers, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Assessment.Warnings
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Blocker,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Assessment) []Blocker {
+				return oldObj.Warnings
+			})
+		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Assessment.RequiredConsent
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Consent,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Consent(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Assessment) *Consent {
+				return oldObj.RequiredConsent
+			})
+		errs = append(errs, fn(fldPath.Child("requiredConsent"), obj.RequiredConsent, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_BackupStatus validates an instance of BackupStatus according
 // to declarative validation rules in the API schema.
 func Validate_BackupStatus(
@@ -569,6 +672,225 @@ func Validate_BackupStatus(
 				return &oldObj.Checksum
 			})
 		errs = append(errs, fn(fldPath.Child("checksum"), &obj.Checksum, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_Blocker validates an instance of Blocker according
+// to declarative validation rules in the API schema.
+func Validate_Blocker(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Blocker) (errs field.ErrorList) {
+
+	{ // field Blocker.Reason
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Blocker) *string {
+				return &oldObj.Reason
+			})
+		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Blocker.Object
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *BlockerObject,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_BlockerObject(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Blocker) *BlockerObject {
+				return oldObj.Object
+			})
+		errs = append(errs, fn(fldPath.Child("object"), obj.Object, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Blocker.Overridable
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Blocker) *bool {
+				return &oldObj.Overridable
+			})
+		errs = append(errs, fn(fldPath.Child("overridable"), &obj.Overridable, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Blocker.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Blocker) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_BlockerObject validates an instance of BlockerObject according
+// to declarative validation rules in the API schema.
+func Validate_BlockerObject(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *BlockerObject) (errs field.ErrorList) {
+
+	{ // field BlockerObject.Kind
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BlockerObject) *string {
+				return &oldObj.Kind
+			})
+		errs = append(errs, fn(fldPath.Child("kind"), &obj.Kind, oldVal, oldObj != nil)...)
+	}
+
+	{ // field BlockerObject.Namespace
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BlockerObject) *string {
+				return &oldObj.Namespace
+			})
+		errs = append(errs, fn(fldPath.Child("namespace"), &obj.Namespace, oldVal, oldObj != nil)...)
+	}
+
+	{ // field BlockerObject.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BlockerObject) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -4432,6 +4754,28 @@ func Validate_MachineOperation(
 		errs = append(errs, fn(fldPath.Child("consent"), obj.Consent, oldVal, oldObj != nil)...)
 	}
 
+	{ // field MachineOperation.Assessment
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Assessment,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Assessment(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineOperation) *Assessment {
+				return &oldObj.Assessment
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("Assessment") }), &obj.Assessment, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -4635,6 +4979,327 @@ func Validate_MachineRejection(
 				return &oldObj.Reason
 			})
 		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_MachineReview validates an instance of MachineReview according
+// to declarative validation rules in the API schema.
+func Validate_MachineReview(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *MachineReview) (errs field.ErrorList) {
+
+	{ // field MachineReview.Hash
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *string {
+				return &oldObj.Hash
+			})
+		errs = append(errs, fn(fldPath.Child("hash"), &obj.Hash, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Identity
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineIdentity,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineIdentity(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *MachineIdentity {
+				return &oldObj.Identity
+			})
+		errs = append(errs, fn(fldPath.Child("identity"), &obj.Identity, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Endpoint
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *string {
+				return &oldObj.Endpoint
+			})
+		errs = append(errs, fn(fldPath.Child("endpoint"), &obj.Endpoint, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.InstallDisk
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineDisk,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineDisk(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *MachineDisk {
+				return oldObj.InstallDisk
+			})
+		errs = append(errs, fn(fldPath.Child("installDisk"), obj.InstallDisk, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.ErasesDisk
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *bool {
+				return &oldObj.ErasesDisk
+			})
+		errs = append(errs, fn(fldPath.Child("erasesDisk"), &obj.ErasesDisk, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Installer
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *string {
+				return &oldObj.Installer
+			})
+		errs = append(errs, fn(fldPath.Child("installer"), &obj.Installer, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.ControlPlaneEndpoint
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *string {
+				return &oldObj.ControlPlaneEndpoint
+			})
+		errs = append(errs, fn(fldPath.Child("controlPlaneEndpoint"), &obj.ControlPlaneEndpoint, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.KubernetesVersion
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *string {
+				return &oldObj.KubernetesVersion
+			})
+		errs = append(errs, fn(fldPath.Child("kubernetesVersion"), &obj.KubernetesVersion, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Settings
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ReviewedSetting,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ReviewedSetting); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) []ReviewedSetting {
+				return oldObj.Settings
+			})
+		errs = append(errs, fn(fldPath.Child("settings"), obj.Settings, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Patches
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ReviewedPatch,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ReviewedPatch); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) []ReviewedPatch {
+				return oldObj.Patches
+			})
+		errs = append(errs, fn(fldPath.Child("patches"), obj.Patches, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Warnings
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ReviewWarning,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) []ReviewWarning {
+				return oldObj.Warnings
+			})
+		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5166,7 +5831,7 @@ func Validate_NodeTaint(
 	return errs
 }
 
-var symbolsForOperationStep = sets.New(StepDraining, StepFailed, StepInstalling, StepRebooting, StepRemoving, StepWaiting)
+var symbolsForOperationStep = sets.New(StepDraining, StepErasing, StepFailed, StepInstalling, StepRebooting, StepRemoving, StepWaiting)
 
 // Validate_OperationStep validates an instance of OperationStep according
 // to declarative validation rules in the API schema.
@@ -5365,6 +6030,28 @@ func Validate_PlannedMachine(
 				return &oldObj.Impact
 			})
 		errs = append(errs, fn(fldPath.Child("impact"), &obj.Impact, oldVal, oldObj != nil)...)
+	}
+
+	{ // field PlannedMachine.Assessment
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Assessment,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Assessment(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *PlannedMachine) *Assessment {
+				return &oldObj.Assessment
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("Assessment") }), &obj.Assessment, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5782,6 +6469,28 @@ func Validate_RebootRequestStatus(
 		errs = append(errs, fn(fldPath.Child("hash"), &obj.Hash, oldVal, oldObj != nil)...)
 	}
 
+	{ // field RebootRequestStatus.Assessment
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Assessment,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Assessment(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RebootRequestStatus) *Assessment {
+				return &oldObj.Assessment
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("Assessment") }), &obj.Assessment, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -6012,6 +6721,213 @@ func Validate_RemovalRequestStatus(
 				return &oldObj.Impact
 			})
 		errs = append(errs, fn(fldPath.Child("impact"), &obj.Impact, oldVal, oldObj != nil)...)
+	}
+
+	{ // field RemovalRequestStatus.Assessment
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Assessment,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Assessment(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *RemovalRequestStatus) *Assessment {
+				return &oldObj.Assessment
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("Assessment") }), &obj.Assessment, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+var symbolsForReviewMark = sets.New(MarkFile, MarkImage, MarkManifest, MarkPod)
+
+// Validate_ReviewMark validates an instance of ReviewMark according
+// to declarative validation rules in the API schema.
+func Validate_ReviewMark(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ReviewMark) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForReviewMark, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_ReviewedPatch validates an instance of ReviewedPatch according
+// to declarative validation rules in the API schema.
+func Validate_ReviewedPatch(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ReviewedPatch) (errs field.ErrorList) {
+
+	// field ReviewedPatch.Source has no validation
+
+	{ // field ReviewedPatch.SecretRef
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *SecretKeyReference,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_SecretKeyReference(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewedPatch) *SecretKeyReference {
+				return oldObj.SecretRef
+			})
+		errs = append(errs, fn(fldPath.Child("secretRef"), obj.SecretRef, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ReviewedPatch.Settings
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ReviewedSetting,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ReviewedSetting); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewedPatch) []ReviewedSetting {
+				return oldObj.Settings
+			})
+		errs = append(errs, fn(fldPath.Child("settings"), obj.Settings, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_ReviewedSetting validates an instance of ReviewedSetting according
+// to declarative validation rules in the API schema.
+func Validate_ReviewedSetting(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ReviewedSetting) (errs field.ErrorList) {
+
+	// field ReviewedSetting.Path has no validation
+
+	{ // field ReviewedSetting.Value
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewedSetting) *string {
+				return &oldObj.Value
+			})
+		errs = append(errs, fn(fldPath.Child("value"), &obj.Value, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ReviewedSetting.Removed
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewedSetting) *bool {
+				return &oldObj.Removed
+			})
+		errs = append(errs, fn(fldPath.Child("removed"), &obj.Removed, oldVal, oldObj != nil)...)
+	}
+
+	{ // field ReviewedSetting.Mark
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ReviewMark,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ReviewMark(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ReviewedSetting) *ReviewMark {
+				return &oldObj.Mark
+			})
+		errs = append(errs, fn(fldPath.Child("mark"), &obj.Mark, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -7551,6 +8467,36 @@ func Validate_TalosMachineStatus(
 		errs = append(errs, fn(fldPath.Child("hardware"), obj.Hardware, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TalosMachineStatus.Review
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineReview,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineReview(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *MachineReview {
+				return oldObj.Review
+			})
+		errs = append(errs, fn(fldPath.Child("review"), obj.Review, oldVal, oldObj != nil)...)
+	}
+
 	{ // field TalosMachineStatus.Approval
 		fn := func(
 			fldPath *field.Path,
@@ -8229,6 +9175,70 @@ func Validate_UpgradePlanStatus(
 		errs = append(errs, fn(fldPath.Child("kubernetes"), obj.Kubernetes, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UpgradePlanStatus.Blockers
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Blocker,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UpgradePlanStatus) []Blocker {
+				return oldObj.Blockers
+			})
+		errs = append(errs, fn(fldPath.Child("blockers"), obj.Blockers, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UpgradePlanStatus.Warnings
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []Blocker,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UpgradePlanStatus) []Blocker {
+				return oldObj.Warnings
+			})
+		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -8546,6 +9556,36 @@ func Validate_UpgradeProgress(
 				return oldObj.CompletedAt
 			})
 		errs = append(errs, fn(fldPath.Child("completedAt"), obj.CompletedAt, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UpgradeProgress.Blocker
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Blocker,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Blocker(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UpgradeProgress) *Blocker {
+				return oldObj.Blocker
+			})
+		errs = append(errs, fn(fldPath.Child("blocker"), obj.Blocker, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -69,6 +69,16 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: wordOrder
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CommandWarning
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+    - name: reason
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControlModule
   map:
     fields:
@@ -1150,18 +1160,46 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: priority
       type:
         scalar: string
+    - name: reason
+      type:
+        scalar: string
     - name: response
       type:
         scalar: string
     - name: since
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+    - name: object
+      type:
+        scalar: string
+    - name: overridable
+      type:
+        scalar: boolean
+    - name: reason
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitCommandRecord
   map:
     fields:
     - name: actor
       type:
         scalar: string
+    - name: blockerCount
+      type:
+        scalar: numeric
+    - name: blockers
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
+          elementRelationship: atomic
     - name: command
       type:
         scalar: string
@@ -1183,6 +1221,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: time
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: warnings
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CommandWarning
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHold
   map:
     fields:
@@ -1259,7 +1303,7 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
     - name: queueSize
       type:
-        namedType: io.k8s.apimachinery.pkg.api.resource.Quantity
+        scalar: string
     - name: tags
       type:
         list:
@@ -1343,6 +1387,15 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm
           elementRelationship: atomic
+    - name: blockerCount
+      type:
+        scalar: numeric
+    - name: blockers
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
+          elementRelationship: atomic
     - name: conditions
       type:
         list:
@@ -1383,6 +1436,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitCommandRecord
           elementRelationship: atomic
+    - name: restoreID
+      type:
+        scalar: string
     - name: runtimePodName
       type:
         scalar: string
@@ -1467,6 +1523,36 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: succeededAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+    - name: object
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BlockerObject
+    - name: overridable
+      type:
+        scalar: boolean
+    - name: reason
+      type:
+        scalar: string
+      default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BlockerObject
+  map:
+    fields:
+    - name: kind
+      type:
+        scalar: string
+      default: ""
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: namespace
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterBackup
   map:
     fields:
@@ -1912,6 +1998,12 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineOperation
   map:
     fields:
+    - name: blockers
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
+          elementRelationship: atomic
     - name: bootID
       type:
         scalar: string
@@ -1930,6 +2022,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: requestedBy
       type:
         scalar: string
+    - name: requiredConsent
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent
     - name: step
       type:
         scalar: string
@@ -1944,6 +2039,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: upgrade
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
+    - name: warnings
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
   map:
     fields:
@@ -1969,6 +2070,52 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview
+  map:
+    fields:
+    - name: controlPlaneEndpoint
+      type:
+        scalar: string
+    - name: endpoint
+      type:
+        scalar: string
+    - name: erasesDisk
+      type:
+        scalar: boolean
+    - name: hash
+      type:
+        scalar: string
+    - name: identity
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineIdentity
+      default: {}
+    - name: installDisk
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineDisk
+    - name: installer
+      type:
+        scalar: string
+    - name: kubernetesVersion
+      type:
+        scalar: string
+    - name: patches
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedPatch
+          elementRelationship: atomic
+    - name: settings
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedSetting
+          elementRelationship: atomic
+    - name: warnings
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
+          elementRelationship: atomic
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate
   map:
     fields:
@@ -2071,6 +2218,49 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: quorumLoss
       type:
         scalar: boolean
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
+  map:
+    fields:
+    - name: message
+      type:
+        scalar: string
+      default: ""
+    - name: reason
+      type:
+        scalar: string
+      default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedPatch
+  map:
+    fields:
+    - name: secretRef
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
+    - name: settings
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedSetting
+          elementRelationship: atomic
+    - name: source
+      type:
+        scalar: string
+      default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedSetting
+  map:
+    fields:
+    - name: mark
+      type:
+        scalar: string
+    - name: path
+      type:
+        scalar: string
+      default: ""
+    - name: removed
+      type:
+        scalar: boolean
+    - name: value
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretKeyReference
   map:
     fields:
@@ -2346,6 +2536,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: reboot
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
+    - name: review
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview
     - name: sourceHash
       type:
         scalar: string
@@ -2361,6 +2554,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: attempt
       type:
         scalar: numeric
+    - name: blocker
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
     - name: completedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -2417,8 +2613,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: seenAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-- name: io.k8s.apimachinery.pkg.api.resource.Quantity
-  scalar: untyped
 - name: io.k8s.apimachinery.pkg.apis.meta.v1.Condition
   map:
     fields:

@@ -24,6 +24,8 @@ type UnitAlarmApplyConfiguration struct {
 	Response *string `json:"response,omitempty"`
 	// Since when the value is outside the limit.
 	Since *v1.Time `json:"since,omitempty"`
+	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
+	Reason *string `json:"reason,omitempty"`
 }
 
 // UnitAlarmApplyConfiguration constructs a declarative configuration of the UnitAlarm type for use with
@@ -77,5 +79,13 @@ func (b *UnitAlarmApplyConfiguration) WithResponse(value string) *UnitAlarmApply
 // If called multiple times, the Since field is set to the value of the last call.
 func (b *UnitAlarmApplyConfiguration) WithSince(value v1.Time) *UnitAlarmApplyConfiguration {
 	b.Since = &value
+	return b
+}
+
+// WithReason sets the Reason field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Reason field is set to the value of the last call.
+func (b *UnitAlarmApplyConfiguration) WithReason(value string) *UnitAlarmApplyConfiguration {
+	b.Reason = &value
 	return b
 }

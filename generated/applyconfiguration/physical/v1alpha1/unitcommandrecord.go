@@ -28,6 +28,13 @@ type UnitCommandRecordApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// Whether the sender overrode modules that are not Online or not measured.
 	Override *bool `json:"override,omitempty"`
+	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
+	// In recentCommands only the message names them.
+	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
+	// Number of blockers, including those that blockers does not list.
+	BlockerCount *int32 `json:"blockerCount,omitempty"`
+	// What the sender of an executed START or RESTART should know, at most 16.
+	Warnings []CommandWarningApplyConfiguration `json:"warnings,omitempty"`
 }
 
 // UnitCommandRecordApplyConfiguration constructs a declarative configuration of the UnitCommandRecord type for use with
@@ -97,5 +104,39 @@ func (b *UnitCommandRecordApplyConfiguration) WithMessage(value string) *UnitCom
 // If called multiple times, the Override field is set to the value of the last call.
 func (b *UnitCommandRecordApplyConfiguration) WithOverride(value bool) *UnitCommandRecordApplyConfiguration {
 	b.Override = &value
+	return b
+}
+
+// WithBlockers adds the given value to the Blockers field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Blockers field.
+func (b *UnitCommandRecordApplyConfiguration) WithBlockers(values ...*UnitBlockerApplyConfiguration) *UnitCommandRecordApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithBlockers")
+		}
+		b.Blockers = append(b.Blockers, *values[i])
+	}
+	return b
+}
+
+// WithBlockerCount sets the BlockerCount field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BlockerCount field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithBlockerCount(value int32) *UnitCommandRecordApplyConfiguration {
+	b.BlockerCount = &value
+	return b
+}
+
+// WithWarnings adds the given value to the Warnings field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Warnings field.
+func (b *UnitCommandRecordApplyConfiguration) WithWarnings(values ...*CommandWarningApplyConfiguration) *UnitCommandRecordApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithWarnings")
+		}
+		b.Warnings = append(b.Warnings, *values[i])
+	}
 	return b
 }

@@ -4,7 +4,6 @@ package v1alpha1
 
 import (
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	resource "k8s.io/apimachinery/pkg/api/resource"
 )
 
 // UnitPublishApplyConfiguration represents a declarative configuration of the UnitPublish type for use
@@ -26,8 +25,9 @@ type UnitPublishApplyConfiguration struct {
 	CredentialsKey *string `json:"credentialsKey,omitempty"`
 	// ID of the primary host application, only for SparkplugB. The runtime queues values while that application is offline.
 	PrimaryHost *string `json:"primaryHost,omitempty"`
-	// Memory for values that wait for the broker, 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.
-	QueueSize *resource.Quantity `json:"queueSize,omitempty"`
+	// Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi.
+	// When it is full, the oldest values are dropped.
+	QueueSize *string `json:"queueSize,omitempty"`
 }
 
 // UnitPublishApplyConfiguration constructs a declarative configuration of the UnitPublish type for use with
@@ -94,7 +94,7 @@ func (b *UnitPublishApplyConfiguration) WithPrimaryHost(value string) *UnitPubli
 // WithQueueSize sets the QueueSize field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the QueueSize field is set to the value of the last call.
-func (b *UnitPublishApplyConfiguration) WithQueueSize(value resource.Quantity) *UnitPublishApplyConfiguration {
+func (b *UnitPublishApplyConfiguration) WithQueueSize(value string) *UnitPublishApplyConfiguration {
 	b.QueueSize = &value
 	return b
 }

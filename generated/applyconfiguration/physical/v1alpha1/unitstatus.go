@@ -46,6 +46,13 @@ type UnitStatusApplyConfiguration struct {
 	Sequence *SequenceStatusApplyConfiguration `json:"sequence,omitempty"`
 	// Interlocks that are tripped now, including bypassed ones.
 	Interlocks []TrippedInterlockApplyConfiguration `json:"interlocks,omitempty"`
+	// Why the server would refuse START in Idle, RESTART in Held, or RESET in Complete, Stopped and Aborted. Empty in other states.
+	// At most 32; those that no override ignores come first. The permissive is only read when a command is sent.
+	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
+	// Number of blockers, including those that blockers does not list.
+	BlockerCount *int32 `json:"blockerCount,omitempty"`
+	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
+	RestoreID *string `json:"restoreID,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -201,5 +208,34 @@ func (b *UnitStatusApplyConfiguration) WithInterlocks(values ...*TrippedInterloc
 		}
 		b.Interlocks = append(b.Interlocks, *values[i])
 	}
+	return b
+}
+
+// WithBlockers adds the given value to the Blockers field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Blockers field.
+func (b *UnitStatusApplyConfiguration) WithBlockers(values ...*UnitBlockerApplyConfiguration) *UnitStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithBlockers")
+		}
+		b.Blockers = append(b.Blockers, *values[i])
+	}
+	return b
+}
+
+// WithBlockerCount sets the BlockerCount field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BlockerCount field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithBlockerCount(value int32) *UnitStatusApplyConfiguration {
+	b.BlockerCount = &value
+	return b
+}
+
+// WithRestoreID sets the RestoreID field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RestoreID field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithRestoreID(value string) *UnitStatusApplyConfiguration {
+	b.RestoreID = &value
 	return b
 }

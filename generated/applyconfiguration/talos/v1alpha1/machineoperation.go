@@ -14,7 +14,7 @@ import (
 type MachineOperationApplyConfiguration struct {
 	// Upgrade, Reboot, Restart, Reset or Replace.
 	Type *talosv1alpha1.OperationType `json:"type,omitempty"`
-	// Waiting, Installing, Draining, Rebooting, Removing or Failed. The server stores a step before it begins.
+	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.
 	Step *talosv1alpha1.OperationStep `json:"step,omitempty"`
 	// What the operation does or waits for. After a failure: what to do.
 	Message *string `json:"message,omitempty"`
@@ -32,6 +32,8 @@ type MachineOperationApplyConfiguration struct {
 	Impact *RebootImpactApplyConfiguration `json:"impact,omitempty"`
 	// Effects that a user has accepted.
 	Consent *ConsentApplyConfiguration `json:"consent,omitempty"`
+	// What the operation waits for, and its effects.
+	AssessmentApplyConfiguration `json:""`
 }
 
 // MachineOperationApplyConfiguration constructs a declarative configuration of the MachineOperation type for use with
@@ -117,5 +119,39 @@ func (b *MachineOperationApplyConfiguration) WithImpact(value *RebootImpactApply
 // If called multiple times, the Consent field is set to the value of the last call.
 func (b *MachineOperationApplyConfiguration) WithConsent(value *ConsentApplyConfiguration) *MachineOperationApplyConfiguration {
 	b.Consent = value
+	return b
+}
+
+// WithBlockers adds the given value to the Blockers field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Blockers field.
+func (b *MachineOperationApplyConfiguration) WithBlockers(values ...*BlockerApplyConfiguration) *MachineOperationApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithBlockers")
+		}
+		b.AssessmentApplyConfiguration.Blockers = append(b.AssessmentApplyConfiguration.Blockers, *values[i])
+	}
+	return b
+}
+
+// WithWarnings adds the given value to the Warnings field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Warnings field.
+func (b *MachineOperationApplyConfiguration) WithWarnings(values ...*BlockerApplyConfiguration) *MachineOperationApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithWarnings")
+		}
+		b.AssessmentApplyConfiguration.Warnings = append(b.AssessmentApplyConfiguration.Warnings, *values[i])
+	}
+	return b
+}
+
+// WithRequiredConsent sets the RequiredConsent field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RequiredConsent field is set to the value of the last call.
+func (b *MachineOperationApplyConfiguration) WithRequiredConsent(value *ConsentApplyConfiguration) *MachineOperationApplyConfiguration {
+	b.AssessmentApplyConfiguration.RequiredConsent = value
 	return b
 }

@@ -21,6 +21,9 @@ type TalosMachineStatusApplyConfiguration struct {
 	ObservedEndpoint *string `json:"observedEndpoint,omitempty"`
 	// Hardware that an approver should compare.
 	Hardware *MachineHardwareApplyConfiguration `json:"hardware,omitempty"`
+	// All that the machine gets if it is approved. Only the response to a dry run of
+	// talosmachines/approval has it. It is never stored.
+	Review *MachineReviewApplyConfiguration `json:"review,omitempty"`
 	// Who approved the machine, when, and for which identity and fingerprint. The server
 	// writes it at the approval.
 	Approval *MachineApprovalApplyConfiguration `json:"approval,omitempty"`
@@ -93,6 +96,14 @@ func (b *TalosMachineStatusApplyConfiguration) WithObservedEndpoint(value string
 // If called multiple times, the Hardware field is set to the value of the last call.
 func (b *TalosMachineStatusApplyConfiguration) WithHardware(value *MachineHardwareApplyConfiguration) *TalosMachineStatusApplyConfiguration {
 	b.Hardware = value
+	return b
+}
+
+// WithReview sets the Review field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Review field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithReview(value *MachineReviewApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	b.Review = value
 	return b
 }
 

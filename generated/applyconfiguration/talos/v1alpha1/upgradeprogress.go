@@ -35,6 +35,8 @@ type UpgradeProgressApplyConfiguration struct {
 	StepStartedAt *v1.Time `json:"stepStartedAt,omitempty"`
 	// When all machines ran the version.
 	CompletedAt *v1.Time `json:"completedAt,omitempty"`
+	// What an upgrade that waits or is paused needs first. The operation of the machine lists all its blockers.
+	Blocker *BlockerApplyConfiguration `json:"blocker,omitempty"`
 }
 
 // UpgradeProgressApplyConfiguration constructs a declarative configuration of the UpgradeProgress type for use with
@@ -128,5 +130,13 @@ func (b *UpgradeProgressApplyConfiguration) WithStepStartedAt(value v1.Time) *Up
 // If called multiple times, the CompletedAt field is set to the value of the last call.
 func (b *UpgradeProgressApplyConfiguration) WithCompletedAt(value v1.Time) *UpgradeProgressApplyConfiguration {
 	b.CompletedAt = &value
+	return b
+}
+
+// WithBlocker sets the Blocker field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Blocker field is set to the value of the last call.
+func (b *UpgradeProgressApplyConfiguration) WithBlocker(value *BlockerApplyConfiguration) *UpgradeProgressApplyConfiguration {
+	b.Blocker = value
 	return b
 }

@@ -121,7 +121,11 @@ func TestInternalVersionHasTheServedTypes(t *testing.T) {
 // Req: A-01. A new field of the options must also be read from the query.
 func TestOptionsSurviveTheQuery(t *testing.T) {
 	codec := runtime.NewParameterCodec(newScheme())
-	filler := randfill.NewWithSeed(1).NilChance(0).NumElements(1, 3).Funcs(func(*metav1.TypeMeta, randfill.Continue) {})
+	filler := randfill.NewWithSeed(1).NilChance(0).NumElements(1, 3).Funcs(
+		func(*metav1.TypeMeta, randfill.Continue) {},
+		// The encoder omits empty texts.
+		func(text *string, c randfill.Continue) { *text = "x" + c.String(0) },
+	)
 	for _, empty := range []runtime.Object{&physical.ChannelListOptions{}, &physical.TagListOptions{}} {
 		for range 20 {
 			sent := empty.DeepCopyObject()

@@ -99,7 +99,11 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 	for role, want := range map[string]granted{
 		"fieldplane-unit-operator": {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
-			"units/command": "create", "units/tags": "get watch update",
+			"units/command": "create start", "units/tags": "get watch update",
+		},
+		"fieldplane-unit-stop": {
+			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
+			"units/command": "create", "units/tags": "get watch",
 		},
 		"fieldplane-unit-override":  {"units/command": "override"},
 		"fieldplane-device-scanner": {"devicescans": "get list watch create delete scan"},
@@ -229,6 +233,7 @@ func TestExcessiveRightsAreReported(t *testing.T) {
 			add:  rule(physicalGroup, "units/command", "override"),
 			want: "grants override on units/command",
 		},
+		{name: "start for editors", role: edit, add: rule(physicalGroup, "units/command", "start"), want: "grants start on units/command"},
 		{name: "scans for editors", role: edit, add: rule(physicalGroup, "devicescans", "scan"), want: "grants scan on devicescans"},
 		{
 			name: "writing tags for editors",

@@ -72,6 +72,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"scan", "devicescans"},
 		{"create", "units"},
 		{"create", "units/command"},
+		{"start", "units/command"},
 		{"override", "units/command"},
 		{"get", "units/tags"},
 		{"watch", "units/tags"},
@@ -90,7 +91,8 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",
 		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",
-		"fieldplane-unit-operator":   "create units/command, get units/tags, watch units/tags, update units/tags",
+		"fieldplane-unit-operator":   "create units/command, start units/command, get units/tags, watch units/tags, update units/tags",
+		"fieldplane-unit-stop":       "create units/command, get units/tags, watch units/tags",
 		"fieldplane-unit-override":   "override units/command",
 		"fieldplane-device-scanner":  "scan devicescans",
 	} {

@@ -27,11 +27,6 @@ func UnitCommands() []physical.UnitCommandName {
 	return all
 }
 
-// CanOverride reports whether a command has checks that a user can override: those of a start, or the safe state for RESET.
-func CanOverride(command physical.UnitCommandName) bool {
-	return command == physical.CommandStart || command == physical.CommandRestart || command == physical.CommandReset
-}
-
 // ValidateUnitCommand checks a command to a Unit, but not whether the Unit's state allows it.
 func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 	var errs field.ErrorList
@@ -44,7 +39,7 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.Required(name, ""))
 	case !slices.Contains(UnitCommands(), spec.Command):
 		errs = append(errs, field.NotSupported(name, Cut(string(spec.Command)), UnitCommands()))
-	case spec.Override && !CanOverride(spec.Command):
+	case spec.Override && spec.Command.Stops():
 		errs = append(errs, field.Forbidden(path.Child("override"),
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}

@@ -1,6 +1,6 @@
 # Roles for users. The first two are part of the cluster's own roles view, edit and admin. Rights that start machines, move equipment or
-# reach undeclared devices or other clusters (approve, override, command, endpoint, discover, reboot, consent, reset, replace, upgradeplan,
-# config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
+# reach undeclared devices or other clusters (approve, override, command, start, endpoint, discover, reboot, consent, reset, replace,
+# upgradeplan, config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -153,7 +153,25 @@ rules:
   resources: [talosclusters/kubeconfig, talosclusters/talosconfig]
   verbs: [escalate]
 ---
-# For users who operate Units. They send commands, see tags and write values. They cannot ignore the cause of a hold.
+# For users and screens that may stop equipment, but not start it. They send HOLD, STOP and ABORT, and see tags.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-unit-stop
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+rules:
+- apiGroups: [physical.fieldplane.dev]
+  resources: [controllers, controlmodules, iomodules, units]
+  verbs: [get, list, watch]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/command]
+  verbs: [create]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/tags]
+  verbs: [get, watch]
+---
+# For users who operate Units. They stop and start them, see tags and write values. They cannot ignore the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -166,7 +184,7 @@ rules:
   verbs: [get, list, watch]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
-  verbs: [create]
+  verbs: [create, start]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/tags]
   verbs: [get, watch, update]

@@ -70,12 +70,5 @@ func (p *plugin) exempts(a admission.Attributes) bool {
 // request.
 func stops(a admission.Attributes) bool {
 	command, ok := a.GetObject().(*physical.UnitCommand)
-	if !ok {
-		return false
-	}
-	switch command.Spec.Command {
-	case physical.CommandHold, physical.CommandStop, physical.CommandAbort:
-		return true
-	}
-	return false
+	return ok && command.Spec.Command.Stops()
 }

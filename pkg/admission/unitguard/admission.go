@@ -1,6 +1,6 @@
 // Package unitguard requires the verb override on units/command for commands and writes with override, for bypasses of interlocks, and for
 // edits of an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit
-// a second writer, or any Unit too many tags.
+// a second writer, or any Unit too many tags. It also requires the verb start for START, RESTART and RESET.
 package unitguard
 
 import (
@@ -35,6 +35,8 @@ const (
 
 	// Verb is the required RBAC verb.
 	Verb = "override"
+	// StartVerb is the RBAC verb for commands that can start equipment.
+	StartVerb = "start"
 	// Resource and Subresource are the resource of the verb.
 	Resource    = "units"
 	Subresource = "command"
@@ -163,20 +165,26 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 	return nil
 }
 
-// validateCommand requires the verb for a command with override.
+// validateCommand requires the verbs for a start and for an override. It asks nothing for HOLD, STOP and ABORT, which have no override.
 func (g *Guard) validateCommand(ctx context.Context, a admission.Attributes) error {
 	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a UnitCommand, have %T", PluginName, a.GetObject()))
 	}
-	if !command.Spec.Override {
+	if command.Spec.Command.Stops() {
 		return nil
 	}
 	// Use the name in the path, because the body may have none.
-	return permission.Require(ctx, g.authorizer, a, permission.Permission{
-		Verb: Verb, Resource: Resource, Subresource: Subresource, Name: a.GetName(),
-		To: fmt.Sprintf("%s Unit %q with spec.override", command.Spec.Command, a.GetName()),
-	})
+	required := permission.Permission{
+		Verb: StartVerb, Resource: Resource, Subresource: Subresource, Name: a.GetName(),
+		To: fmt.Sprintf("%s Unit %q", command.Spec.Command, a.GetName()),
+	}
+	if err := permission.Require(ctx, g.authorizer, a, required); err != nil || !command.Spec.Override {
+		return err
+	}
+	required.Verb = Verb
+	required.To += " with spec.override"
+	return permission.Require(ctx, g.authorizer, a, required)
 }
 
 // validateWrite requires the verb for a write of tags with override.

@@ -39,17 +39,21 @@ const (
 	loopback  = "system:apiserver"
 )
 
-// reviewer allows the verb for the given names of Units. "" means all Units.
+// reviewer allows the verb for the given names of Units. "" means all Units. It never allows the verb denied.
 type reviewer struct {
-	may   []string
-	err   error
-	asked []authorizer.Attributes
+	may    []string
+	denied string
+	err    error
+	asked  []authorizer.Attributes
 }
 
 func (r *reviewer) Authorize(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
 	r.asked = append(r.asked, a)
 	if r.err != nil {
 		return authorizer.DecisionNoOpinion, "", r.err
+	}
+	if a.GetVerb() == r.denied {
+		return authorizer.DecisionNoOpinion, "", nil
 	}
 	if slices.Contains(r.may, "") || a.GetName() != "" && slices.Contains(r.may, a.GetName()) {
 		return authorizer.DecisionAllow, "", nil
@@ -312,7 +316,7 @@ func writes() []write {
 		{"ControlModule: last finalizer removed", dying,
 			changed(dying, func(c *physical.ControlModule) { c.Finalizers = nil }), `delete ControlModule "drive"`},
 		{"ControlModule: one of two finalizers removed",
-			changed(dying, func(c *physical.ControlModule) { c.Finalizers = []string{"a/b", "c/d"} }), dying, ""},
+			changed(dying, func(c *physical.ControlModule) { c.Finalizers = append(c.Finalizers, "a/b") }), dying, ""},
 		module("moved to another Unit", heldFirst, func(c *physical.ControlModule) { c.Spec.UnitRef.Name = "press" }),
 		module("tag removed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags = c.Spec.Tags[:1] }),
 		module("tag renamed", "tag drive/level is removed", func(c *physical.ControlModule) { c.Spec.Tags[1].Name = "height" }),
@@ -580,41 +584,45 @@ func TestControlModulesOfDeletedUnitCanBeDeleted(t *testing.T) {
 	}
 }
 
-// Req: P-16c
-func TestCommandWithOverrideNeedsVerb(t *testing.T) {
+// Req: P-16c, S-09
+func TestOnlyStartingCommandsNeedVerbStart(t *testing.T) {
+	send := func(p *plant, body string, spec physical.UnitCommandSpec) error {
+		command := &physical.UnitCommand{ObjectMeta: metav1.ObjectMeta{Name: body}, Spec: spec}
+		return p.plugin(t).Validate(t.Context(), admission.NewAttributesRecord(command, nil, schema.GroupVersionKind{}, namespace, "mixer",
+			physical.SchemeGroupVersion.WithResource("units"), "command", admission.Create, nil, false, &user.DefaultInfo{Name: "ada"}), nil)
+	}
+	for _, name := range []physical.UnitCommandName{"HOLD", "STOP", "ABORT"} {
+		p := &plant{reviewer: reviewer{err: errors.New("host is away")}}
+		assert.NoError(t, send(p, "", physical.UnitCommandSpec{Command: name}), name)
+		assert.Empty(t, p.asked, name)
+	}
+	mixer := []string{"mixer"}
 	for _, tc := range []struct {
 		name     string
 		override bool
 		reviewer
-		want int32
+		want  int32
+		lacks string
 	}{
-		{"without override", false, reviewer{err: errors.New("host is away")}, http.StatusOK},
-		{"permission on all Units", true, reviewer{may: []string{"mixer"}}, http.StatusOK},
-		{"no permission", true, reviewer{}, http.StatusForbidden},
-		{"permission on another Unit", true, reviewer{may: []string{"other"}}, http.StatusForbidden},
-		{"failed review", true, reviewer{err: errors.New("host is away")}, http.StatusServiceUnavailable},
+		{"start", false, reviewer{may: mixer, denied: "override"}, http.StatusOK, ""},
+		{"only override", false, reviewer{may: mixer, denied: "start"}, http.StatusForbidden, "start"},
+		{"another Unit", false, reviewer{may: []string{"other"}}, http.StatusForbidden, "start"},
+		{"failed review", false, reviewer{err: errors.New("host is away")}, http.StatusServiceUnavailable, "start"},
+		{"override with both verbs", true, reviewer{may: mixer}, http.StatusOK, ""},
+		{"override without start", true, reviewer{may: mixer, denied: "start"}, http.StatusForbidden, "start"},
+		{"override without its verb", true, reviewer{may: mixer, denied: "override"}, http.StatusForbidden, "override"},
 	} {
-		for _, body := range []string{"", "mixer", "other"} {
-			p := &plant{reviewer: tc.reviewer}
-			command := &physical.UnitCommand{
-				ObjectMeta: metav1.ObjectMeta{Name: body},
-				Spec:       physical.UnitCommandSpec{Command: physical.CommandStart, Override: tc.override, Reason: "r"},
-			}
-			err := p.plugin(t).Validate(context.Background(),
-				admission.NewAttributesRecord(command, nil, schema.GroupVersionKind{}, namespace, "mixer",
-					schema.GroupVersionResource{Group: physical.GroupName, Version: "v1alpha1", Resource: "units"}, "command",
-					admission.Create, nil, false, &user.DefaultInfo{Name: "ada"}), nil)
-			have := code(err)
-			assert.Equal(t, tc.want, have, "%s, body %q", tc.name, body)
-			assert.False(t,
-				have == http.StatusForbidden &&
-					!(strings.Contains(err.Error(), `START Unit "mixer"`) && strings.Contains(err.Error(), `"override"`)),
-				"%s, body %q: %d, %v", tc.name, body, have, err)
-			for _, a := range p.asked {
-				assert.Equal(t, "mixer", a.GetName())
-				assert.Equal(t, "override", a.GetVerb())
-				assert.Equal(t, "command", a.GetSubresource())
-				assert.Equal(t, "units", a.GetResource())
+		for _, name := range []physical.UnitCommandName{"START", "RESTART", "RESET", "UNKNOWN"} {
+			for _, body := range []string{"", "mixer", "other"} {
+				p := &plant{reviewer: tc.reviewer}
+				err := send(p, body, physical.UnitCommandSpec{Command: name, Override: tc.override, Reason: "r"})
+				assert.Equal(t, tc.want, code(err), "%s, %s, body %q", tc.name, name, body)
+				if tc.lacks != "" {
+					assert.ErrorContains(t, err, fmt.Sprintf("the verb %q", tc.lacks), tc.name)
+				}
+				for _, a := range p.asked {
+					assert.Equal(t, "units/command mixer", a.GetResource()+"/"+a.GetSubresource()+" "+a.GetName())
+				}
 			}
 		}
 	}

@@ -121,7 +121,7 @@ func TestRoleForOneUnitGivesItsButtons(t *testing.T) {
 	_, err := env.Host().RbacV1().Roles(s.name).Create(t.Context(),
 		&rbacv1.Role{ObjectMeta: metav1.ObjectMeta{Name: "mixing-operator"}, Rules: []rbacv1.PolicyRule{
 			{
-				Verbs:         []string{"create"},
+				Verbs:         []string{"create", "start"},
 				APIGroups:     []string{v1alpha1.GroupName},
 				Resources:     []string{"units/command"},
 				ResourceNames: []string{"mixing"},

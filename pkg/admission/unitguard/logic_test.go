@@ -81,8 +81,8 @@ func TestBypassNeedsOverrideInEveryState(t *testing.T) {
 		"another tag":           {stored, bypassed(1, otherTag), always},
 		"another tag after end": {bypassed(-1, keep), bypassed(-1, otherTag), isa88.Active},
 		"unchanged":             {stored, stored, never},
-		"shortened":             {stored, bypassed(1, keep), never},
-		"ended":                 {stored, plain, never},
+		"shortened":             {stored, bypassed(1, keep), isa88.Active},
+		"ended":                 {stored, plain, isa88.Active},
 		"interlock removed":     {stored, storedUnit(physical.UnitIdle), isa88.Active},
 	} {
 		t.Run(name, func(t *testing.T) { assertGuarded(t, tc.guarded, tc.before, tc.after, plain) })

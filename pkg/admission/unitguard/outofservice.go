@@ -64,7 +64,7 @@ type suspension struct {
 }
 
 // extends reports whether a write begins a suspension, extends its time, or changes its reason. Both arguments may be nil.
-// Users may end the time, or shorten it, without the verb.
+// An earlier end is guarded like any other edit.
 func extends(before, after *suspension) bool {
 	return after != nil && (before == nil || before.Reason != after.Reason || before.Until.Before(&after.Until))
 }

@@ -56,8 +56,10 @@ func TestTakingDeviceOutOfServiceNeedsOverride(t *testing.T) {
 		{"extended", out(1, "seal"), out(2, "seal"), required, nil, http.StatusForbidden},
 		{"another reason", out(1, "seal"), out(1, "nothing"), required, nil, http.StatusForbidden},
 		{"unchanged", out(1, "seal"), out(1, "seal"), required, nil, http.StatusOK},
-		{"shortened", out(2, "seal"), out(1, "seal"), required, nil, http.StatusOK},
-		{"ended", out(1, "seal"), in, required, nil, http.StatusOK},
+		{"shortened", out(2, "seal"), out(1, "seal"), required, nil, http.StatusForbidden},
+		{"ended", out(1, "seal"), in, required, nil, http.StatusForbidden},
+		{"ended, permission on the running Unit", out(1, "seal"), in, required, []string{"runs"}, http.StatusOK},
+		{"ended in Idle", out(1, "seal"), in, required[:2], nil, http.StatusOK},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := &plant{objects: c.objects, reviewer: reviewer{may: c.may}}

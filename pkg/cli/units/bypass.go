@@ -23,7 +23,8 @@ refuses no command. All users who can read the Unit see the reason.
 
 You need patch on the Unit. To set or extend a bypass, you also need the verb override on units/command.
 
---end ends the bypass now. If the interlock is tripped, it holds a running Unit at once.`
+--end ends the bypass now. If the interlock is tripped, it holds a running Unit at once. So you also need the verb override
+while the Unit is not at rest.`
 
 const bypassExample = `  # Bypass an interlock for two hours
   kubectl fieldplane bypass mixing overfill --for 2h --reason 'the level sensor is replaced; Kim watches the tank'
@@ -149,7 +150,7 @@ func (c *bypassCommand) patch(ctx context.Context, bypass *v1alpha1.InterlockByp
 		return &terminal.Error{
 			Cause:   err,
 			Problem: "the server refuses: " + terminal.Clean(err.Error()),
-			Advice:  "You need patch on units. To set a bypass you also need the verb override, as in fieldplane-unit-override.",
+			Advice:  "You need patch on units, and the verb override, as in fieldplane-unit-override.",
 		}
 	default:
 		return unitAttempt{operation: "change the bypass", namespace: c.Namespace, unit: c.unit}.explain(err)

@@ -9,24 +9,26 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// These lists name the harmless fields. A change of any other field is guarded.
+// While a Unit is not at rest, no field of a spec is harmless: each can hide a value, mislead an operator or hold the Unit. These lists
+// name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
 var (
-	// Admission has its own rules for bypass and outOfService.
-	harmlessInUnit   = []string{"keyValues", "metrics", "publish", "interlocks.bypass"}
-	harmlessInTag    = []string{"unit", "texts", "alarm.response"}
-	harmlessInModule = []string{"channels.unit", "channels.texts", "outOfService"}
+	// These fields change no request, so they do not concern the Units of other modules on the same line.
+	harmlessForLine = []string{"channels.unit", "channels.texts", "outOfService"}
 
 	// At rest, no fault holds the Unit and users write no values. The safe state and sequences have their own rule.
-	harmlessInUnitAtRest = append([]string{
-		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "sequences", "safeWhen", "safeWithin",
-	}, harmlessInUnit...)
-	harmlessInTagAtRest = append([]string{"alarm"}, harmlessInTag...)
+	harmlessInUnitAtRest = []string{
+		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "keyValues", "metrics",
+		"sequences", "safeWhen", "safeWithin",
+	}
+	harmlessInTagAtRest = []string{"alarm"}
 )
 
 // Effects are the effects of an edit on one Unit.
@@ -122,8 +124,8 @@ func describe(subject string, changes []string, effect string) []string {
 	return []string{fmt.Sprintf("%s: %s (affects %s)", subject, ShortList(changes, ", "), effect)}
 }
 
-// specChanges returns the changes of an object of any kind.
-func specChanges(before, after metav1.Object, harmless ...string) []string {
+// objectChanges returns the changes of an object of any kind.
+func objectChanges(before, after metav1.Object, harmless ...string) []string {
 	switch {
 	case before == nil:
 		return []string{"created"}
@@ -131,7 +133,31 @@ func specChanges(before, after metav1.Object, harmless ...string) []string {
 		return []string{"deleted"}
 	}
 	spec := func(object metav1.Object) any { return reflect.ValueOf(object).Elem().FieldByName("Spec").Interface() }
-	return differences(spec(before), spec(after), harmless...)
+	return append(differences(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
+}
+
+// lifetimeChanges returns the new finalizers and owners of an object. They delay its deletion, or cause one later.
+func lifetimeChanges(before, after metav1.Object) []string {
+	var changes []string
+	finalizers := sets.New(before.GetFinalizers()...)
+	for _, finalizer := range after.GetFinalizers() {
+		if !finalizers.Has(finalizer) {
+			changes = append(changes, "new finalizer "+validation.Cut(finalizer))
+		}
+	}
+	// The garbage collector itself changes the flags of a reference.
+	type owner struct{ apiVersion, kind, name, uid string }
+	ownerOf := func(r metav1.OwnerReference) owner { return owner{r.APIVersion, r.Kind, r.Name, string(r.UID)} }
+	owners := sets.New[owner]()
+	for _, reference := range before.GetOwnerReferences() {
+		owners.Insert(ownerOf(reference))
+	}
+	for _, reference := range after.GetOwnerReferences() {
+		if !owners.Has(ownerOf(reference)) {
+			changes = append(changes, "new owner "+validation.Cut(reference.Name))
+		}
+	}
+	return changes
 }
 
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
@@ -141,9 +167,9 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	if after == nil {
 		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the hold values and ends"}}}
 	}
-	const effect = "when and from where the Unit is held"
-	e := &Effects{Active: describe("spec", specChanges(before, after, harmlessInUnit...), effect)}
-	atRest := describe("spec", specChanges(before, after, harmlessInUnitAtRest...), effect)
+	const effect = "when and from where the Unit is held, or what it shows"
+	e := &Effects{Active: describe("spec", objectChanges(before, after), effect)}
+	atRest := describe("spec", objectChanges(before, after, harmlessInUnitAtRest...), effect)
 	for _, m := range x.membersOf(keyOf(before)) {
 		if slices.ContainsFunc(m.Spec.Tags, writtenAtRest) {
 			e.AtRest = atRest
@@ -184,8 +210,8 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	modules := x.modulesIn(after.Namespace)
 	count := countTags(after, modules)
 	e := &Effects{
-		Active: describe(subject, specChanges(before, after, "tags"), "the tags of the Unit"),
-		AtRest: describe(subject, specChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
+		Active: describe(subject, objectChanges(before, after, "tags"), "the tags of the Unit"),
+		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
 	}
 	onSourced := slices.Clone(e.Active)
@@ -204,11 +230,11 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	lastOutput := -1
 	for _, tag := range after.Spec.Tags {
 		var changes, atRest []string
-		effect := "what the Unit reads or writes"
+		effect := "what the Unit reads, shows or writes"
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			former := before.Spec.Tags[i]
-			changes = differences(former, tag, harmlessInTag...)
+			changes = differences(former, tag)
 			atRest = differences(former, tag, harmlessInTagAtRest...)
 			if former.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
@@ -249,7 +275,7 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 
 // deviceEffects returns the effects of an edit of an IOModule, DeviceProfile or Controller.
 func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
-	changes := specChanges(before, after, harmlessInModule...)
+	changes := objectChanges(before, after)
 	if len(changes) == 0 {
 		return map[string]*Effects{}
 	}
@@ -257,6 +283,9 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	subject := reflect.TypeOf(object).Elem().Name() + " " + object.GetName()
 	oldModules, newModules := x.editedModules(before, after)
 	onLines := x.onLinesOf(slices.AppendSeq(slices.Collect(maps.Values(oldModules)), maps.Values(newModules)))
+	if len(objectChanges(before, after, harmlessForLine...)) == 0 {
+		maps.DeleteFunc(onLines, func(name string, _ bool) bool { return newModules[name] == nil })
+	}
 	users := map[string]*v1alpha1.ControlModule{}
 	direct := map[string]bool{}
 	for name := range onLines {

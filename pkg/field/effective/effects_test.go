@@ -3,6 +3,7 @@ package effective
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -64,15 +65,10 @@ func withHoldValue(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("0") }
 
 // Req: S-16
 func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
-	harmless := []string{
-		"Unit.KeyValues", "Unit.Metrics", "ControlModule.Tags.Unit", "ControlModule.Tags.Texts", "ControlModule.Tags.Alarm.Response",
-		"IOModule.Channels.Unit", "IOModule.Channels.Texts", "IOModule.OutOfService",
-		"DeviceProfile.Channels.Unit", "DeviceProfile.Channels.Texts", "Unit.Interlocks.Bypass", "Unit.Publish",
-	}
-	harmlessAtRest := append([]string{
+	harmlessAtRest := []string{
 		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost", "Unit.Interlocks", "Unit.CompleteWhen",
-		"ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
-	}, harmless...)
+		"Unit.KeyValues", "Unit.Metrics", "ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
+	}
 	listed := func(list []string, path string) bool {
 		return slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(path, entry+".") })
 	}
@@ -95,12 +91,33 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 			after := before.(runtime.Object).DeepCopyObject().(metav1.Object)
 			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
 				e := onMixer(x, before, after)
-				assert.Equal(t, listed(harmless, path), len(e.Active) == 0, "seed %d, %s", seed, path)
+				assert.NotEmpty(t, e.Active, "seed %d, %s", seed, path)
 				atRest := slices.Concat(e.AtRest, e.OnLogicAtRest(&v1alpha1.UnitSpec{}))
 				assert.NotContains(t, fmt.Sprint(e.Active), "..", "seed %d, %s", seed, path)
 				assert.Equal(t, listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
 			})
+			assertMetadataGuarded(t, x, before)
 		}
+	}
+}
+
+// assertMetadataGuarded checks that only new finalizers and owners of an object concern the Unit mixer.
+func assertMetadataGuarded(t *testing.T, x *Index, plain metav1.Object) {
+	t.Helper()
+	for name, tc := range map[string]struct {
+		add     func(metav1.Object)
+		guarded bool
+	}{
+		"label":      {func(o metav1.Object) { o.SetLabels(map[string]string{"a": "b"}) }, false},
+		"annotation": {func(o metav1.Object) { o.SetAnnotations(map[string]string{"a": "b"}) }, false},
+		"finalizer":  {func(o metav1.Object) { o.SetFinalizers([]string{"example.com/keep"}) }, true},
+		"owner":      {func(o metav1.Object) { o.SetOwnerReferences([]metav1.OwnerReference{{Name: "gone", UID: "1"}}) }, true},
+	} {
+		edited := plain.(runtime.Object).DeepCopyObject().(metav1.Object)
+		tc.add(edited)
+		assert.Equal(t, tc.guarded, len(onMixer(x, plain, edited).Active) > 0, "%T gets a %s", plain, name)
+		assert.Empty(t, onMixer(x, edited, edited).Active, "%T keeps a %s", plain, name)
+		assert.Empty(t, onMixer(x, edited, plain).Active, "%T loses a %s", plain, name)
 	}
 }
 
@@ -191,4 +208,17 @@ func TestUnitHasAtMostMaxUnitTags(t *testing.T) {
 		count++
 	}
 	assert.Equal(t, MaxUnitTags, count)
+}
+
+// Req: S-12, S-16
+func TestOutOfServiceConcernsOnlyUsersOfModule(t *testing.T) {
+	before := module("press", modbusAt("tcp://gateway"))
+	neighbour := module("other", modbusAt("tcp://gateway"))
+	x := indexWith(before, neighbour, writer("mixer", 1, "press", "holding:1"), writer("dryer", 2, "other", "holding:2", withHoldValue))
+	after := before.DeepCopy()
+	after.Spec.OutOfService = &v1alpha1.OutOfService{Reason: "new seal"}
+	assert.Equal(t, []string{"mixer"}, slices.Sorted(maps.Keys(x.EffectsOf(after, before))))
+
+	after.Spec.Modbus.MaxConnections = ptr.To[int32](1)
+	assert.Equal(t, []string{"dryer", "mixer"}, slices.Sorted(maps.Keys(x.EffectsOf(after, before))))
 }

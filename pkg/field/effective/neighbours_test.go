@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-func withWriteHabits(c *v1alpha1.ModbusConnection) {
+func withWriteQuirks(c *v1alpha1.ModbusConnection) {
 	c.BitWrite = v1alpha1.ModbusBitWriteReadModifyWrite
 	c.WriteBlocks = []v1alpha1.ModbusWriteBlock{
 		{Address: "holding:10", Count: 3, Constants: []v1alpha1.ModbusConstant{{Address: "holding:12", Value: new(int32(1))}}},
@@ -28,21 +28,21 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 		name, first, second, unit, module string
 		conflicts                         int
 	}{
-		{"block of two Units", "holding:10", "holding:11", "b", "habits", 1},
-		{"block of one Unit", "holding:10", "holding:11", "a", "habits", 0},
+		{"block of two Units", "holding:10", "holding:11", "b", "quirks", 1},
+		{"block of one Unit", "holding:10", "holding:11", "a", "quirks", 0},
 		{"block through two modules", "holding:10", "holding:11", "a", "plain", 1},
 		{"constant of a block", "holding:10", "holding:12", "b", "plain", 1},
-		{"after a block", "holding:10", "holding:13", "b", "habits", 0},
-		{"one register of a block", "holding:10", "holding:10", "a", "habits", 1},
-		{"bits of two Units", "holding:1.0", "holding:1.1", "b", "habits", 1},
-		{"bits of one Unit", "holding:1.0", "holding:1.1", "a", "habits", 0},
+		{"after a block", "holding:10", "holding:13", "b", "quirks", 0},
+		{"one register of a block", "holding:10", "holding:10", "a", "quirks", 1},
+		{"bits of two Units", "holding:1.0", "holding:1.1", "b", "quirks", 1},
+		{"bits of one Unit", "holding:1.0", "holding:1.1", "a", "quirks", 0},
 		{"bit by function 22", "holding:1.0", "holding:1.1", "b", "plain", 1},
-		{"bit in a byte", "holding:1.low", "holding:1.3", "a", "habits", 1},
+		{"bit in a byte", "holding:1.low", "holding:1.3", "a", "quirks", 1},
 	} {
 		x := NewIndex()
-		x.Changed(nil, module("habits", modbusAt("tcp://plc", withWriteHabits)))
+		x.Changed(nil, module("quirks", modbusAt("tcp://plc", withWriteQuirks)))
 		x.Changed(nil, module("plain", modbusAt("tcp://plc")))
-		older := writer("a", 1, "habits", c.first, untypedOutput)
+		older := writer("a", 1, "quirks", c.first, untypedOutput)
 		younger := writer("b", 2, c.module, c.second, untypedOutput)
 		younger.Spec.UnitRef.Name = c.unit
 		x.Changed(nil, older)
@@ -59,7 +59,7 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 
 // Req: F-09
 func TestImpossibleRewritesInvalidateTheTag(t *testing.T) {
-	spec := modbusAt("tcp://plc", withWriteHabits)
+	spec := modbusAt("tcp://plc", withWriteQuirks)
 	spec.Channels = []v1alpha1.Channel{{Name: "command", Address: "holding:11", Access: v1alpha1.AccessWrite}}
 	for want, tag := range map[string]v1alpha1.Tag{
 		"has a constant":           {Address: "holding:12", Access: v1alpha1.AccessReadWrite},
@@ -78,7 +78,7 @@ func TestWriteSettingsChangePlanButKeepState(t *testing.T) {
 	digest := func(spec *v1alpha1.IOModuleSpec) string {
 		return Config{Tags: tags}.HoldPlan(func(string) *v1alpha1.IOModuleSpec { return spec }).Digest
 	}
-	before := modbusAt("tcp://plc", withWriteHabits)
+	before := modbusAt("tcp://plc", withWriteQuirks)
 	assert.Equal(t, digest(&before), digest(before.DeepCopy()))
 	target := protocol.NetworkOf(&before).WriteTarget
 	for name, edit := range map[string]func(*v1alpha1.ModbusConnection){
@@ -87,10 +87,10 @@ func TestWriteSettingsChangePlanButKeepState(t *testing.T) {
 		"bits":      func(c *v1alpha1.ModbusConnection) { c.BitWrite = "" },
 		"constant":  func(c *v1alpha1.ModbusConnection) { *c.WriteBlocks[0].Constants[0].Value = 2 },
 	} {
-		after := modbusAt("tcp://plc", withWriteHabits, edit)
+		after := modbusAt("tcp://plc", withWriteQuirks, edit)
 		assert.NotEqual(t, digest(&before), digest(&after), name)
 		assert.NotEqual(t, target(&before), target(&after), name)
-		assert.NotEmpty(t, differences(before, after, harmlessInModule...), name)
+		assert.NotEmpty(t, differences(before, after), name)
 		assert.True(t, SameDevice(&before, &after), name)
 	}
 }
@@ -100,7 +100,7 @@ func TestLaterBlockGetsOneOwner(t *testing.T) {
 	plain := module("m", modbusAt("tcp://plc"))
 	plain.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "p"}
 	edited := plain.DeepCopy()
-	withWriteHabits(edited.Spec.Modbus)
+	withWriteQuirks(edited.Spec.Modbus)
 	profile := &v1alpha1.DeviceProfile{}
 	profile.Namespace = ns
 	profile.Name = "p"

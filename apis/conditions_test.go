@@ -34,7 +34,8 @@ func conditionsSection(t *testing.T, comment string) string {
 
 func TestEveryConditionAndReasonIsDocumented(t *testing.T) {
 	for _, path := range []string{
-		"physical/v1alpha1/conditions.go", "physical/v1alpha1/reasons.go", "talos/v1alpha1/conditions.go", "talos/v1alpha1/reasons.go",
+		"physical/v1alpha1/conditions.go", "physical/v1alpha1/reasons.go", "physical/v1alpha1/blockers.go",
+		"talos/v1alpha1/conditions.go", "talos/v1alpha1/reasons.go",
 	} {
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		require.NoError(t, err)
@@ -44,7 +45,7 @@ func TestEveryConditionAndReasonIsDocumented(t *testing.T) {
 			section := conditionsSection(t, block.Doc.Text())
 			for _, spec := range block.Specs {
 				constant, ok := spec.(*ast.ValueSpec)
-				if !ok || constant.Type != nil {
+				if !ok || constant.Type != nil || constant.Values[0].(*ast.BasicLit).Kind != token.STRING {
 					continue
 				}
 				count++

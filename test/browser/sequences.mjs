@@ -29,7 +29,7 @@ await run(async page => {
   await check('starting')
 
   await go('unit/full?do=RESTART')
-  await page.locator('.review', { hasText: 'Interlock overfill is tripped: full/level is 93 %' }).waitFor()
+  await page.locator('.review', { hasText: 'interlock overfill: full/level is 93 %' }).waitFor()
   assert.equal(await page.getByText('Ignore these problems').count(), 0)
   await page.locator('.conditions li', { hasText: 'tripped' }).getByText('93 %').waitFor()
   await check('held')

@@ -147,7 +147,7 @@ func (e equipment) waitForTags(t testing.TB) {
 func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
-	grant(t, e.namespace, "operator", rule("create", "units/command"))
+	grant(t, e.namespace, "operator", rule("create,start", "units/command"))
 
 	// Without override, the module prevents the start, and the error names it.
 	_, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
@@ -155,6 +155,11 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	assert.ErrorContains(t, err, "START is refused", "START")
 	assert.ErrorContains(t, err, "tank", "START")
 	assert.ErrorContains(t, err, "allowed in state Idle: STOP, ABORT", "START")
+	refused := e.unit(t).Status
+	require.NotEmpty(t, refused.LastCommand.Blockers)
+	assert.Equal(t, "tank", refused.LastCommand.Blockers[0].Object)
+	assert.Equal(t, refused.LastCommand.Blockers, refused.Blockers)
+	assert.True(t, apierrors.HasStatusCause(err, metav1.CauseType(refused.Blockers[0].Reason)), "START: %#v", err)
 	// Repeating a refused command returns the same error without executing it.
 	_, again := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
 	assert.True(t, apierrors.IsConflict(again), "START again: %v", again)
@@ -289,39 +294,45 @@ func TestRightsForCommandsAndOverride(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	for user, tc := range map[string]struct {
-		verbs, resources string
-		names            []string
-		may, override    bool
+		verbs, resources         string
+		names                    []string
+		stops, starts, overrides bool
 	}{
-		"writes units":                        {"*", "units", nil, false, false},
-		"writes their status":                 {"*", "units/status", nil, false, false},
-		"commands":                            {"create", "units/command", nil, true, false},
-		"commands this one":                   {"create", "units/command", []string{"mixer"}, true, false},
-		"commands another one":                {"create,override", "units/command", []string{"press"}, false, false},
-		"overrides, and sends no commands":    {"override", "units/command", nil, false, false},
-		"commands and overrides":              {"create,override", "units/command", nil, true, true},
-		"commands and overrides this one":     {"create,override", "units/command", []string{"mixer"}, true, true},
-		"commands, and has override on units": {"create,override", "units/command,units", []string{"other"}, false, false},
+		"writes units":           {"*", "units", nil, false, false, false},
+		"writes their status":    {"*", "units/status", nil, false, false, false},
+		"stops":                  {"create", "units/command", nil, true, false, false},
+		"stops and overrides":    {"create,override", "units/command", nil, true, false, false},
+		"starts":                 {"create,start", "units/command", nil, true, true, false},
+		"starts this one":        {"create,start", "units/command", []string{"mixer"}, true, true, false},
+		"commands another one":   {"create,start,override", "units/command", []string{"press"}, false, false, false},
+		"sends no commands":      {"start,override", "units/command", nil, false, false, false},
+		"starts and overrides":   {"create,start,override", "units/command", nil, true, true, true},
+		"overrides this one":     {"create,start,override", "units/command", []string{"mixer"}, true, true, true},
+		"has the verbs on units": {"create,start,override", "units", nil, false, false, false},
 	} {
 		user += "." + e.namespace
 		grant(t, e.namespace, user, rule(tc.verbs, tc.resources, tc.names...))
 		_, err := e.command(t, user, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStop}, metav1.DryRunAll)
-		assert.Equal(t, err == nil, tc.may, user)
+		assert.Equal(t, err == nil, tc.stops, user)
 		if err != nil {
 			assert.True(t, apierrors.IsForbidden(err), "%s: %v", user, err)
 		}
+		for _, command := range []v1alpha1.UnitCommandName{v1alpha1.CommandStart, v1alpha1.CommandRestart, v1alpha1.CommandReset} {
+			_, err = e.command(t, user, v1alpha1.UnitCommandSpec{Command: command}, metav1.DryRunAll)
+			assert.Equal(t, tc.starts, !apierrors.IsForbidden(err), "%s, %s: %v", user, command, err)
+		}
 		_, err = e.command(t, user, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Override: true, Reason: "x"}, metav1.DryRunAll)
-		assert.Equal(t, err == nil, tc.override, "%s, with override", user)
+		assert.Equal(t, err == nil, tc.overrides, "%s, with override", user)
 		if err != nil {
 			assert.True(t, apierrors.IsForbidden(err), "%s, with override: %v", user, err)
 		}
-		if tc.may && !tc.override {
+		if tc.starts && !tc.overrides {
 			assert.ErrorContains(t, err, `needs the verb "override" on resource "units/command"`, "%s, with override", user)
 		}
 	}
 	// Revoking the right takes effect at the next request, because override is not cached.
 	user := "revoked." + e.namespace
-	grant(t, e.namespace, user, rule("create", "units/command"))
+	grant(t, e.namespace, user, rule("create,start", "units/command"))
 	revoke := grant(t, e.namespace, user, rule("override", "units/command"))
 	_, err := e.command(t, user, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Override: true, Reason: "x"}, metav1.DryRunAll)
 	assert.NoError(t, err)

@@ -111,7 +111,7 @@ func startModbus(spec ModbusSpec) (*modbusDevice, error) {
 	for _, u := range spec.Units {
 		unit := d.device.Unit(u.ID).AtMost(spec.MaxRead, false)
 		d.units = append(d.units, u.ID)
-		setWriteHabits(unit, u)
+		setWriteQuirks(unit, u)
 		if u.BitsFromZero {
 			unit.IgnoreBitAddresses()
 		}
@@ -152,7 +152,7 @@ func startModbus(spec ModbusSpec) (*modbusDevice, error) {
 	return d, d.device.Start()
 }
 
-func setWriteHabits(unit *modbustest.Unit, spec ModbusUnit) {
+func setWriteQuirks(unit *modbustest.Unit, spec ModbusUnit) {
 	for function, exception := range spec.Unsupported {
 		if exception == 0 {
 			unit.IgnoreFunction(function)

@@ -108,18 +108,18 @@ func setFault(device *devices.Device, fault history.Fault, on bool) error {
 	case history.OtherNamespaces:
 		return device.ReorderNamespaces()
 	default:
-		setHabit(device, fault, on)
+		setQuirk(device, fault, on)
 	}
 	return nil
 }
 
-func setHabit(device *devices.Device, fault history.Fault, on bool) {
-	reads := map[history.FaultKind]devices.ReadHabit{
+func setQuirk(device *devices.Device, fault history.Fault, on bool) {
+	reads := map[history.FaultKind]devices.ReadQuirk{
 		history.FailsReads:   devices.FailReads,
 		history.IgnoresReads: devices.IgnoreReads,
 		history.HasNoValue:   devices.ReportNoValue,
 	}
-	writes := map[history.FaultKind]devices.WriteHabit{
+	writes := map[history.FaultKind]devices.WriteQuirk{
 		history.IgnoresWrites:  devices.IgnoreWrites,
 		history.DiscardsWrites: devices.DiscardWrites,
 		history.ShortReplies:   devices.ShortReply,
@@ -130,8 +130,8 @@ func setHabit(device *devices.Device, fault history.Fault, on bool) {
 		if fault.Point != point && fault.Point != history.AllPoints {
 			continue
 		}
-		if habit, ok := reads[fault.Kind]; ok {
-			device.OnRead(point, onlyIf(on, habit))
+		if quirk, ok := reads[fault.Kind]; ok {
+			device.OnRead(point, onlyIf(on, quirk))
 		} else {
 			device.OnWrite(point, onlyIf(on, writes[fault.Kind]))
 		}

@@ -56,6 +56,9 @@ func newChannelsReader(client rest.Interface) ChannelsReader {
 		if options.Values {
 			request = request.Param("values", "true")
 		}
+		if options.Quirks {
+			request = request.Param("quirks", "true")
+		}
 		return page, request.Do(ctx).Into(page)
 	}
 }

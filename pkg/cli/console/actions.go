@@ -77,11 +77,7 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 	switch {
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override}
-		err := units.Send(ctx, env, t, a.Command.Unit, spec)
-		if err != nil && units.MakesSafe(spec.Command) {
-			return nil, terminal.NewError(explain(err)+" "+units.StopLocally, "")
-		}
-		return nil, err
+		return nil, units.Send(ctx, env, t, a.Command.Unit, spec)
 	case a.Write != nil:
 		var writes []physical.TagWrite
 		for name, value := range a.Write.Values {

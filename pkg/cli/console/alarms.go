@@ -56,6 +56,8 @@ type Alarm struct {
 	Link string `json:"link"`
 
 	key string
+	// warnsOfUnsafe is true if Todo begins with the warning that the equipment may not be safe.
+	warnsOfUnsafe bool
 }
 
 // alarms are the alarms of a site.
@@ -325,14 +327,18 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 				Todo:     "Check the equipment, then send RESTART.",
 				Link:     "unit/" + name,
 			}
-			if health := unhealthy(unit); health != nil {
-				cause = "unhealthy/" + name
-				candidate.What = "cannot restart yet: " + health.Message + "."
-				candidate.Todo = "Check the equipment."
-			} else if units.HeldInReset(unit) {
+			if units.NoRunToContinue(unit) {
 				cause = "reset/" + name
-				candidate.What = "was held while Resetting. Its equipment works again."
+				candidate.What = "was held while Resetting."
 				candidate.Todo = "Check the equipment, then " + restartAdvice(unit)
+			} else if len(unit.Status.Blockers) > 0 {
+				cause = "blocked/" + name
+				candidate.What = "cannot restart yet: " + firstBlocker(unit)
+				candidate.Todo = "Check the equipment."
+			} else if state == isa88.Holding {
+				cause = "holding/" + name
+				candidate.What = "is being held."
+				candidate.Todo = "Check the equipment."
 			} else if len(hold.Modules) > 0 {
 				cause = hold.Modules[0]
 				candidate.Subject = cause
@@ -346,18 +352,23 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 	}
 }
 
-// unhealthy returns the condition EquipmentHealthy unless it is True, or only names devices that are out of service.
-func unhealthy(unit *physical.Unit) *metav1.Condition {
+// deviceProblem returns the condition EquipmentHealthy if the runtime reports a problem that the state of the IOModule does not show.
+func deviceProblem(unit *physical.Unit) *metav1.Condition {
 	health := meta.FindStatusCondition(unit.Status.Conditions, physical.ConditionEquipmentHealthy)
-	if health == nil || health.Status == metav1.ConditionTrue || health.Reason == physical.ReasonModuleOutOfService {
+	if health == nil || health.Status != metav1.ConditionFalse {
 		return nil
 	}
-	return health
+	switch health.Reason {
+	case physical.ReasonModuleMissing, physical.ReasonModuleFault, physical.ReasonModuleOffline, physical.ReasonModuleOutOfService:
+		return nil
+	default:
+		return health
+	}
 }
 
 // deviceProblemAlarm returns the alarm for a problem of a device that only the runtime sees, or nil. Units with the same problem share it.
 func deviceProblemAlarm(unit *physical.Unit, held bool) *Alarm {
-	problem := units.DeviceProblem(unit)
+	problem := deviceProblem(unit)
 	if problem == nil {
 		return nil
 	}

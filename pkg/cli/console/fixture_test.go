@@ -105,7 +105,12 @@ func tagAlarms(alarms ...string) func(*physical.Unit) {
 		for _, text := range alarms {
 			tag, rest, _ := strings.Cut(text, " ")
 			end := strings.LastIndex(rest, " ")
+			reason := physical.ReasonOutsideLimits
+			if rest[:end] == "bad measurement" {
+				reason = physical.ReasonBadMeasurement
+			}
 			u.Status.Alarms = append(u.Status.Alarms, physical.UnitAlarm{
+				Reason:        reason,
 				ControlModule: u.Name,
 				Name:          tag,
 				Message:       rest[:end],

@@ -59,7 +59,7 @@ func completionOf(unit *physical.Unit) *Condition {
 func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) {
 	for _, interlock := range units.Interlocks(unit, now) {
 		cause := causeOfInterlock(unit, interlock.Name)
-		if cause == nil && !interlock.Blocks() {
+		if cause == nil && !interlock.Urgent() {
 			continue
 		}
 		if a.ofDevice(s, unit, interlock.Tag) != nil {

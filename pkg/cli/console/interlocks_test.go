@@ -29,9 +29,9 @@ func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 			plugintest.InState(physical.UnitResetting), plugintest.AtStep(physical.SequenceReset, physical.SequenceRunning, 3),
 		},
 		"0 RESET The run has ended.": {plugintest.InState(physical.UnitComplete)},
-		"0 START Interlock overfill prevents START: tank/level is 93 %, above 90.": {idle, plugintest.Overfilled, plugintest.Bypassed(0)},
-		"0 START Not ready: no tank.": {
-			idle, plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank"),
+		"0 START Not ready: no tank and 1 more.": {
+			idle, plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "ReadyToRun", ""),
+			plugintest.Blocked(physical.UnitBlocker{Message: "no tank"}, physical.UnitBlocker{Message: "no pump"}),
 		},
 		"1 RESTART Held by interlock overfill: the value is 91. Remove":       {overfill, plugintest.Overfilled},
 		"1 RESTART Held by interlock overfill: tank/level is 93 %, above 90.": {heldByOperator, plugintest.Overfilled},
@@ -66,27 +66,29 @@ func TestLostDeviceExplainsItsInterlock(t *testing.T) {
 	assert.Equal(t, []string{"level"}, names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject }))
 }
 
-// Req: E-01
-func TestOnlyInterlocksInEffectAreObstacles(t *testing.T) {
-	obstacles := func(edits ...func(*physical.Unit)) []Obstacle {
-		s := plantOf(withLogic(edits...))
-		return unitHeadOf(s, alarmsOf(s, now), "mixing", now).Obstacles
+// Req: A-12
+func TestPageShowsOnlyBlockersOfServer(t *testing.T) {
+	head := func(edits ...func(*physical.Unit)) UnitHead {
+		s := plantOf(withLogic(edits...), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"))
+		return unitHeadOf(s, alarmsOf(s, now), "mixing", now)
 	}
-	want := []Obstacle{{Subject: "Interlock overfill", What: "is tripped: tank/level is 93 %, above 90.", Final: true}}
-	assert.Equal(t, want, obstacles(plugintest.Overfilled))
-	assert.Equal(t, want, obstacles(plugintest.Overfilled, plugintest.Bypassed(0)))
-	assert.Empty(t, obstacles(plugintest.Overfilled, plugintest.Bypassed(time.Second)))
-	assert.Equal(t, []Obstacle{{What: "no tank.", Final: true}},
-		obstacles(plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank")))
+	assert.Empty(t, head(plugintest.HeldByFault("pump"), plugintest.Overfilled).Blockers)
+
+	blocked := head(plugintest.Blocked(
+		physical.UnitBlocker{Reason: physical.ReasonDeviceExchanged, Object: "pump", Message: "pump: another device answers"},
+		physical.UnitBlocker{Reason: "OfALaterVersion", Overridable: true, Message: "the lid is open"},
+	), func(u *physical.Unit) { u.Status.BlockerCount = 9 })
+	assert.Equal(t, []Blocker{{What: "pump: another device answers."}, {What: "the lid is open.", Overridable: true}}, blocked.Blockers)
+	assert.Equal(t, 7, blocked.UnlistedBlockers)
 }
 
 // Req: E-02
 func TestCommandsNameTheirSteps(t *testing.T) {
 	for want, unit := range map[string]*physical.Unit{
-		"[START true 3 STOP false 0 ABORT false 0]":  withLogic(plugintest.InState(physical.UnitIdle)),
-		"[STOP false 3 ABORT false 3]":               withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
-		"[RESET true 3 STOP false 3 ABORT false 3]":  withLogic(plugintest.InState(physical.UnitComplete)),
-		"[RESET false 0 STOP false 0 ABORT false 0]": mixer("mixing", plugintest.InState(physical.UnitComplete)),
+		"[START true 3 STOP false 0 ABORT false 0]": withLogic(plugintest.InState(physical.UnitIdle)),
+		"[STOP false 3 ABORT false 3]":              withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
+		"[RESET true 3 STOP false 3 ABORT false 3]": withLogic(plugintest.InState(physical.UnitComplete)),
+		"[RESET true 0 STOP false 0 ABORT false 0]": mixer("mixing", plugintest.InState(physical.UnitComplete)),
 	} {
 		have := names(commandsOf(unit), func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
 		assert.Equal(t, want, fmt.Sprint(have))

@@ -17,6 +17,7 @@ type right struct{ group, verb, resource, subresource string }
 // The rights for which the page has buttons.
 var (
 	rightCommand      = right{physical.GroupName, "create", "units", "command"}
+	rightStart        = right{physical.GroupName, "start", "units", "command"}
 	rightOverride     = right{physical.GroupName, "override", "units", "command"}
 	rightWrite        = right{physical.GroupName, "update", "units", "tags"}
 	rightEditModule   = right{physical.GroupName, "patch", "iomodules", ""}
@@ -41,6 +42,12 @@ func (p permissions) allow(r right, name string) bool {
 	return granted.all || name != "" && slices.Contains(granted.names, name)
 }
 
+// allowCommand reports whether the user may send a command to a Unit.
+func (p permissions) allowCommand(command, unit string) bool {
+	stops := physical.UnitCommandName(command).Stops()
+	return p.allow(rightCommand, unit) && (stops || p.allow(rightStart, unit))
+}
+
 // permissionsOf returns the permissions that RBAC rules give.
 func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	matches := func(have []string, want ...string) bool {
@@ -48,7 +55,7 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	}
 	p := permissions{}
 	for _, r := range []right{
-		rightCommand, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
+		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
 	} {
 		var granted grant
 		resources := []string{r.resource}

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -93,4 +94,25 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 	row := machineRows(s)[0]
 	assert.Equal(t, WaitsForApproval, row.WaitsFor)
 	assert.False(t, row.MayAct)
+}
+
+// Req: U-01
+func TestStartButtonsNeedVerbStart(t *testing.T) {
+	for want, granted := range map[string]permissions{
+		"[START START STOP ABORT|HOLD HOLD STOP ABORT|RESET RESET STOP ABORT]": {rightCommand: {all: true}, rightStart: {all: true}},
+		"[STOP ABORT|HOLD HOLD STOP ABORT|STOP ABORT]": {
+			rightCommand: {all: true}, rightStart: {names: []string{"other"}},
+		},
+		"[||]": {rightStart: {all: true}},
+	} {
+		var have []string
+		for _, state := range []physical.UnitState{physical.UnitIdle, physical.UnitRunning, physical.UnitComplete} {
+			s := plantOf(mixer("mixing", plugintest.InState(state)))
+			s.permissions = granted
+			head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
+			buttons := append([]string{head.Command}, names(head.Commands, func(c AllowedCommand) string { return c.Name })...)
+			have = append(have, strings.TrimSpace(strings.Join(buttons, " ")))
+		}
+		assert.Equal(t, want, "["+strings.Join(have, "|")+"]")
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // UnitRow is a Unit in the plant.
@@ -65,8 +66,8 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 			row.Bypassed = append(row.Bypassed, interlock.Name)
 		}
 	}
-	if s.permissions.allow(rightCommand, unit.Name) {
-		row.Command = nextCommand(unit)
+	if command := nextCommand(unit); s.permissions.allowCommand(command, unit.Name) {
+		row.Command = command
 	}
 	if unitAlarms := a.ofUnit[unit.Name]; len(unitAlarms) > 0 {
 		first := unitAlarms[0]
@@ -121,13 +122,8 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 	}
 	switch status.State {
 	case physical.UnitIdle:
-		for _, interlock := range units.Interlocks(unit, now) {
-			if interlock.Blocks() {
-				return "Interlock " + interlock.Name, "prevents START: " + interlock.Trip.Message + ".", ""
-			}
-		}
-		if unresolved := units.UnresolvedReferences(unit); unresolved != nil {
-			return "", "Not ready: " + strings.TrimSuffix(unresolved.Message, ".") + ".", ""
+		if len(status.Blockers) > 0 {
+			return "", "Not ready: " + firstBlocker(unit), ""
 		}
 		if meta.IsStatusConditionTrue(status.Conditions, physical.ConditionReady) {
 			return "", "Ready to start.", ""
@@ -142,6 +138,12 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		}
 	}
 	return "", "", ""
+}
+
+// firstBlocker returns the end of a sentence about the blockers of a Unit that has some.
+func firstBlocker(unit *physical.Unit) string {
+	first := strings.TrimSuffix(unit.Status.Blockers[0].Message, ".")
+	return shortlist.AndMore(first, int(unit.Status.BlockerCount)-1) + "."
 }
 
 // reasonOf returns the reason of the last command of a kind, after a colon, and ends the sentence.
@@ -191,7 +193,7 @@ func nextCommand(unit *physical.Unit) string {
 		return string(isa88.Hold)
 	case state == physical.UnitIdle:
 		return string(isa88.Start)
-	case state == physical.UnitHeld && units.HeldInReset(unit):
+	case state == physical.UnitHeld && units.NoRunToContinue(unit):
 		return string(isa88.Stop)
 	case state == physical.UnitHeld:
 		return string(isa88.Restart)

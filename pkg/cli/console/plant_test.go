@@ -80,21 +80,23 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 				At:      plugintest.Ago(5 * time.Minute),
 				Message: "pump is Fault (Timeout)",
 			}}
+			plugintest.Blocked(physical.UnitBlocker{Reason: physical.ReasonModuleFault, Object: "pump", Overridable: true})(u)
 			u.Status.LastCommand = &physical.UnitCommandRecord{
-				Command: physical.CommandStart,
-				Actor:   "alice",
-				Reason:  "batch 4711",
-				Time:    plugintest.Ago(time.Hour),
-				Outcome: physical.CommandDone,
+				Warnings: []physical.CommandWarning{{Message: "active alarms"}},
+				Command:  physical.CommandStart,
+				Actor:    "alice",
+				Reason:   "batch 4711",
+				Time:     plugintest.Ago(time.Hour),
+				Outcome:  physical.CommandDone,
 			}
 		}), wire("mixing", "pump", "mixer"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("mixer", "192.0.2.2:502", physical.ModuleOnline, "Connected"),
 	)
 	head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
 	assert.Equal(t, "[{RESTART Running true []} {STOP Stopped false []} {ABORT Aborted false []}]", fmt.Sprint(head.Commands))
-	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F false}]", fmt.Sprint(head.Obstacles))
+	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.History, func(e HistoryEntry) string { return e.Text }))
-	assert.Equal(t, "[Held pump is Fault (Timeout) START by alice: batch 4711]", have)
+	assert.Equal(t, "[Held pump is Fault (Timeout) START by alice: batch 4711 Warning: active alarms]", have)
 	have = fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
 	assert.Equal(t, "[mixer network-io-probe pump Fnetwork-io-probe]", have)
 	assert.True(t, unitHeadOf(s, alarmsOf(s, now), "absent", now).Missing, "a Unit that does not exist is not missing")

@@ -1,25 +1,15 @@
 package console
 
 import (
-	"strings"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// shortSentence is the greatest length of a message that the page shows as the problem of a value.
-const shortSentence = 60
-
 // qualityProblem returns a short sentence about a value that is not Good. The page shows the status and the message on demand.
-func qualityProblem(quality physical.TagQuality, status, message string) string {
-	// The message about a lost device begins with the reason of the driver.
-	reason, _, _ := strings.Cut(message, ": ")
+func qualityProblem(quality physical.TagQuality, status, reason string) string {
 	if what := devices.ExplainReason(reason); what != "" {
 		return "The device " + what + "."
-	}
-	if strings.HasPrefix(message, "the ") && len(message) <= shortSentence && !strings.Contains(message, ":") {
-		return sentence(message)
 	}
 	switch status {
 	case driver.StatusBadNoCommunication.String():
@@ -52,9 +42,9 @@ func explainChannels(channels []physical.ModuleChannel) {
 		switch {
 		case channel.Problem != "":
 			status := driver.StatusOf(&driver.Error{Reason: driver.Reason(channel.Problem), Answered: true})
-			channel.Problem = qualityProblem(physical.QualityBad, status.String(), channel.Message)
+			channel.Problem = qualityProblem(physical.QualityBad, status.String(), "")
 		case channel.Quality != "" && channel.Quality != physical.QualityGood:
-			channel.Problem = qualityProblem(channel.Quality, channel.Status, channel.Message)
+			channel.Problem = qualityProblem(channel.Quality, channel.Status, "")
 		}
 	}
 }

@@ -1,10 +1,8 @@
 package console
 
 import (
-	"errors"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -23,8 +21,7 @@ func TestEachDriverReasonHasShortSentence(t *testing.T) {
 	status := driver.StatusBadNoCommunication.String()
 	general := qualityProblem(physical.QualityBad, status, "")
 	for _, reason := range reasons {
-		lost := &driver.Error{Reason: driver.Reason(reason[1]), Err: errors.New("connecting to 192.0.2.1:502: no luck")}
-		problem := qualityProblem(physical.QualityBad, status, lost.Error())
+		problem := qualityProblem(physical.QualityBad, status, reason[1])
 		assert.Regexp(t, `^The device [a-z][A-Za-z :]{5,60}\.$`, problem, reason[1])
 		assert.NotEqual(t, general, problem, reason[1])
 	}
@@ -36,10 +33,10 @@ func TestBadValueHasShortSentence(t *testing.T) {
 		quality               physical.TagQuality
 		status, message, want string
 	}{
-		{physical.QualityBad, "Bad_NoCommunication", "Refused: connecting to x: connection refused", "The device refuses the connection."},
-		{physical.QualityBad, "Bad_NotReadable", "the tag is write-only", "The tag is write-only."},
+		{physical.QualityBad, "Bad_NoCommunication", "Refused: a message has no effect", "The device sends no current value."},
+		{physical.QualityBad, "Bad_NotReadable", "the tag is write-only", "The value cannot be read."},
 		{physical.QualityBad, "Bad_WaitingForInitialData", "not read yet", "The value is not read yet."},
-		{physical.QualityBad, "Bad_SensorFailure", strings.Repeat("the wire ", 20), "The sensor has failed."},
+		{physical.QualityBad, "Bad_SensorFailure", "the wire is broken", "The sensor has failed."},
 		{physical.QualityBad, "0x80AB0000", "", "The device has no usable value."},
 		{physical.QualityUncertain, "0x40930000", "", "The device reports an uncertain value."},
 	} {
@@ -50,6 +47,12 @@ func TestBadValueHasShortSentence(t *testing.T) {
 		explainChannels(channels)
 		assert.Equal(t, test.want, channels[0].Problem)
 	}
+}
+
+// Req: A-12, U-02
+func TestReasonExplainsLostDevice(t *testing.T) {
+	tag := physical.TagValue{Quality: physical.QualityBad, Status: "Bad_NoCommunication", Reason: string(driver.ReasonRefused)}
+	assert.Equal(t, "The device refuses the connection.", valueOf(mixer("mixing"), &tag, declaration{}).Problem)
 }
 
 // Req: U-02

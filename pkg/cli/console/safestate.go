@@ -1,8 +1,6 @@
 package console
 
 import (
-	"strings"
-
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -84,17 +82,15 @@ func (a *alarms) causesOfUnsafe(s *snapshot, unit *physical.Unit, unsafe *metav1
 func warnOfUnsafe(causes []*Alarm) {
 	const todo = "The equipment may not be safe: make it safe locally. "
 	for _, alarm := range causes {
-		if !strings.HasPrefix(alarm.Todo, todo) {
+		if !alarm.warnsOfUnsafe {
+			alarm.warnsOfUnsafe = true
 			alarm.Todo = todo + alarm.Todo
 		}
 	}
 }
 
-// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry. That is true of
-// each High alarm of a tag that declares none. An alarm of a tag whose declaration is unknown is never left out.
-func repeatsSafeState(unit *physical.Unit, active *physical.UnitAlarm, tag declaration) bool {
-	if active.Priority != physical.AlarmHigh || !meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionSafeState) {
-		return false
-	}
-	return tag.IOModule != "" && (tag.Alarm == nil || tag.Alarm.Priority != physical.AlarmHigh)
+// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry.
+func repeatsSafeState(unit *physical.Unit, active *physical.UnitAlarm) bool {
+	ofSafeState := active.Reason == physical.ReasonNotSafe || active.Reason == physical.ReasonHoldValueMissing
+	return ofSafeState && meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionSafeState)
 }

@@ -45,7 +45,6 @@ func TestOnlineDeviceCanStillHaveProblem(t *testing.T) {
 			head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
 			assert.Equal(t, "See pump.", head.What, reason)
 			assert.NotEmpty(t, head.Todo, reason)
-			assert.Equal(t, reason != physical.ReasonValuesTooOld, len(head.Obstacles) == 1, reason)
 		}
 	}
 }
@@ -53,10 +52,11 @@ func TestOnlineDeviceCanStillHaveProblem(t *testing.T) {
 // Req: S-15
 func TestHeldUnitIsNotCalledRecoveredTooEarly(t *testing.T) {
 	edit := physical.UnitHoldCause{Cause: physical.HoldCauseSystem, Object: physical.ObjectHoldPlan, Message: "an output leaves"}
-	unknown := plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionUnknown, "ModuleUnknown", "pump is Unknown")
+	unknown := plugintest.Blocked(physical.UnitBlocker{Reason: physical.ReasonModuleUnknown, Message: "pump is Unknown"})
 	for want, unit := range map[string]*physical.Unit{
 		"An output leaves.":                    mixer("mixing", plugintest.HeldBy(physical.UnitRunning, edit)),
 		"cannot restart yet: pump is Unknown.": mixer("mixing", plugintest.HeldByFault("pump"), unknown),
+		"is being held.":                       mixer("mixing", plugintest.HeldByFault("pump"), plugintest.InState(physical.UnitHolding)),
 	} {
 		assert.Equal(t, []string{want}, names(alarmsOf(plantOf(unit), now).list, func(a *Alarm) string { return a.What }))
 	}
@@ -79,7 +79,6 @@ func TestUnsafeEquipmentIsOneAlarm(t *testing.T) {
 	for name, test := range map[string]struct {
 		edits  unitEdits
 		module physical.ModuleState
-		alarm  *physical.TagAlarm
 		want   []string
 	}{
 		"the machine runs on": {
@@ -94,14 +93,13 @@ func TestUnsafeEquipmentIsOneAlarm(t *testing.T) {
 			edits: unitEdits{plugintest.HeldByFault("state"), halted}, module: physical.ModuleOnline,
 			want: []string{"1 mixing State is halted." + warning},
 		},
-		"the alarm may be the tag's own": {
-			edits: unitEdits{heldByOperator}, module: physical.ModuleOnline, alarm: &physical.TagAlarm{Priority: physical.AlarmHigh},
-			want: []string{"1 plc/state has an alarm", "1 mixing NOT SAFE"},
+		"a tag is outside its limits": {
+			edits: unitEdits{heldByOperator, tagAlarms("speed above 90 High")}, module: physical.ModuleOnline,
+			want: []string{"1 mixing NOT SAFE", "1 mixing/speed is above 90."},
 		},
 	} {
 		failed := plugintest.AtStep(physical.SequenceHold, physical.SequenceFailed, 1)
 		unit, plc := machine(append(test.edits, failed, plugintest.NotReached)...)
-		plc.Spec.Tags[0].Alarm = test.alarm
 		list := alarmsOf(plantOf(unit, plc, device("state", "192.0.2.1:502", test.module, "Timeout")), now).list
 		require.Len(t, list, len(test.want), name)
 		for i, alarm := range list {

@@ -106,7 +106,7 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 
 // restartAdvice returns the end of the advice for a held Unit.
 func restartAdvice(unit *physical.Unit) string {
-	if units.HeldInReset(unit) {
+	if units.NoRunToContinue(unit) {
 		return "send STOP and RESET."
 	}
 	return "send RESTART."

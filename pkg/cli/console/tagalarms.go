@@ -3,7 +3,6 @@ package console
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -27,7 +26,7 @@ func (a *alarms) addTags(s *snapshot) {
 			active := &unit.Status.Alarms[i]
 			alarm := tagAlarm(name, active)
 			tag := s.declarations(name)[physical.TagReference{ControlModule: active.ControlModule, Name: active.Name}]
-			if repeatsSafeState(unit, active, tag) {
+			if repeatsSafeState(unit, active) {
 				continue
 			}
 			lost := a.ofModule[tag.IOModule] != nil
@@ -88,23 +87,19 @@ func tagAlarm(unit string, active *physical.UnitAlarm) *Alarm {
 		key:      "tag/" + unit + "/" + tag + "/" + active.Message,
 		Priority: active.Priority.Rank(),
 		Subject:  tag,
-		What:     predicate(active.Message),
+		What:     predicate(active),
 		Todo:     sentence(active.Response),
 		Since:    milliseconds(active.Since),
 		Link:     "unit/" + unit,
 	}
 }
 
-// predicate returns the message of an alarm as the end of a sentence about its tag.
-func predicate(message string) string {
-	switch first, _, _ := strings.Cut(message, " "); first {
-	case "":
-		return "is outside its limits."
-	case "above", "below", "true", "false":
-		return "is " + message + "."
-	default:
-		return "has an alarm: " + message + "."
+// predicate returns an alarm as the end of a sentence about its tag.
+func predicate(active *physical.UnitAlarm) string {
+	if active.Reason == physical.ReasonOutsideLimits {
+		return "is " + active.Message + "."
 	}
+	return "has an alarm: " + active.Message + "."
 }
 
 // mostUrgent returns the most urgent alarm of a Unit so far, or nil.

@@ -66,7 +66,7 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 	// The time of a good value changes with each read, and the page does not show it.
 	if tag.Quality != physical.QualityGood {
 		v.Quality = string(tag.Quality)
-		v.Problem = qualityProblem(tag.Quality, tag.Status, tag.Message)
+		v.Problem = qualityProblem(tag.Quality, tag.Status, tag.Reason)
 		v.Status = tag.Status
 		v.Message = tag.Message
 		if tag.SourceTime != nil {
@@ -123,12 +123,13 @@ func keyValuesOf(
 	var out []TagValue
 	for _, key := range keys[:min(len(keys), keyValues)] {
 		tag, known := tags[key]
-		if !known {
-			tag = physical.TagValue{
-				ControlModule: key.ControlModule, Name: key.Name, Quality: physical.QualityBad, Message: "the Unit has no such tag",
-			}
+		if known {
+			out = append(out, valueOf(unit, &tag, declared[key]))
+		} else {
+			out = append(out, TagValue{
+				Name: key.ControlModule + "/" + key.Name, Quality: string(physical.QualityBad), Problem: "The Unit has no such tag.",
+			})
 		}
-		out = append(out, valueOf(unit, &tag, declared[key]))
 	}
 	return out
 }

@@ -21,7 +21,7 @@ type UnitHead struct {
 	Runtime string `json:"runtime,omitempty"`
 	// Commands are those that the state allows, if the user may send them.
 	Commands []AllowedCommand `json:"commands,omitempty"`
-	// Override is true if the user may ignore obstacles, and Write if the user may write tags.
+	// Override is true if the user may ignore blockers, and Write if the user may write tags.
 	Override bool `json:"override,omitempty"`
 	Write    bool `json:"write,omitempty"`
 	// OnlyParameters is true in the states in which users can write parameters, but no other tag.
@@ -30,9 +30,10 @@ type UnitHead struct {
 	Interlocks     []Interlock `json:"interlocks,omitempty"`
 	Completion     *Condition  `json:"completion,omitempty"`
 	SafeState      *SafeState  `json:"safeState,omitempty"`
-	// Obstacles refuse the commands that start the Unit.
-	Obstacles []Obstacle `json:"obstacles,omitempty"`
-	Alarms    []*Alarm   `json:"alarms,omitempty" tstype:"Alarm[]"`
+	// Blockers refuse the command that starts the Unit. UnlistedBlockers counts the others.
+	Blockers         []Blocker `json:"blockers,omitempty"`
+	UnlistedBlockers int       `json:"unlistedBlockers,omitempty"`
+	Alarms           []*Alarm  `json:"alarms,omitempty" tstype:"Alarm[]"`
 	// Grouped are alarms of tags that Alarms explain, or that are less urgent.
 	Grouped []*Alarm       `json:"groupedAlarms,omitempty" tstype:"Alarm[]"`
 	Devices []DeviceChain  `json:"devices,omitempty"`
@@ -49,20 +50,20 @@ type AllowedCommand struct {
 	Name string `json:"name"`
 	// To is the state that it leads to.
 	To string `json:"to"`
-	// Starts is true for commands that set equipment in motion. The page shows first what prevents them.
+	// Starts is true for START, RESTART and RESET. The page shows their blockers first.
 	Starts bool `json:"starts,omitempty"`
 	// Steps are the sequence that the command executes.
 	Steps []Step `json:"steps,omitempty"`
 }
 
-// Obstacle is a problem that prevents a start.
-type Obstacle struct {
+// Blocker is a problem for which the server refuses a start.
+type Blocker struct {
 	Subject string `json:"subject,omitempty"`
 	What    string `json:"what"`
 	Todo    string `json:"todo,omitempty"`
 	Mark    Mark   `json:"mark,omitempty"`
-	// Final is true if no override ignores the problem.
-	Final bool `json:"final,omitempty"`
+	// Overridable is true if an override ignores the problem.
+	Overridable bool `json:"overridable,omitempty"`
 }
 
 // DeviceChain leads from a device of a Unit down to the machine that measures it.
@@ -97,17 +98,20 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Override: s.permissions.allow(rightOverride, name),
 		Write:    s.permissions.allow(rightWrite, name),
 
-		OnlyParameters: isa88.AcceptsParameters(isa88.State(status.State)),
-		Sequence:       sequenceOf(labeled),
-		Interlocks:     interlocksOf(labeled, now),
-		Completion:     completionOf(labeled),
-		SafeState:      safeStateOf(labeled),
+		OnlyParameters:   isa88.AcceptsParameters(isa88.State(status.State)),
+		Sequence:         sequenceOf(labeled),
+		Interlocks:       interlocksOf(labeled, now),
+		Completion:       completionOf(labeled),
+		SafeState:        safeStateOf(labeled),
+		UnlistedBlockers: units.UnlistedBlockers(unit),
 	}
-	if s.permissions.allow(rightCommand, name) {
-		head.Commands = commandsOf(labeled)
+	for _, command := range commandsOf(labeled) {
+		if s.permissions.allowCommand(command.Name, name) {
+			head.Commands = append(head.Commands, command)
+		}
 	}
-	for _, found := range units.Obstacles(name, unit, s.parts[name], s.modules, now) {
-		head.Obstacles = append(head.Obstacles, obstacleOf(found))
+	for _, blocker := range status.Blockers {
+		head.Blockers = append(head.Blockers, blockerOf(s, blocker))
 	}
 	for _, module := range s.needs[name] {
 		if s.modules[module] != nil {
@@ -136,7 +140,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
 			next = done
 		}
-		starts := next == isa88.Running || name == isa88.Reset && len(steps) > 0
+		starts := !physical.UnitCommandName(name).Stops()
 		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: starts, Steps: steps})
 	}
 	order := []string{
@@ -148,20 +152,21 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	return out
 }
 
-func obstacleOf(found units.Obstacle) Obstacle {
-	if found.Kind == units.KindInterlock {
-		return Obstacle{Subject: "Interlock " + found.Name, What: "is tripped: " + found.Problem + ".", Final: found.Final}
+// blockerOf returns a blocker for the page. It adds advice about a module that is not Online.
+func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
+	shown := Blocker{What: strings.TrimSuffix(blocker.Message, ".") + ".", Overridable: blocker.Overridable}
+	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleOffline, physical.ReasonModuleUnknown}
+	// The module and the Unit have their own watches, so one of them can be older.
+	module := s.modules[blocker.Object]
+	if !slices.Contains(aboutState, blocker.Reason) || module == nil || module.Status.State == physical.ModuleOnline {
+		return shown
 	}
-	if found.Module == nil {
-		return Obstacle{Subject: found.Name, What: strings.TrimSuffix(found.Problem, ".") + ".", Final: found.Final}
-	}
-	explanation := devices.Explain(found.Module)
-	return Obstacle{
-		Subject: found.Name,
-		What:    explanation.What + reasonIn(found.Module) + ".",
-		Todo:    explanation.Todo,
-		Mark:    markOf(found.Module, false),
-	}
+	explanation := devices.Explain(module)
+	shown.Subject = module.Name
+	shown.What = explanation.What + reasonIn(module) + "."
+	shown.Todo = explanation.Todo
+	shown.Mark = markOf(module, false)
+	return shown
 }
 
 func chainOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceChain {
@@ -226,9 +231,8 @@ func historyOf(unit *physical.Unit) []HistoryEntry {
 		}
 		add(milliseconds(record.Time), record.Outcome == physical.CommandRefused, string(record.Command),
 			"by "+record.Actor+reason, outcome)
-		_, warnings := units.SplitWarnings(record.Message)
-		for _, warning := range warnings {
-			add(milliseconds(record.Time), true, "Warning:", warning)
+		for _, warning := range record.Warnings {
+			add(milliseconds(record.Time), true, "Warning:", warning.Message)
 		}
 	}
 	for _, write := range status.Writes {

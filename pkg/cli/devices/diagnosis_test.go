@@ -12,7 +12,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/driver/habit"
 )
 
 // meter returns an Online Modbus device.
@@ -134,8 +133,8 @@ func TestDiagnosisOfOnlineDevices(t *testing.T) {
 func TestDoctorShowsFirstFailure(t *testing.T) {
 	s := newSession(meter())
 	s.Channels = func(options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
-		assert.True(t, options.Values)
-		assert.NotZero(t, options.Limit)
+		assert.NotEqual(t, options.Quirks, options.Values)
+		assert.Equal(t, options.Values, options.Limit > 0)
 		return valuesOf(v1alpha1.QualityGood), nil
 	}
 	s.Run(t, "doctor", "meter").WantOK(t)
@@ -158,13 +157,18 @@ timing        ok       a silent device is Fault after 4s at the latest
 }
 
 // Req: F-09
-func TestDoctorPrintsSettingForHabit(t *testing.T) {
+func TestDoctorPrintsSettingForQuirk(t *testing.T) {
 	const remedy = "Set spec.modbus.requestDelay: 50ms"
-	message := habit.Append("timeout", []habit.Finding{{Evidence: "requests are lost", Remedy: remedy}})
 	page := valuesOf(v1alpha1.QualityGood)
-	page.Items[0].Message = message
+	var failure error
+	answer := func(options v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
+		if options.Quirks {
+			return &v1alpha1.IOModuleChannels{Quirks: []v1alpha1.DeviceQuirk{{Evidence: "requests are lost", Remedy: remedy}}}, nil
+		}
+		return page, failure
+	}
 	s := newSession(meter())
-	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) { return page, nil }
+	s.Channels = answer
 	s.Run(t, "doctor", "meter").WantOK(t)
 	plugintest.WantContains(t, s.Out, "Hint: requests are lost", remedy)
 
@@ -172,6 +176,8 @@ func TestDoctorPrintsSettingForHabit(t *testing.T) {
 	s.Run(t, "doctor", "meter").WantRefused(t, "first value: requests are lost", remedy)
 
 	s = newSession(meter(inState(v1alpha1.ModuleFault, "Timeout")))
-	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) { return nil, errors.New(message) }
+	s.Channels = answer
+	page = nil
+	failure = errors.New("the channels were not discovered yet")
 	s.Run(t, "doctor", "meter").WantRefused(t, "requests are lost", remedy)
 }

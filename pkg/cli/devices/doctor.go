@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/habit"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -21,7 +20,7 @@ timing.
 It also reports a device that has failed or whose program is stopped.
 
 For the first check that fails, the command shows the cause and what to do. It skips later checks. It only reads the status of the
-IOModule and some values. It also shows the habits that the probe has observed, such as a needed pause, with the setting to add.`
+IOModule and some values. It also shows the quirks that the probe has observed, such as a needed pause, with the setting to add.`
 
 const doctorExample = `  # Find out why a device is not Online, or has no values
   kubectl fieldplane doctor mixer`
@@ -46,10 +45,12 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 		return explainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	var channels *v1alpha1.IOModuleChannels
-	if module.Status.State == v1alpha1.ModuleOnline || mayBeHabit(module) {
+	var findings []v1alpha1.DeviceQuirk
+	if module.Status.State == v1alpha1.ModuleOnline || mayBeQuirk(module) {
 		channels, err = target.ReadChannels(ctx, target.Namespace, name, v1alpha1.ChannelListOptions{Limit: doctorValues, Values: true})
+		// The reads add to the evidence.
+		findings = readQuirks(ctx, target, name)
 	}
-	findings := habitsIn(channels, err)
 	table := &terminal.Table{Header: terminal.Columns("CHECK", "RESULT", "FOUND")}
 	var failed *checkResult
 	for _, f := range diagnose(module, channels, err) {
@@ -63,7 +64,7 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 		table.Add(terminal.Span{Text: f.check.String()}, terminal.Span{Text: string(f.result), Tone: tone}, terminal.Span{Text: detail})
 	}
 	env.PrintTable(table, false)
-	if failed != nil && len(findings) > 0 && (failed.check == checkValue || mayBeHabit(module) && err != nil) {
+	if failed != nil && len(findings) > 0 && (failed.check == checkValue || mayBeQuirk(module) && err != nil) {
 		failed.detail = findings[0].Evidence
 		failed.advice = findings[0].Remedy
 		findings = findings[1:]
@@ -77,20 +78,22 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 	return nil
 }
 
-// mayBeHabit reports whether a missing setting can be the cause of a module's fault.
-func mayBeHabit(module *v1alpha1.IOModule) bool {
+// mayBeQuirk reports whether a missing setting can be the cause of a module's fault.
+func mayBeQuirk(module *v1alpha1.IOModule) bool {
 	reason := driver.Reason(module.Status.Reason)
 	return protocol.Of(&module.Spec).Registers != nil &&
 		(reason == driver.ReasonTimeout || reason == driver.ReasonConnectionLost || reason == driver.ReasonProtocolError)
 }
 
-// habitsIn returns the findings that the probe adds to the first channel, or to its error if it has no channels.
-func habitsIn(channels *v1alpha1.IOModuleChannels, err error) []habit.Finding {
-	switch {
-	case err != nil:
-		return habit.Parse(terminal.Clean(err.Error()))
-	case channels != nil && len(channels.Items) > 0:
-		return habit.Parse(terminal.Clean(channels.Items[0].Message))
+// readQuirks returns the quirks that the probe has observed. After an error it returns none: the checks show why the probe does not answer.
+func readQuirks(ctx context.Context, target connection.Target, module string) []v1alpha1.DeviceQuirk {
+	page, err := target.ReadChannels(ctx, target.Namespace, module, v1alpha1.ChannelListOptions{Quirks: true})
+	if err != nil {
+		return nil
 	}
-	return nil
+	var quirks []v1alpha1.DeviceQuirk
+	for _, found := range page.Quirks {
+		quirks = append(quirks, v1alpha1.DeviceQuirk{Evidence: terminal.Clean(found.Evidence), Remedy: terminal.Clean(found.Remedy)})
+	}
+	return quirks
 }

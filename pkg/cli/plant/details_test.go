@@ -95,3 +95,11 @@ func TestStatusShowsTextsOfTagOrChannel(t *testing.T) {
 		assert.Contains(t, s.Out, "plc/state is 17 (Complete)\n")
 	}
 }
+
+// Req: A-12
+func TestStatusShowsBlockers(t *testing.T) {
+	unit := plugintest.Mixer(plugintest.Blocked(physical.UnitBlocker{Reason: "OfALaterVersion", Message: "the lid is open"}))
+	unit.Status.BlockerCount = 40
+	s := newSession(unit).Run(t, "status", "mixer").WantOK(t)
+	assert.Regexp(t, `Blocker:? +the lid is open\nBlocker:? +and 39 more\n`, s.Out)
+}

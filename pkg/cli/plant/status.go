@@ -157,7 +157,8 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 	}
 	if c.unit != "" && !c.noHeaders {
 		for i := range plant.units {
-			lines = append(lines, detailLines(units.Details(plant.texts.Label(&plant.units[i]), plant.now))...)
+			unit := plant.texts.Label(&plant.units[i])
+			lines = append(lines, detailLines(append(units.Details(unit, plant.now), units.BlockerDetails(unit)...))...)
 		}
 	}
 	return lines

@@ -87,11 +87,3 @@ func TestCompletionOffersInterlocks(t *testing.T) {
 		assert.True(t, strings.HasPrefix(s.Out, want), "%s: %q", args, s.Out)
 	}
 }
-
-// Req: E-01
-func TestOverrideDoesNotClaimToIgnoreInterlock(t *testing.T) {
-	s := newSession(plugintest.Mixer(plugintest.WithLogic, plugintest.Overfilled))
-	s.AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
-	s.Run(t, "start", "mixer", "--override", "--reason", "test")
-	plugintest.WantContains(t, s.ErrOut, "does not ignore these problems:\nWARNING:   Interlock overfill: tank/level is 93 %, above 90\n")
-}

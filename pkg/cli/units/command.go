@@ -39,7 +39,7 @@ type unitVerb struct {
 	short, long, example string
 	// shows is true if the command shows the Unit first. Commands that make equipment safe are sent at once.
 	shows bool
-	// starts is true for commands that lead to Running. The server refuses them if a required IOModule is not Online.
+	// starts is true for commands that lead to Running.
 	starts bool
 }
 
@@ -80,7 +80,8 @@ once, without confirmation. Reset an aborted Unit before you start it again.` + 
 			example: `  # Abort a Unit
   kubectl fieldplane abort mixing --reason 'overpressure'`},
 		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit, or a machine",
-			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first.
+			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first. You need the
+verbs create and start on units/command.
 
 The server refuses RESET until the equipment shows its safe state. --override resets the Unit anyway. It needs a reason and the verb
 override on units/command.
@@ -97,12 +98,12 @@ A reset sequence moves equipment. If the Unit has one, the server refuses RESET 
 }
 
 // startLong is the common help of commands that lead to Running.
-const startLong = ` The command shows the Unit first and asks nothing. The server refuses it while an IOModule that the Unit needs
-is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends the run at once,
-the command waits for Complete and the safe state.
+const startLong = ` The command shows the Unit first and asks nothing. The server refuses it while the Unit has a blocker, such as an
+IOModule that is not Online, or while the tags of its conditions do not permit a start. It names the cause. If completeWhen ends
+the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
 
---override ignores such modules. It needs a reason and the verb override on units/command. The Unit's status records the
-ignored modules. It never ignores an interlock: see bypass.`
+--override lists the blockers, and ignores those that the server allows. It needs a reason and the verb override on units/command.
+The Unit's status records what was ignored. It never ignores an interlock: see bypass.`
 
 // safeLong is the common help of commands that lead to the safe state.
 const safeLong = `
@@ -182,8 +183,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason, recorded in the Unit's status")
 	if c.starts {
-		cmd.Flags().BoolVar(&c.override, "override", false,
-			"Ignore IOModules that are not Online and a runtime that does not answer. Needs --reason")
+		cmd.Flags().BoolVar(&c.override, "override", false, "Ignore blockers such as an IOModule that is not Online. Needs --reason")
 	}
 	if c.command == v1alpha1.CommandReset {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Reset although the equipment does not show its safe state. Needs --reason")
@@ -233,12 +233,13 @@ func (c *unitCommand) start(ctx context.Context) error {
 
 func (c *unitCommand) run(ctx context.Context) error {
 	if c.shows {
-		if err := c.show(ctx); err != nil {
+		unit, err := c.show(ctx)
+		if err != nil {
 			return err
 		}
-	}
-	if c.override {
-		c.warn(ctx)
+		if c.override {
+			c.warnOfOverride(unit)
+		}
 	}
 	response, err := c.send(ctx)
 	if err != nil {
@@ -247,7 +248,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if err := c.follow(ctx, response); err != nil {
 		return err
 	}
-	if c.noWait && MakesSafe(c.command) {
+	if c.noWait && c.command.Stops() {
 		fmt.Fprintln(c.ErrOut, "The safe state is not checked with --no-wait.")
 	}
 	if c.starts && !runEnded(response.Status.State) {
@@ -267,7 +268,7 @@ func (c *unitCommand) run(ctx context.Context) error {
 func (c *unitCommand) attempt() unitAttempt {
 	return unitAttempt{
 		operation: "send " + string(c.command), namespace: c.Namespace, unit: c.unit, verb: "create", subresource: "command",
-		role: unitOperatorRole, override: c.override,
+		role: unitOperatorRole, start: !c.command.Stops(), override: c.override,
 	}
 }
 
@@ -275,8 +276,7 @@ func (c *unitCommand) attempt() unitAttempt {
 func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	started := c.Clock.Now()
 	retryPeriod := c.timeout
-	// A reset sequence moves equipment too.
-	if c.starts || c.command == v1alpha1.CommandReset {
+	if !c.command.Stops() {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
 	toldOf := ""
@@ -308,7 +308,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 			shown.End()
 			fmt.Fprintf(c.ErrOut,
 				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(toldOf))
-			if MakesSafe(c.command) {
+			if c.command.Stops() {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}
 		}
@@ -394,7 +394,7 @@ func Send(ctx context.Context, env connection.Environment, t connection.Target, 
 		return err
 	}
 	// A start waits for its permissive. A user whose HOLD is late must know that at once.
-	for started := c.Clock.Now(); isAccepted(response) && !MakesSafe(c.command) && c.Clock.Since(started) < c.timeout; {
+	for started := c.Clock.Now(); isAccepted(response) && !c.command.Stops() && c.Clock.Since(started) < c.timeout; {
 		if c.Pause(ctx, followEvery) != nil {
 			break
 		}

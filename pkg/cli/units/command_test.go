@@ -147,6 +147,8 @@ func TestRefusedCommandShowsServerMessage(t *testing.T) {
 			"create on units/command, as in the ClusterRole fieldplane-unit-operator. Check with: " +
 				"kubectl auth can-i create units.physical.fieldplane.dev/mixer --subresource=command -n site-a", 1,
 		},
+		{"missing permission to start", []string{"reset", "mixer"}, apierrors.NewForbidden(group, "mixer", errors.New("no")), "forbidden",
+			"create and start on units/command, as in the ClusterRole fieldplane-unit-operator. Check with: kubectl auth can-i start ", 1},
 		{"missing permission to override", []string{"start", "mixer", "--override", "--reason", "r"},
 			apierrors.NewForbidden(group, "mixer", errors.New("no")), "forbidden", "fieldplane-unit-override", 1},
 		{
@@ -451,68 +453,48 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 	plugintest.WantContains(t, s.ErrOut, "Not waiting for the new state: you may not read Units")
 }
 
-// Req: P-16c
-func TestOverrideWarnsOfIgnoredModules(t *testing.T) {
-	module := func(name string, state v1alpha1.ModuleState, reason string) *v1alpha1.IOModule {
-		return &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name}, Status: v1alpha1.IOModuleStatus{
-			State: state, Reason: reason, LastTransitionTime: plugintest.Ago(3 * time.Minute), Message: "no answer\x1b",
-		}}
-	}
-	controlModule := func(unit string, modules ...string) *v1alpha1.ControlModule {
-		cm := &v1alpha1.ControlModule{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "of-" + unit},
-			Spec:       v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: unit}},
-		}
-		for _, name := range modules {
-			cm.Spec.Tags = append(cm.Spec.Tags, v1alpha1.Tag{Name: "t-" + name, IOModuleRef: v1alpha1.IOModuleReference{Name: name}})
-		}
-		return cm
-	}
-	objects := []runtime.Object{
-		plugintest.Mixer(plugintest.HeldByFault("plc-1"),
-			plugintest.UnitCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", "it does not answer")),
-		controlModule("mixer", "plc-1", "plc-2", "plc-3", "gone"), controlModule("other", "plc-4"),
-		module("plc-1", v1alpha1.ModuleFault, "Timeout"), module("plc-2", v1alpha1.ModuleOnline, "Connected"), module("plc-3", "", ""),
-		module("plc-4", v1alpha1.ModuleFault, "Refused"),
-	}
-	s := newSession(objects...).AnswerUnits(plugintest.Done(v1alpha1.UnitRestarting), nil, nil)
-	s.ThenUnit(t, func(u *v1alpha1.Unit) {
-		u.Status.State = v1alpha1.UnitRunning
-	})
-	s.Client.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
-		s.ThenUnit(t, func(u *v1alpha1.Unit) {
-			u.Status.Overridden = []v1alpha1.OverriddenModule{{Module: "gone"}, {Module: "plc-1", State: v1alpha1.ModuleFault}}
-		})
-		s.Steps[len(s.Steps)-1]()
-		s.Steps = s.Steps[:1]
-		return false, nil, nil
-	})
+// Req: A-12, P-16c
+func TestOverrideShowsBlockersOfServer(t *testing.T) {
+	fault := v1alpha1.UnitBlocker{Reason: "ModuleFault", Object: "plc-1", Overridable: true, Message: "plc-1 is Fault\x1b"}
+	later := v1alpha1.UnitBlocker{Reason: "OfALaterVersion", Overridable: true, Message: "something else is wrong"}
+	exchanged := v1alpha1.UnitBlocker{Reason: "DeviceExchanged", Object: "plc-2", Message: "plc-2: another device answers"}
+	unit := plugintest.Mixer(plugintest.HeldByFault("plc-1"), plugintest.Blocked(exchanged, fault, later))
+	unit.Status.BlockerCount += 5
+	s := newSession(unit).AnswerUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+		c.Status.State = v1alpha1.UnitRunning
+		c.Status.Record = plugintest.Recorded(v1alpha1.CommandRestart, v1alpha1.CommandDone, "")
+		c.Status.Record.Blockers = []v1alpha1.UnitBlocker{fault, later}
+		c.Status.Record.BlockerCount = 3
+		return c, nil
+	}, nil, nil)
 	s.Run(t, "restart", "mixer", "--override", "--reason", "level-1 measures the same").WantOK(t)
 	plugintest.WantText(t, s.ErrOut, `WARNING: --override starts mixer although required equipment may have a problem.
-WARNING: ignored, and not holding the Unit until its state changes:
-WARNING:   IOModule gone: does not exist
-WARNING:   IOModule plc-1: Fault Timeout, for 3m: no answer`+"\uFFFD"+`
-WARNING:   IOModule plc-3: Unknown, for 3m: no answer`+"\uFFFD"+`
-WARNING:   its runtime is not ready: RuntimeUnreachable it does not answer
+WARNING: --override does not ignore these blockers:
+WARNING:   plc-2: another device answers
+WARNING: --override ignores these blockers:
+WARNING:   plc-1 is Fault`+"\uFFFD"+`
+WARNING:   something else is wrong
+WARNING: the Unit has 5 more blockers.
 
-WARNING: recorded as ignored: gone (does not exist), plc-1 (Fault)
-Restarting; waiting for Running
+WARNING: recorded as ignored: plc-1 ModuleFault, OfALaterVersion and 1 more
 `)
 	sent := s.Commands()
 	require.Len(t, sent, 1)
 	assert.True(t, sent[0].Override)
 	assert.Equal(t, "level-1 measures the same", sent[0].Reason)
 
-	s = newSession(plugintest.Mixer(plugintest.HeldByFault("plc-1"))).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil).Run(t,
-		"start", "mixer", "--override", "--reason", "r").WantOK(t)
-	plugintest.WantContains(t, s.ErrOut, "WARNING: all required modules are Online")
+	s.Run(t, "start", "mixer", "--override", "--reason", "r")
+	assert.NotContains(t, s.ErrOut, "these blockers", "the blockers of RESTART are not those of START")
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
-	s.Client.PrependReactor("list", "controlmodules", func(clienttesting.Action) (bool, runtime.Object, error) {
-		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("controlmodules"), "", errors.New("no"))
+	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), nil, nil)
+	s.Run(t, "start", "mixer", "--override", "--reason", "r").WantOK(t)
+	plugintest.WantContains(t, s.ErrOut, "WARNING: the server reports no blocker now.")
+
+	s.Client.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("units"), "mixer", errors.New("no"))
 	})
 	s.Run(t, "start", "mixer", "--override", "--reason", "r").WantOK(t)
-	plugintest.WantContains(t, s.ErrOut, "WARNING: cannot list the ignored modules: ")
+	plugintest.WantContains(t, s.ErrOut, "WARNING: the blockers are not shown: you may not read Units.")
 }
 
 // Req: E-05

@@ -40,7 +40,7 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	}
 	for _, interlock := range Interlocks(unit, now) {
 		tone := terminal.Plain
-		if interlock.Blocks() {
+		if interlock.Urgent() {
 			tone = terminal.Alarm
 		}
 		add("Interlock "+interlock.Name, interlock.describe(now), tone)

@@ -38,9 +38,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				done = true
 				shown.End()
 				c.printDone(record, state)
-				if c.override {
-					c.printOverridden(ctx)
-				}
+				c.printOverridden(record)
 				if c.noWait {
 					return nil
 				}
@@ -124,20 +122,18 @@ func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 
 func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState) {
 	fmt.Fprintf(c.messages, "%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
-	result, warnings := SplitWarnings(terminal.Clean(record.Message))
-	if result != "" {
-		fmt.Fprintf(c.messages, " (%s)", result)
+	if record.Message != "" {
+		fmt.Fprintf(c.messages, " (%s)", terminal.Clean(record.Message))
 	}
 	fmt.Fprintln(c.messages)
-	for _, warning := range warnings {
-		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+warning))
+	for _, warning := range record.Warnings {
+		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+terminal.Clean(warning.Message)))
 	}
 }
 
-// SplitWarnings splits the message of an executed command into its result and its warnings.
-func SplitWarnings(message string) (result string, warnings []string) {
-	parts := strings.Split(message, "; warning: ")
-	return parts[0], parts[1:]
+func stateAllows(state v1alpha1.UnitState, command v1alpha1.UnitCommandName) bool {
+	_, allowed := isa88.Next(isa88.State(state), isa88.Command(command))
+	return allowed
 }
 
 // refusedLater returns the error for a command that was accepted and then not executed.
@@ -152,7 +148,7 @@ func (c *unitCommand) refusedLater(record *v1alpha1.UnitCommandRecord, state v1a
 
 // Allowed returns the commands that a Unit allows in a state. The Unit may be nil.
 func Allowed(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
-	refused := func(command isa88.Command) bool { return command == isa88.Restart && HeldInReset(unit) }
+	refused := func(command isa88.Command) bool { return command == isa88.Restart && NoRunToContinue(unit) }
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 

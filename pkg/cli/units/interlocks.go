@@ -28,8 +28,8 @@ type Interlock struct {
 	Trip *v1alpha1.TrippedInterlock
 }
 
-// Blocks reports whether the interlock holds the Unit and refuses a start.
-func (i Interlock) Blocks() bool { return i.Trip != nil && i.Bypass == nil }
+// Urgent reports whether the interlock is tripped and not bypassed.
+func (i Interlock) Urgent() bool { return i.Trip != nil && i.Bypass == nil }
 
 // Interlocks returns the interlocks of a Unit, in the order of its spec.
 func Interlocks(unit *v1alpha1.Unit, now time.Time) []Interlock {

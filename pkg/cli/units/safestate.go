@@ -26,11 +26,6 @@ const MakeSafeLocally = "Make the equipment safe locally."
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
-// MakesSafe reports whether a command leads to the safe state.
-func MakesSafe(command v1alpha1.UnitCommandName) bool {
-	return command == v1alpha1.CommandHold || command == v1alpha1.CommandStop || command == v1alpha1.CommandAbort
-}
-
 // SafeState returns the condition SafeState, or nil if the Unit does not hold.
 func SafeState(unit *v1alpha1.Unit) *metav1.Condition {
 	return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
@@ -69,7 +64,7 @@ func describeSafeState(safe *metav1.Condition) string {
 }
 
 // endsSafe reports whether the command ends in the safe state.
-func (c *unitCommand) endsSafe() bool { return MakesSafe(c.command) || c.completes }
+func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes }
 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {

@@ -153,7 +153,8 @@ func TestUnsafeUnitComesFirst(t *testing.T) {
 func TestEachWarningHasItsOwnLine(t *testing.T) {
 	s := newSession(plugintest.Mixer()).AnswerUnits(func(c *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
 		c.Status.State = v1alpha1.UnitRunning
-		c.Status.Record = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "Idle → Running; warning: one; warning: two")
+		c.Status.Record = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "Idle → Running")
+		c.Status.Record.Warnings = []v1alpha1.CommandWarning{{Message: "one"}, {Message: "two"}}
 		return c, nil
 	}, nil, nil)
 	s.Run(t, "start", "mixer").WantOK(t)

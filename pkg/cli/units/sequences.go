@@ -36,11 +36,6 @@ func StepsOf(unit *v1alpha1.Unit, sequence *v1alpha1.SequenceStatus) []v1alpha1.
 	return nil
 }
 
-// HeldInReset reports whether a hold has ended Resetting. The server then refuses RESTART.
-func HeldInReset(unit *v1alpha1.Unit) bool {
-	return unit != nil && unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitResetting
-}
-
 // sequences returns the sequences that can run until the command has reached its state.
 func (c *unitCommand) sequences() []v1alpha1.SequenceName {
 	names := map[v1alpha1.UnitCommandName][]v1alpha1.SequenceName{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -82,13 +81,6 @@ func (t Texts) Label(unit *v1alpha1.Unit) *v1alpha1.Unit {
 		}
 		for i, value := range r.Condition.In {
 			r.Condition.In[i] = t.label(r.Tag, value)
-		}
-	}
-	if status := labeled.Status.Sequence; status != nil {
-		if steps := StepsOf(unit, status); status.Step >= 1 && int(status.Step) <= len(steps) {
-			if rest, found := strings.CutPrefix(status.Message, steps[status.Step-1].Describe()); found {
-				status.Message = StepsOf(labeled, status)[status.Step-1].Describe() + rest
-			}
 		}
 	}
 	return labeled

@@ -13,18 +13,13 @@ import (
 // Req: E-02
 func TestLabelAddsTextsToCopy(t *testing.T) {
 	texts := Texts{runtimeapi.ParseTagKey("pump-3/speed"): {"0": "Off"}, runtimeapi.ParseTagKey("plc/state"): {"1": "On", "17": "Complete"}}
-	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.AtStep(v1alpha1.SequenceHold, v1alpha1.SequenceFailed, 1))
-	unit.Status.Sequence.Message += ": timeout"
+	unit := plugintest.Mixer(plugintest.WithLogic)
 	unit.Spec.Interlocks[0].TagCondition = v1alpha1.TagCondition{Tag: "plc/state", In: []string{"true", "2"}}
 	before := unit.DeepCopy()
 
 	labeled := texts.Label(unit)
 	assert.Equal(t, "plc/state is true (On) or 2", labeled.Spec.Interlocks[0].Describe())
 	assert.Equal(t, "plc/state is 17 (Complete)", labeled.Spec.CompleteWhen.Describe())
-	assert.Equal(t, "write 0 (Off) to pump-3/speed: timeout", labeled.Status.Sequence.Message)
+	assert.Equal(t, "write 0 (Off) to pump-3/speed", labeled.Spec.Sequences.Hold[0].Describe())
 	assert.Equal(t, before, unit)
-	for step := int32(-1); step <= 5; step++ {
-		unit.Status.Sequence.Step = step
-		assert.NotPanics(t, func() { texts.Label(unit) })
-	}
 }

@@ -54,8 +54,8 @@ type unitAttempt struct {
 	verb, subresource string
 	// role is a ClusterRole with this permission.
 	role string
-	// override is true if the verb override is required too.
-	override bool
+	// start and override are true if these verbs are required too.
+	start, override bool
 }
 
 // explain returns an error with advice. It always contains the server's message.
@@ -99,7 +99,13 @@ const (
 )
 
 func (a unitAttempt) explainRight() string {
-	needs := a.verb + " on " + strings.TrimSuffix("units/"+a.subresource, "/") + ", as in the ClusterRole " + a.role
+	verbs := a.verb
+	checked := a.verb
+	if a.start {
+		verbs += " and start"
+		checked = "start"
+	}
+	needs := verbs + " on " + strings.TrimSuffix("units/"+a.subresource, "/") + ", as in the ClusterRole " + a.role
 	if a.override {
 		needs += ", and for --override the verb override, as in fieldplane-unit-override"
 	}
@@ -108,7 +114,7 @@ func (a unitAttempt) explainRight() string {
 		subresource = " --subresource=" + a.subresource
 	}
 	return fmt.Sprintf("You may need %s. Check with: kubectl auth can-i %s units.%s/%s%s -n %s",
-		needs, a.verb, v1alpha1.GroupName, a.unit, subresource, a.namespace)
+		needs, checked, v1alpha1.GroupName, a.unit, subresource, a.namespace)
 }
 
 func overrideNeedsReason() error {

@@ -156,6 +156,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			restored := physical.UnitHoldCause{
 				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, At: ptr.To(metav1.NewTime(now)), Message: explained,
 			}
+			wanted.RestoreID = "restore-1"
 			switch rule {
 			case stays:
 				wantEvents = 0

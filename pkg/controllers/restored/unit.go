@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -88,16 +87,16 @@ func (p *Processor) unitAfter(unit *v1alpha1.Unit, mark Mark) (message string, c
 	// Do not join them with ||: each call has an effect.
 	commandVoid := voidCommand(unit, mark)
 	writesUncertain := closeWrites(unit, mark)
-	explained := explain(unit, mark, previous, message, now)
-	return message, changed || commandVoid || writesUncertain || explained
+	first := unit.Status.RestoreID != mark.ID
+	if first {
+		unit.Status.RestoreID = mark.ID
+		explain(unit, mark, previous, message, now)
+	}
+	return message, changed || commandVoid || writesUncertain || first
 }
 
-// explain adds the condition Restored, once.
-func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, message string, now metav1.Time) bool {
-	explained := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionRestored)
-	if explained != nil && strings.HasPrefix(explained.Message, mark.String()) {
-		return false
-	}
+// explain adds the condition Restored.
+func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, message string, now metav1.Time) {
 	switch {
 	case message != "":
 	case previous != "" && isa88.Active(isa88.State(previous)):
@@ -107,7 +106,7 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 			"If it was started later, its devices have their last values and no runtime controls them: check the equipment",
 			mark, cmp.Or(previous, v1alpha1.UnitIdle))
 	}
-	return meta.SetStatusCondition(&unit.Status.Conditions, metav1.Condition{
+	meta.SetStatusCondition(&unit.Status.Conditions, metav1.Condition{
 		Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonFromSnapshot, Message: message,
 		ObservedGeneration: unit.Generation, LastTransitionTime: now,
 	})
@@ -125,18 +124,17 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) (message string, changed bool) {
 	status := &unit.Status
 	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: &now, Message: mark.String()}
-	known := func(c v1alpha1.UnitHoldCause) bool { return c.Cause == cause.Cause && c.Message == cause.Message }
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
 		state == isa88.Resetting && !effective.HasSteps(unit, state):
 		return "", false
 	case state == isa88.Holding, state == isa88.Held:
+		if status.RestoreID == mark.ID {
+			return "", false
+		}
 		if status.Hold == nil {
 			status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, Since: &now}
-		}
-		if slices.ContainsFunc(status.Hold.Causes, known) {
-			return "", false
 		}
 		if len(status.Hold.Causes) >= maxCauses {
 			// The first cause began the hold.

@@ -23,7 +23,7 @@ func writeBlock(table address.Table, count int, constants map[int]uint16) addres
 }
 
 // Req: F-09
-func TestWriteHabitsNeedTheirSettings(t *testing.T) {
+func TestWriteQuirksNeedTheirSettings(t *testing.T) {
 	type unit = *modbustest.Unit
 	multiple := address.WriteSettings{CoilFunction: 15, RegisterFunction: 16, ReadModifyWrite: true}
 	registers := modbustest.Block{Address: 10, Count: 3}
@@ -31,7 +31,7 @@ func TestWriteHabitsNeedTheirSettings(t *testing.T) {
 	for _, c := range []struct {
 		name, address string
 		value         any
-		habit         func(unit)
+		quirk         func(unit)
 		advice        string
 		settings      address.WriteSettings
 		want          []uint16
@@ -54,7 +54,7 @@ func TestWriteHabitsNeedTheirSettings(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dev := plc(t, 1)
 				u := dev.Unit(1).SetHolding(10, 1, 2, 3).SetCoil(10, false, false, true)
-				c.habit(u)
+				c.quirk(u)
 				config := Config{Endpoint: dev.Endpoint(), UnitID: 1}
 				channel := driver.Channel{Address: c.address}
 				assert.ErrorContains(t, write(t, open(t, newDriver(), config), channel, c.value), "modbus."+c.advice)

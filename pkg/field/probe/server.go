@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/fieldplane/fieldplane/pkg/driver/habit"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/field/pod"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
@@ -32,6 +32,9 @@ func (p *Probe) Handler() http.Handler {
 // getChannels returns one page of a module's channels.
 func (p *Probe) getChannels(r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
 	parameters := r.URL.Query()
+	if parameters.Get("quirks") == "true" {
+		return &probeapi.ChannelPage{Quirks: p.quirksOf(r.PathValue("module"))}, nil
+	}
 	query := probeapi.ChannelQuery{
 		Limit:    probeapi.DefaultPage,
 		Continue: parameters.Get("continue"),
@@ -49,26 +52,20 @@ func (p *Probe) getChannels(r *http.Request) (*probeapi.ChannelPage, *wire.Error
 		query.Limit = min(query.Limit, probeapi.MaxValues)
 	}
 	page, refusal := p.channelPage(r.PathValue("module"), query)
-	switch {
-	case refusal != nil && refusal.Reason == wire.ErrorNotDiscovered:
-		refusal.Message = habit.Append(refusal.Message, p.habitsOf(r.PathValue("module")))
-	case refusal == nil && query.Values && len(page.Items) > 0:
+	if refusal == nil && query.Values && len(page.Items) > 0 {
 		page.Values = p.readValues(r.Context(), page)
-		if findings := p.habitsOf(page.UID); len(findings) > 0 {
-			page.Items[0].Message = habit.Append(page.Values[0].Message, findings)
-		}
 	}
 	return page, refusal
 }
 
-// habitsOf returns what the driver has observed about the device of a module, by UID or name.
-func (p *Probe) habitsOf(module string) []habit.Finding {
+// quirksOf returns what the driver has observed about the device of a module, by UID or name.
+func (p *Probe) quirksOf(module string) []quirk.Finding {
 	state, _ := p.states.find(module)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.shared[state.UID]; s != nil {
-		if observer, ok := s.device.(habit.Observer); ok {
-			return observer.Habits()
+		if observer, ok := s.device.(quirk.Observer); ok {
+			return observer.Quirks()
 		}
 	}
 	return nil

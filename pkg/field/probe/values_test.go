@@ -172,9 +172,16 @@ func TestProbeFindsPauseAndKeepsFaultTime(t *testing.T) {
 				require.Len(t, page.Values, 3, text)
 				return page
 			}
-			assert.Contains(t, valuesWith(0).Items[0].Message, "Set spec.modbus.requestDelay: "+pause.String())
+			quirks := func() string {
+				var page probeapi.ChannelPage
+				_, text := get(t, server.URL+probeapi.ChannelsPath("uid-1")+"?quirks=true")
+				require.NoError(t, json.Unmarshal([]byte(text), &page))
+				return fmt.Sprint(page.Quirks)
+			}
+			valuesWith(0)
+			assert.Contains(t, quirks(), "Set spec.modbus.requestDelay: "+pause.String())
 			page := valuesWith(pause)
-			assert.Empty(t, page.Items[0].Message)
+			assert.Equal(t, "[]", quirks())
 			assert.Equal(t, new("3"), page.Values[2].Value)
 			_, connections := protocol.Connection(&module.Spec)
 			assert.Equal(t, 1, connections)
@@ -192,7 +199,7 @@ func TestReadingValuesDoesNotDisturbUnits(t *testing.T) {
 	for _, c := range []struct {
 		name, settings string
 		distance       int
-		habit          func(*modbustest.Device)
+		quirk          func(*modbustest.Device)
 	}{
 		{"pause", `,"requestDelay":"300ms"`, 200, func(d *modbustest.Device) { d.NeedPause(300*time.Millisecond, false) }},
 		{"slow responses", "", 200, func(d *modbustest.Device) { d.Delay(300 * time.Millisecond) }},
@@ -203,7 +210,7 @@ func TestReadingValuesDoesNotDisturbUnits(t *testing.T) {
 				meter := modbustest.New("127.0.0.1:0")
 				require.NoError(t, meter.StartIn(&network))
 				defer func() { _ = meter.Close() }()
-				c.habit(meter)
+				c.quirk(meter)
 				var channels []string
 				for i := range 20 {
 					meter.Unit(1).SetHolding(uint16(i*c.distance), 7)

@@ -44,7 +44,7 @@ var modbusRow = Protocol{
 		Profile: &Profile{
 			HasSettings: func(profile *v1alpha1.DeviceProfileSpec) bool { return profile.Modbus != nil },
 			Apply:       applyModbusProfile,
-			Validate:    validateModbusHabits,
+			Validate:    validateModbusQuirks,
 		},
 		OutputDevice:     modbusUnit,
 		IdentityDevice:   modbusUnit,
@@ -89,7 +89,7 @@ func validateModbus(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLi
 		const rule = "must be false with connectDelay, because each check would wait for it. Remove one of the two"
 		errs = append(errs, field.Invalid(path.Child("closeAfterPoll"), true, rule))
 	}
-	return append(errs, validateModbusHabits(spec, path)...)
+	return append(errs, validateModbusQuirks(spec, path)...)
 }
 
 func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
@@ -101,7 +101,7 @@ func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DevicePro
 	if shared.Addressing == v1alpha1.ModbusAddressingReference {
 		merged.Addressing = shared.Addressing // It allows both notations.
 	}
-	inheritModbusHabits(&merged, shared)
+	inheritModbusQuirks(&merged, shared)
 	spec.Modbus = &merged
 }
 

@@ -136,8 +136,9 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				former := inJSON([]runtimeapi.Alarm{
 					{
 						TagKey:   runtimeapi.TagKey{ControlModule: "m", Name: "p"},
+						Reason:   "OutsideLimits",
 						Message:  "above 79 bar",
-						Response: "close V7",
+						Response: "an earlier response",
 						Since:    time.Now().Add(-time.Hour),
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Message: "above 1"},

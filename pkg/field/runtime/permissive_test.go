@@ -65,7 +65,7 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 				result := s.Report().Permissive
 				require.NotNil(t, result)
 				assert.Equal(t, tc.blocker == "", len(result.Blockers) == 0, result.Blockers)
-				assert.Contains(t, strings.Join(result.Blockers, ";"), tc.blocker)
+				assert.Contains(t, fmt.Sprint(result.Blockers), tc.blocker)
 				assert.Nil(t, s.next(isa88.Idle).Permissive, "without a command")
 			})
 		})

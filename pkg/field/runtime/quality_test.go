@@ -62,10 +62,12 @@ func TestDeviceErrorsDetermineQuality(t *testing.T) {
 			assert.False(t, v.SourceTime.Before(before), v)
 			assert.GreaterOrEqual(t, time.Since(v.SourceTime), time.Duration(0))
 			assert.Contains(t, v.Message, "UnitNotResponding")
+			assert.Equal(t, "UnitNotResponding", v.Reason)
 			d.restore()
 			after(2 * time.Second)
 			for key, want := range map[string]string{"m/a": "25.5 Good", "m/slow": "true Good"} {
 				assert.Equal(t, want, s.show(key), "after recovery: %s", key)
+				assert.Empty(t, s.tag(key).Reason, "after recovery: %s", key)
 			}
 		})
 	})

@@ -528,3 +528,15 @@ func TestFailedDiskRepeatsOnlyStopCommands(t *testing.T) {
 		})
 	}
 }
+
+// Req: A-12, E-02
+func TestStepShowsTextOfItsValue(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		steps := `"sequences":{"start":[{"until":{"tag":"m/state","in":["6","7"],"timeout":"1m"}}]}`
+		plc := s.equip(steps, time.Second, tagEntry("m/state", "plc", `"dataType":"uint16","texts":{"6":"Execute"}`))
+		plc.set("state", uint16(4))
+		s.next(isa88.Starting)
+		after(time.Second)
+		assert.Equal(t, "wait until m/state is 6 (Execute) or 7, at most 1m0s", s.Report().Sequence.Message)
+	})
+}

@@ -22,7 +22,7 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 	cleaning := unit(name, physical.UnitRunning, time.Hour)
 	cleaning.Status.AlarmCount = 1
 	cleaning.Status.Alarms = []physical.UnitAlarm{{
-		ControlModule: name, Name: "pressure", Message: "above 4 bar", Priority: physical.AlarmHigh,
+		ControlModule: name, Name: "pressure", Reason: physical.ReasonOutsideLimits, Message: "above 4 bar", Priority: physical.AlarmHigh,
 		Response: strings.Repeat("Close the valve and call the shift leader. ", 6),
 	}}
 	s.add(t, cleaning,
@@ -30,6 +30,8 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 		s.equip(name, "doser",
 			declared{name: "conductivity-of-the-return-flow", value: "3", quality: physical.QualityBad},
 			declared{name: "pressure", value: "5", quality: physical.QualityBad, writable: true}))
+	s.tags[name][0].Reason = "Refused"
+	s.tags[name][1].Reason = "CredentialsNotBound"
 	s.tags[name][0].Message = "Refused: connecting to 192.0.2.80:502: connect: connection refused"
 	s.tags[name][1].Message = "CredentialsNotBound: " + strings.Repeat("0123456789", 20)
 

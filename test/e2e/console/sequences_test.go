@@ -57,6 +57,9 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	s.batchUnit(t, "full", physical.UnitHeld, "93", func(u *physical.Unit) {
 		const trip = "full/level is 93 %, above 90"
 		u.Status.Interlocks = []physical.TrippedInterlock{{Name: "overfill", Message: trip}}
+		u.Status.Blockers = []physical.UnitBlocker{{
+			Reason: physical.ReasonInterlockTripped, Object: "overfill", Message: "interlock overfill: " + trip,
+		}}
 		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
 			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
 		}}}
@@ -74,6 +77,9 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 			Type: physical.ConditionSafeState, Status: metav1.ConditionFalse, Reason: physical.ReasonNotReached,
 			Message: "leaking/flow is not below 1", LastTransitionTime: *ago(time.Second),
 		})
+		u.Status.Blockers = []physical.UnitBlocker{{
+			Reason: physical.ReasonNotSafe, Overridable: true, Message: "leaking/flow is not below 1",
+		}}
 	})
 	browser.Run(t, "sequences.mjs", s.serve(t), nil)
 }

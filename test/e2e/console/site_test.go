@@ -309,6 +309,7 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		if d.quality != "" {
 			value.Quality = d.quality
 			value.Status = "Bad_NoCommunication"
+			value.Reason = "Timeout"
 			value.Message = "the device does not answer"
 			value.SourceTime = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
 		}
@@ -340,6 +341,9 @@ func dayShift(t testing.TB) *site {
 			Cause: physical.HoldCauseDevice, Object: "pump", At: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
 		}},
 	}
+	mixing.Status.Blockers = []physical.UnitBlocker{{
+		Reason: physical.ReasonModuleFault, Object: "pump", Overridable: true, Message: "pump is Fault (Timeout)",
+	}}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
 		Cause:  physical.HoldCauseOperator,
@@ -357,6 +361,7 @@ func dayShift(t testing.TB) *site {
 		{
 			ControlModule: "mixing",
 			Name:          "temperature",
+			Reason:        physical.ReasonOutsideLimits,
 			Message:       "below 25 °C",
 			Priority:      physical.AlarmLow,
 			Response:      "Open the steam valve.",
@@ -370,6 +375,7 @@ func dayShift(t testing.TB) *site {
 		{
 			ControlModule: "drying",
 			Name:          "outlet",
+			Reason:        physical.ReasonOutsideLimits,
 			Message:       "above 90 °C",
 			Priority:      physical.AlarmMedium,
 			Response:      "Reduce the burner to 60 %.",

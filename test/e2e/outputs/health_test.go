@@ -26,9 +26,9 @@ func allReadsIgnored(s *site) {
 	s.expectHoldWhile(devices.IgnoreReads, "read|cannot reach")
 }
 
-func (s *site) expectHoldWhile(habit devices.ReadHabit, pattern string) {
+func (s *site) expectHoldWhile(quirk devices.ReadQuirk, pattern string) {
 	s.run()
-	s.device.OnAllReads(habit)
+	s.device.OnAllReads(quirk)
 	s.waitForHeld(v1alpha1.HoldCauseDevice, moduleName, pattern)
 	s.waitForOutputs(pump, discharge, agitator)
 	s.expectNoRestart()

@@ -1,4 +1,4 @@
-// Package devices has simulated devices that behave the same over Modbus, OPC UA and EtherNet/IP. They have habits and faults on request,
+// Package devices has simulated devices that behave the same over Modbus, OPC UA and EtherNet/IP. They have quirks and faults on request,
 // and record what happens to their values. They run on loopback sockets, or in a testnet.Network with virtual time.
 package devices
 
@@ -30,8 +30,8 @@ type Options struct {
 	ByIndex bool
 	// OneConnection makes the device close every connection except the first. Spec declares that.
 	OneConnection bool
-	// Habits apply only to Modbus. Spec has the settings for them.
-	Habits Habits
+	// Quirks apply only to Modbus. Spec has the settings for them.
+	Quirks Quirks
 }
 
 // port is the TCP port of a simulator.

@@ -60,9 +60,9 @@ func reconnect(t *testing.T, client driver.Device) {
 	time.Sleep(10 * time.Second)
 }
 
-func TestWriteHabits(t *testing.T) {
+func TestWriteQuirks(t *testing.T) {
 	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
-		for habit, want := range map[WriteHabit]struct {
+		for quirk, want := range map[WriteQuirk]struct {
 			confirmed bool
 			value     float64
 		}{
@@ -74,27 +74,27 @@ func TestWriteHabits(t *testing.T) {
 			ClampWrites:   {true, Minimum},
 		} {
 			device.Set(0, 30)
-			device.OnWrite(0, habit)
-			assert.Equal(t, want.confirmed, client.Write(t.Context(), channel, device.typed(0, 0)) == nil, habit)
+			device.OnWrite(0, quirk)
+			assert.Equal(t, want.confirmed, client.Write(t.Context(), channel, device.typed(0, 0)) == nil, quirk)
 			reconnect(t, client)
 			value, err := driver.ReadOne(t.Context(), client, channel)
-			require.NoError(t, err, habit)
-			assert.Equal(t, device.typed(0, want.value), value, habit)
+			require.NoError(t, err, quirk)
+			assert.Equal(t, device.typed(0, want.value), value, quirk)
 			record := device.Record()
 			last := record[len(record)-1]
-			assert.Equal(t, Write, last.Kind, habit)
-			assert.Equal(t, habit, last.Fate)
-			assert.Equal(t, number(value), last.Value, habit)
+			assert.Equal(t, Write, last.Kind, quirk)
+			assert.Equal(t, quirk, last.Fate)
+			assert.Equal(t, number(value), last.Value, quirk)
 		}
 	})
 }
 
 func TestUnreadableDeviceAnswersItsCheck(t *testing.T) {
 	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
-		for _, habit := range []ReadHabit{FailReads, IgnoreReads} {
-			device.OnAllReads(habit)
+		for _, quirk := range []ReadQuirk{FailReads, IgnoreReads} {
+			device.OnAllReads(quirk)
 			value, err := driver.ReadOne(t.Context(), client, channel)
-			assert.Error(t, err, "%v: the read returns %v", habit, value)
+			assert.Error(t, err, "%v: the read returns %v", quirk, value)
 			reconnect(t, client)
 			_, err = client.Check(t.Context())
 			require.NoError(t, err)

@@ -67,7 +67,7 @@ func (c *controller) setIdentity(i identity) {
 	})
 }
 
-// respond executes a request on a copy of the point, and then applies its habits.
+// respond executes a request on a copy of the point, and then applies its quirks.
 func (c *controller) respond(service byte, tag string, memory []byte, execute func() []byte) []byte {
 	point, _ := c.device.pointOf(tag)
 	value, onRead := c.device.read(point)

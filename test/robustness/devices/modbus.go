@@ -44,7 +44,7 @@ func addUnit(gateway *modbustest.Device, id byte, d *Device) *modbusUnit {
 	unit.SetHolding(0, make([]uint16, size)...)
 	unit.SetCoil(0, make([]bool, size)...)
 	unit.Intercept(m.respond)
-	m.adoptHabits()
+	m.adoptQuirks()
 	return m
 }
 
@@ -61,7 +61,7 @@ func (d *Device) AddUnit(id byte, points []v1alpha1.DataType) *Device {
 
 func (m *modbusUnit) spec(maxConnections *int32) v1alpha1.IOModuleSpec {
 	connection := &v1alpha1.ModbusConnection{Endpoint: m.Endpoint(), UnitID: new(int32(m.id)), MaxConnections: maxConnections}
-	m.declareHabits(connection)
+	m.declareQuirks(connection)
 	return v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: connection}
 }
 
@@ -87,7 +87,7 @@ func (m *modbusUnit) isCoil(point int) bool {
 }
 
 func (m *modbusUnit) isBit(point int) bool {
-	return m.device.options.Points[point] == v1alpha1.DataTypeBool && m.device.options.Habits.Bits
+	return m.device.options.Points[point] == v1alpha1.DataTypeBool && m.device.options.Quirks.Bits
 }
 
 func (m *modbusUnit) address(point int) string {
@@ -108,16 +108,16 @@ func (m *modbusUnit) setSilent(on bool)            { m.Unit(m.id).Silent(on) }
 func (m *modbusUnit) setDelay(delay time.Duration) { m.Delay(delay) }
 func (m *modbusUnit) limitConnections(n int)       { m.MaxClients(n) }
 
-// respond executes a request on a copy of the points, and then applies their habits.
+// respond executes a request on a copy of the points, and then applies their quirks.
 func (m *modbusUnit) respond(request []byte, execute func() []byte) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	points := m.pointsOf(request)
 	onRead := AnswerReads
 	for _, point := range points {
-		value, habit := m.device.read(point)
+		value, quirk := m.device.read(point)
 		m.toTable(point, value)
-		onRead = max(onRead, habit)
+		onRead = max(onRead, quirk)
 	}
 	reply := execute()
 	function := request[0]

@@ -122,7 +122,7 @@ func (s *uaServer) read(request *ua.ReadRequest, execute func() ua.Response) ua.
 			continue
 		}
 		point, _ := s.device.pointOf(item.NodeID.StringID())
-		switch value, habit := s.device.read(point); habit {
+		switch value, quirk := s.device.read(point); quirk {
 		case IgnoreReads:
 			return nil
 		case FailReads:

@@ -7,13 +7,13 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// WriteHabit is what a device does with the writes of a point.
-type WriteHabit int
+// WriteQuirk is what a device does with the writes of a point.
+type WriteQuirk int
 
-// Habits for writes.
+// Quirks for writes.
 const (
 	// TakeWrites stores the value and confirms it.
-	TakeWrites WriteHabit = iota
+	TakeWrites WriteQuirk = iota
 	// IgnoreWrites neither stores the value nor replies.
 	IgnoreWrites
 	// DiscardWrites confirms the value and does not store it.
@@ -29,17 +29,17 @@ const (
 // Minimum is the lowest number that a point with ClampWrites stores.
 const Minimum = 20
 
-func (h WriteHabit) String() string {
+func (h WriteQuirk) String() string {
 	return [...]string{"taken", "ignored", "discarded", "taken with a short reply", "refused", "clamped"}[h]
 }
 
-// ReadHabit is what a device does with the reads of a point.
-type ReadHabit int
+// ReadQuirk is what a device does with the reads of a point.
+type ReadQuirk int
 
-// Habits for reads. If a request includes several points, IgnoreReads applies to all of them. Over Modbus, FailReads does too.
+// Quirks for reads. If a request includes several points, IgnoreReads applies to all of them. Over Modbus, FailReads does too.
 const (
 	// AnswerReads returns the value.
-	AnswerReads ReadHabit = iota
+	AnswerReads ReadQuirk = iota
 	// FailReads reports a failure of the device: Modbus exception 4, Bad_DeviceFailure or CIP status 0x10.
 	FailReads
 	// IgnoreReads does not reply.
@@ -51,7 +51,7 @@ const (
 // NoValue is what an int16 with ReportNoValue shows.
 const NoValue = -32768
 
-func (h ReadHabit) String() string {
+func (h ReadQuirk) String() string {
 	return [...]string{"answered", "failed", "ignored", "without a value"}[h]
 }
 
@@ -75,7 +75,7 @@ type Entry struct {
 	Point int
 	// Requested is the value that the client sent, and Fate is what the device did with it.
 	Requested float64
-	Fate      WriteHabit
+	Fate      WriteQuirk
 	// Value is the value of the point afterwards.
 	Value float64
 	// Product is the product that was installed. See Exchange.
@@ -95,8 +95,8 @@ func (e Entry) String() string {
 
 type point struct {
 	value   float64
-	onWrite WriteHabit
-	onRead  ReadHabit
+	onWrite WriteQuirk
+	onRead  ReadQuirk
 }
 
 // Value returns the value of a point. A bool is 0 or 1.
@@ -131,27 +131,27 @@ func (d *Device) Set(point int, value float64) {
 }
 
 // OnWrite sets what the device does with the writes of a point.
-func (d *Device) OnWrite(point int, habit WriteHabit) {
+func (d *Device) OnWrite(point int, quirk WriteQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.points[point].onWrite = habit
+	d.points[point].onWrite = quirk
 }
 
 // OnRead sets what the device does with the reads of a point.
-func (d *Device) OnRead(point int, habit ReadHabit) {
+func (d *Device) OnRead(point int, quirk ReadQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.points[point].onRead = habit
+	d.points[point].onRead = quirk
 }
 
 // OnAllReads calls OnRead for all points. The device still answers the check of an IOModule without channels.
-func (d *Device) OnAllReads(habit ReadHabit) {
+func (d *Device) OnAllReads(quirk ReadQuirk) {
 	for point := range d.options.Points {
-		d.OnRead(point, habit)
+		d.OnRead(point, quirk)
 	}
 }
 
-func (d *Device) read(point int) (float64, ReadHabit) {
+func (d *Device) read(point int) (float64, ReadQuirk) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.points[point].onRead == ReportNoValue {
@@ -161,7 +161,7 @@ func (d *Device) read(point int) (float64, ReadHabit) {
 }
 
 // write executes and records a client's write. The result determines the reply.
-func (d *Device) write(point int, value float64) WriteHabit {
+func (d *Device) write(point int, value float64) WriteQuirk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	fate := d.points[point].onWrite

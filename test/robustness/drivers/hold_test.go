@@ -58,10 +58,10 @@ func TestHoldHasItsOwnTimeout(t *testing.T) {
 
 // Req: S-14
 func TestWriteWorksAfterUnansweredOne(t *testing.T) {
-	for _, habit := range []devices.WriteHabit{devices.IgnoreWrites, devices.ShortReply} {
-		overProtocols(t, habit.String(), func(s site) {
+	for _, quirk := range []devices.WriteQuirk{devices.IgnoreWrites, devices.ShortReply} {
+		overProtocols(t, quirk.String(), func(s site) {
 			plc, channels := s.start(3, false)
-			plc.OnWrite(0, habit)
+			plc.OnWrite(0, quirk)
 			client := s.open(plc.Spec())[0]
 			for failures := 1; failures < 4; failures++ {
 				for range failures {

@@ -106,10 +106,10 @@ func TestDeviceThatIgnoresAllReadsIsHeld(t *testing.T) {
 
 // Req: S-14
 func TestHoldValuesNeedNoRead(t *testing.T) {
-	for _, habit := range []devices.ReadHabit{devices.FailReads, devices.IgnoreReads} {
-		overProtocols(t, habit.String(), func(s site) {
+	for _, quirk := range []devices.ReadQuirk{devices.FailReads, devices.IgnoreReads} {
+		overProtocols(t, quirk.String(), func(s site) {
 			plc, channels := s.start(3, false)
-			plc.OnRead(1, habit)
+			plc.OnRead(1, quirk)
 			require.NoError(s, s.open(plc.Spec())[0].Write(s.hold(), channels[1], int16(77)))
 			if have := plc.Value(1); have != 77 {
 				s.Errorf("have %v, want the hold value", have)

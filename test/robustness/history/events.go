@@ -55,7 +55,7 @@ func (e Edit) String() string {
 	return fmt.Sprintf("%s: %s %s %s", e.User, e.Method, NameOf(e.Object), e.Change)
 }
 
-// FaultKind is a fault or habit of a device.
+// FaultKind is a fault or quirk of a device.
 type FaultKind string
 
 // Faults of a whole device. All except Silent interrupt the connections of its line.
@@ -73,7 +73,7 @@ const (
 	Faulted FaultKind = "has a major fault"
 )
 
-// Habits of one point or all points.
+// Quirks of one point or all points.
 const (
 	IgnoresWrites  FaultKind = "ignores writes"
 	DiscardsWrites FaultKind = "discards writes"
@@ -88,7 +88,7 @@ const (
 // AllPoints selects all points of a device.
 const AllPoints = -1
 
-// Fault is a fault or habit of a device.
+// Fault is a fault or quirk of a device.
 type Fault struct {
 	Kind          FaultKind
 	Device, Point int

@@ -92,7 +92,7 @@ func (p *Plant) addDevice(r *rand.Rand, namespaces []string) {
 		device.Points = append(device.Points, pick(r, v1alpha1.DataTypeInt16, v1alpha1.DataTypeFloat32, v1alpha1.DataTypeBool))
 	}
 	if device.Protocol == v1alpha1.ProtocolModbus && oneIn(r, 2) {
-		device.addHabits(r)
+		device.addQuirks(r)
 	}
 	if len(p.Devices) == 1 && p.Devices[0].Protocol == v1alpha1.ProtocolModbus && oneIn(r, 2) {
 		p.Devices[0].Delay = min(p.Devices[0].Delay, 10*time.Millisecond)
@@ -101,14 +101,14 @@ func (p *Plant) addDevice(r *rand.Rand, namespaces []string) {
 	p.Devices = append(p.Devices, device)
 }
 
-func (d *Device) addHabits(r *rand.Rand) {
-	d.Habits = devices.Habits{MultipleOnly: oneIn(r, 2), Bits: oneIn(r, 2), Blocks: oneIn(r, 2), MaxRead: pick(r, 0, 4)}
-	d.Scattered = d.Scattered && !d.Habits.Blocks
+func (d *Device) addQuirks(r *rand.Rand) {
+	d.Quirks = devices.Quirks{MultipleOnly: oneIn(r, 2), Bits: oneIn(r, 2), Blocks: oneIn(r, 2), MaxRead: pick(r, 0, 4)}
+	d.Scattered = d.Scattered && !d.Quirks.Blocks
 	// A slow line has no time for the additional requests.
 	d.Delay = min(d.Delay, 10*time.Millisecond)
 	// Two clients cannot keep a pause between their requests.
 	if d.OneConnection {
-		d.Habits.Pause = pick(r, 0, 20*time.Millisecond, 50*time.Millisecond)
+		d.Quirks.Pause = pick(r, 0, 20*time.Millisecond, 50*time.Millisecond)
 	}
 }
 
@@ -153,7 +153,7 @@ func (p Plant) String() string {
 			d.Points = nil
 		}
 		fmt.Fprintf(&text, "device%d: %s %v, line %d, delay %s, addresses in %s, scattered %t, by index %t, one connection %t, %+v\n",
-			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Habits)
+			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Quirks)
 	}
 	for _, unit := range p.Units {
 		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, slices.Concat(unit.Tags, unit.LogicTags), unit.describe())

@@ -140,7 +140,7 @@ func (g *generator) round() {
 
 func (g *generator) events(unit Unit, count int) {
 	for range count {
-		generate := pick(g.r, g.fault, g.fault, g.habit, g.habit, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.edit,
+		generate := pick(g.r, g.fault, g.fault, g.quirk, g.quirk, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.edit,
 			g.operate)
 		if unit.hasLogic() && oneIn(g.r, 4) {
 			generate = pick(g.r, g.trip, g.complete, g.jam, g.writeParameter, g.writeParameter)
@@ -198,16 +198,16 @@ func (g *generator) fault(unit Unit) {
 	}
 }
 
-func (g *generator) habit(unit Unit) {
+func (g *generator) quirk(unit Unit) {
 	tag := pick(g.r, unit.Tags...)
-	habit := history.Fault{Device: tag.Device, Point: pick(g.r, tag.Point, tag.Point, history.AllPoints)}
+	quirk := history.Fault{Device: tag.Device, Point: pick(g.r, tag.Point, tag.Point, history.AllPoints)}
 	if oneIn(g.r, 2) {
-		habit.Kind = pick(g.r, history.FailsReads, history.IgnoresReads)
-		g.addLasting(fmt.Sprint("reads", tag.Device), habit)
+		quirk.Kind = pick(g.r, history.FailsReads, history.IgnoresReads)
+		g.addLasting(fmt.Sprint("reads", tag.Device), quirk)
 		return
 	}
-	habit.Kind = pick(g.r, history.IgnoresWrites, history.DiscardsWrites, history.ShortReplies, history.RefusesWrites, history.ClampsWrites)
-	g.addLasting(fmt.Sprint("writes", tag.Device), habit)
+	quirk.Kind = pick(g.r, history.IgnoresWrites, history.DiscardsWrites, history.ShortReplies, history.RefusesWrites, history.ClampsWrites)
+	g.addLasting(fmt.Sprint("writes", tag.Device), quirk)
 }
 
 func (g *generator) disturbance(unit Unit) {
@@ -233,7 +233,7 @@ func (g *generator) edit(Unit) {
 		g.add(Edit{User: history.Administrator, Seed: g.r.Uint64()}, duration)
 		return
 	}
-	// Most edits of an editor are harmless, so there are several.
+	// The guard refuses most edits of an editor, so there are several.
 	for range 5 {
 		g.add(Edit{User: history.Editor, Seed: g.r.Uint64()}, duration)
 		g.now += 100 * time.Millisecond

@@ -208,7 +208,7 @@ func WithSafeWhen(u *v1alpha1.Unit) {
 func NotReached(u *v1alpha1.Unit) {
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonNotReached, "plc/state is not 2 or 17")(u)
 	u.Status.Alarms = append(u.Status.Alarms, v1alpha1.UnitAlarm{
-		ControlModule: "plc", Name: "state", Message: "not safe", Priority: v1alpha1.AlarmHigh,
+		ControlModule: "plc", Name: "state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
 	})
 	u.Status.AlarmCount++
 }
@@ -250,8 +250,21 @@ func HeldByInterlock(name string) func(*v1alpha1.Unit) {
 
 // HeldBySequence holds a Unit because the sequence of a state has failed.
 func HeldBySequence(state v1alpha1.UnitState) func(*v1alpha1.Unit) {
-	return HeldBy(state, v1alpha1.UnitHoldCause{
-		Cause: v1alpha1.HoldCauseSequence, Object: string(state.Sequence()),
-		Message: string(state.Sequence()) + " sequence failed at step 2 of 3: timeout",
-	})
+	return func(u *v1alpha1.Unit) {
+		HeldBy(state, v1alpha1.UnitHoldCause{
+			Cause: v1alpha1.HoldCauseSequence, Object: string(state.Sequence()),
+			Message: string(state.Sequence()) + " sequence failed at step 2 of 3: timeout",
+		})(u)
+		if state == v1alpha1.UnitResetting {
+			Blocked(v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonNoRunToContinue, Message: "it has no run to continue"})(u)
+		}
+	}
+}
+
+// Blocked adds blockers to a Unit.
+func Blocked(blockers ...v1alpha1.UnitBlocker) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		u.Status.Blockers = append(u.Status.Blockers, blockers...)
+		u.Status.BlockerCount += int32(len(blockers))
+	}
 }

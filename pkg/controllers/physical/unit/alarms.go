@@ -29,6 +29,8 @@ const (
 	alarmWrites = 100
 	// maxAlarmText is the maximum length of a text of an alarm. The API allows responses and names of this length.
 	maxAlarmText = 256
+	// maxAlarmReason is the maximum length of the reason of an alarm.
+	maxAlarmReason = 32
 )
 
 // alarmWriter stores the alarms of tags. It has its own queue with one worker, and a limited rate. So a thousand Units with new alarms
@@ -127,6 +129,7 @@ func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 			ControlModule: notice.Printable(a.ControlModule, maxAlarmText), Name: notice.Printable(a.Name, maxAlarmText),
 			Message: notice.Printable(a.Message, maxAlarmText), Response: notice.Printable(a.Response, maxAlarmText),
 			Priority: v1alpha1.AlarmPriority(a.Priority), Since: reportedTime(a.Since),
+			Reason: notice.Printable(a.Reason, maxAlarmReason),
 		}
 		if alarm.Priority != v1alpha1.AlarmHigh && alarm.Priority != v1alpha1.AlarmMedium {
 			alarm.Priority = v1alpha1.AlarmLow
@@ -147,6 +150,7 @@ func continuedAlarms(unit *v1alpha1.Unit) string {
 	for _, a := range unit.Status.Alarms {
 		alarm := runtimeapi.Alarm{
 			TagKey:   runtimeapi.TagKey{ControlModule: a.ControlModule, Name: a.Name},
+			Reason:   a.Reason,
 			Message:  a.Message,
 			Priority: string(a.Priority),
 			Response: a.Response,

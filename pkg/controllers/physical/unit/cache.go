@@ -16,6 +16,7 @@ type objectCache struct {
 	newestUnits   *newest[*v1alpha1.Unit]
 	newestModules *newest[*v1alpha1.IOModule]
 	index         *effective.Index
+	invalid       *invalidCache
 }
 
 func newObjectCache() *objectCache {
@@ -23,6 +24,7 @@ func newObjectCache() *objectCache {
 		newestUnits:   newNewest[*v1alpha1.Unit](),
 		newestModules: newNewest[*v1alpha1.IOModule](),
 		index:         effective.NewIndex(),
+		invalid:       newInvalidCache(),
 	}
 }
 

@@ -1,8 +1,8 @@
 package unit
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -34,7 +34,11 @@ func (d *draft) executeAlways() {
 	before := d.state()
 	next, ok := d.nextState(c)
 	switch {
-	case !ok, !d.mayLeaveSafeState(c):
+	case !ok:
+	case c.Command == v1alpha1.CommandReset:
+		if overridden, ok := d.checkBlockers(c, false); ok {
+			d.execute(c, next, overridden)
+		}
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
 	case c.Command == v1alpha1.CommandHold && stoppedFromIdle(d.unit):
@@ -75,140 +79,112 @@ func (d *draft) executeIfReady() {
 		d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
 		return
 	}
-	before := d.state()
 	next, ok := d.nextState(c)
-	if !ok || !d.mayLeaveSafeState(c) {
+	if !ok {
 		return
 	}
 	if next == isa88.Starting && !effective.HasSteps(d.unit, next) {
 		next = isa88.Running
 	}
-	if d.unsupervised != "" {
-		// An override cannot help: the runtime would not get the order.
-		d.refuseCommand(c, "%s", d.unsupervised)
-		return
-	}
-	if !d.live {
+	// A Unit that is not supervised is refused anyway, and the store may be the cause.
+	if !d.live && d.unsupervised == "" {
 		d.readLive = true
 		return
 	}
-	if refusal := d.refusalDespiteOverride(); refusal != "" {
-		d.refuseMotion(c, refusal)
+	overridden, ok := d.checkBlockers(c, d.awaitsRuntime(next) || d.awaitsPermissive())
+	if !ok {
 		return
-	}
-	obstacles, overridden := d.obstacles()
-	if len(obstacles) > 0 && !c.Override {
-		d.refuseMotion(c, joinSome(obstacles))
-		return
-	}
-	if d.awaitsRuntime(next) || d.awaitsPermissive() {
-		// The command expires if that takes too long.
-		d.recheckIn(confirmationPause)
-		return
-	}
-	if blockers := cmp.Or(joinSome(messagesOfCauses(d.interlockCauses())), d.permissiveBlockers()); blockers != "" {
-		d.refuseMotion(c, blockers)
-		return
-	}
-	if len(overridden) > maxOverridden {
-		d.refuseCommand(c, "an override can ignore up to %d modules, but %d are not ready: %s",
-			maxOverridden, len(overridden), joinSome(obstacles))
-		return
-	}
-	why := describeCommand(string(c.Command), c)
-	message := transition(before, next)
-	if len(obstacles) > 0 {
-		why += "; overridden: " + joinSome(obstacles)
-		message += "; overridden: " + joinSome(obstacles)
-	}
-	if hold := d.status.Hold; next == isa88.Restarting && hold != nil && hold.PreviousState == v1alpha1.UnitStarting {
-		message += "; warning: the start sequence did not end, and RESTART does not continue it"
 	}
 	if next == isa88.Resetting {
 		// The outputs are checked now, as after START.
 		d.status.Hold = nil
 	} else {
-		message = d.withWarnings(message, c)
+		c.Warnings = d.warnings(c)
 	}
-	d.changeState(next, why)
-	d.status.Overridden = overridden
-	d.finishCommand(v1alpha1.CommandDone, "%s", message)
+	overrides := d.overrides()
+	d.execute(c, next, overridden)
+	d.status.Overridden = overrides
 }
 
-// refusalDespiteOverride returns why no command may move equipment now, or "".
-func (d *draft) refusalDespiteOverride() string {
-	if d.unit.DeletionTimestamp != nil {
-		return "the Unit is being deleted"
-	}
-	if hold := d.status.Hold; d.state() == isa88.Held && hold != nil && hold.PreviousState == v1alpha1.UnitResetting {
-		return "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET"
-	}
-	if latch := d.runtime.latch(d.unit); latch != nil {
-		return cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run") + ". Try again in a moment"
-	}
-	for _, m := range d.modules {
-		if m.connection.exchanged() && !d.outOfService(m) {
-			return m.connection.describe(m.name)
+// checkBlockers reports whether a command may be executed now, and returns the blockers that its override ignores. Otherwise it refuses the
+// command, or lets it wait. runtimeBusy is true if the runtime needs a moment; its readings for conditions do not count until then.
+func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
+	var refusing []v1alpha1.UnitBlocker
+	for _, blocker := range d.commandBlockers(c) {
+		if c.Override && blocker.Overridable {
+			overridden = append(overridden, blocker)
+		} else {
+			refusing = append(refusing, blocker)
 		}
 	}
-	return joinSome(d.logicObstacles())
-}
-
-// refuseMotion refuses a command that moves equipment.
-func (d *draft) refuseMotion(c *v1alpha1.UnitCommandRecord, reason string) {
-	if c.Command == v1alpha1.CommandReset {
-		reason += ". To reach Idle without steps, remove spec.sequences.reset"
+	certain := func(blocker v1alpha1.UnitBlocker) bool {
+		switch blocker.Reason {
+		case v1alpha1.ReasonSafeStateUnknown:
+			return d.expired(c)
+		case v1alpha1.ReasonInterlockTripped, v1alpha1.ReasonPermissiveNotMet:
+			return !runtimeBusy
+		default:
+			return true
+		}
 	}
-	d.refuseCommand(c, "%s", reason)
+	switch {
+	case slices.ContainsFunc(refusing, certain):
+		c.Blockers, c.BlockerCount = storableBlockers(refusing)
+		d.refuseCommand(c, "%s%s", describeBlockers(refusing), adviceForReset(c, refusing))
+		return nil, false
+	case len(refusing) > 0 || runtimeBusy:
+		// The command ends if that takes too long.
+		d.recheckIn(confirmationPause)
+		return nil, false
+	default:
+		return overridden, true
+	}
 }
 
-// runtimeObstacle returns why the runtime does not have the Unit's hold plan, and will not get it in a moment, or "".
-func (d *draft) runtimeObstacle() string {
-	_, message := d.runtime.problem(d.unit)
-	return cmp.Or(message, d.planObstacle())
+// adviceForReset returns the end of the message about a refused RESET, or "" for other commands.
+func adviceForReset(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlocker) string {
+	concernsSafeState := func(blocker v1alpha1.UnitBlocker) bool {
+		return blocker.Reason == v1alpha1.ReasonNotSafe || blocker.Reason == v1alpha1.ReasonSafeStateUnknown
+	}
+	switch {
+	case c.Command != v1alpha1.CommandReset:
+		return ""
+	case slices.ContainsFunc(refusing, concernsSafeState):
+		return ". Make the equipment safe, or send RESET with override"
+	default:
+		return ". To reach Idle without steps, remove spec.sequences.reset"
+	}
 }
 
-// obstacles returns the reasons why the Unit may not run, and what status.overridden gets if the command overrides them.
-func (d *draft) obstacles() (obstacles []string, overridden []v1alpha1.OverriddenModule) {
+// execute changes the state for START, RESTART or RESET, and records the blockers that the command has ignored.
+func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overridden []v1alpha1.UnitBlocker) {
+	ignored := ""
+	if len(overridden) > 0 {
+		ignored = "; overridden: " + describeBlockers(overridden)
+	}
+	c.Blockers, c.BlockerCount = storableBlockers(overridden)
+	d.finishCommand(v1alpha1.CommandDone, "%s%s", transition(d.state(), next), ignored)
+	d.changeState(next, describeCommand(string(c.Command), c)+ignored)
+}
+
+// overrides returns status.overridden for a command that is executed now: the modules and former runtimes that must not hold the Unit.
+func (d *draft) overrides() []v1alpha1.OverriddenModule {
+	var all []v1alpha1.OverriddenModule
 	for _, m := range d.modules {
-		obstacle := m.obstacle()
-		if obstacle == "" || d.outOfService(m) {
+		if m.ready() || d.outOfService(m) {
 			continue
 		}
-		obstacles = append(obstacles, obstacle)
 		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, Since: storedTime(m.since)}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
 			// See overrideApplies.
 			o.Since = nil
 		}
-		overridden = append(overridden, o)
+		all = append(all, o)
 	}
-	if obstacle := d.runtimeObstacle(); obstacle != "" {
-		obstacles = append(obstacles, obstacle)
-	}
-	obstacles = append(obstacles, d.runtime.outOfRange(d.unit)...)
 	for _, f := range d.runtime.awaitedEnd(d.unit) {
-		obstacles = append(obstacles, f.describe())
-		overridden = append(overridden, v1alpha1.OverriddenModule{Module: f.pod, UID: f.uid})
+		all = append(all, v1alpha1.OverriddenModule{Module: f.pod, UID: f.uid})
 	}
-	// An invalid hold value would keep the Unit in Holding or Stopping.
-	return append(obstacles, d.invalid...), overridden
-}
-
-// obstacle returns the reason why a Unit may not run with this module, or "". The module must be read from the store.
-func (m module) obstacle() string {
-	switch {
-	case !m.found || m.state != v1alpha1.ModuleOnline:
-		return m.describe()
-	case m.outdated:
-		return fmt.Sprintf("%s was not measured after its specification changed", m.name)
-	case !m.confirmed:
-		return fmt.Sprintf("%s was not measured after the server started", m.name)
-	case m.connection.failed():
-		return m.connection.describe(m.name)
-	default:
-		return ""
-	}
+	return all
 }
 
 // nextState returns the state that a command leads to. If the state does not allow the command, it finishes the command and returns false.

@@ -43,7 +43,7 @@ func (d *draft) mayRun() bool {
 	}
 	inDoubt := func(m module) bool {
 		ignored := d.overridden(m) || d.outOfService(m)
-		unconfirmed := m.state == v1alpha1.ModuleOnline && m.obstacle() != ""
+		unconfirmed := m.state == v1alpha1.ModuleOnline && !m.ready()
 		return !ignored && (unconfirmed || m.connection.failed())
 	}
 	wait := !d.runtime.inContact || d.awaitsPlan() || slices.ContainsFunc(d.modules, inDoubt)

@@ -151,17 +151,33 @@ func (c *Controller) controlModuleChanged(before, after metav1.Object) {
 	var affected []types.NamespacedName
 	if controlModule, _ := after.(*v1alpha1.ControlModule); controlModule != nil {
 		affected = c.Requirements.set(controlModule)
-		// The hold plan may have changed.
-		c.queue.Add(contributionOf(controlModule).unit)
 	} else if before != nil {
 		affected = c.Requirements.remove(work.Key(before))
+	}
+	for _, version := range []metav1.Object{before, after} {
+		if controlModule, _ := version.(*v1alpha1.ControlModule); controlModule != nil {
+			c.configChanged(controlModule)
+		}
 	}
 	c.addUrgent(affected)
 }
 
+// configChanged queues the Unit of a ControlModule, because its hold plan and its blockers may have changed.
+func (c *Controller) configChanged(controlModule *v1alpha1.ControlModule) {
+	unit := types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
+	c.cache.invalid.forget(unit)
+	c.queue.Add(unit)
+}
+
 func (c *Controller) updateIndex(before, after metav1.Object) {
-	if affected := c.cache.index.Changed(before, after); len(affected) > 0 {
+	affected := c.cache.index.Changed(before, after)
+	if len(affected) > 0 {
 		c.recheckSkipped(affected[0].Namespace)
+	}
+	for _, key := range affected {
+		if controlModule := c.ControlModules.ByKey(key); controlModule != nil {
+			c.configChanged(controlModule)
+		}
 	}
 }
 

@@ -70,6 +70,7 @@ func decide(f facts) decision {
 	d.setSafeState()
 	d.setReady()
 	d.checkTimeout()
+	d.setBlockers()
 
 	return decision{
 		status: d.status, events: d.events, recheck: d.recheck,

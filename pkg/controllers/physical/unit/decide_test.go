@@ -307,7 +307,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 }
 
 // Req: P-16, P-16c
-func TestObstaclesRefuseCommandsUnlessOverridden(t *testing.T) {
+func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 	ways := map[v1alpha1.UnitCommandName]struct{ from, to isa88.State }{
 		v1alpha1.CommandStart:   {isa88.Idle, isa88.Running},
 		v1alpha1.CommandRestart: {isa88.Held, isa88.Restarting},

@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"fmt"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,11 +18,13 @@ type facts struct {
 	unit *v1alpha1.Unit
 	// modules are the modules that the Unit requires, sorted by name.
 	modules []module
-	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the modules. Only then are
-	// invalid and module.confirmed set.
+	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the modules. Only then is
+	// module.confirmed set.
 	live bool
-	// invalid has a message for each tag that cannot work. invalidLogic has one for each interlock, step and completeWhen that cannot.
-	invalid, invalidLogic []string
+	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsInvalid is true.
+	invalid []v1alpha1.UnitBlocker
+	// blockersPausedFor is the time until status.blockers may cause a write of its own.
+	blockersPausedFor time.Duration
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	withoutHoldValue, writtenElsewhere []runtimeapi.TagKey
 	// withoutHeartbeat are the modules with outputs or tags of conditions, but without an interlock with unchangedFor.
@@ -148,22 +149,6 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	latch.Sequence = storableSequence(latch.Sequence)
 	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
 	return &latch
-}
-
-// outOfRange describes the hold values and steps that are outside the range of their device.
-func (r runtime) outOfRange(unit *v1alpha1.Unit) []string {
-	if !r.reportsOn(unit) {
-		return nil
-	}
-	var all []string
-	for _, w := range r.report.OutOfRange {
-		subject := "hold value of"
-		if w.Reason == runtimeapi.ReasonStepOutOfRange {
-			subject = "a step for"
-		}
-		all = append(all, fmt.Sprintf("%s %s/%s: %s", subject, w.ControlModule, w.Name, w.Message))
-	}
-	return all
 }
 
 // applied reports whether the runtime has done all work of the state that is stored now.

@@ -113,7 +113,9 @@ func TestHostileAlarmsFitStore(t *testing.T) {
 	}{
 		"too many": {many, len(many), runtimeapi.MaxAlarms, 100_000},
 		"huge texts": {
-			[]runtimeapi.Alarm{{TagKey: runtimeapi.TagKey{ControlModule: huge, Name: huge}, Message: huge, Priority: huge, Response: huge}},
+			[]runtimeapi.Alarm{{
+				TagKey: runtimeapi.TagKey{ControlModule: huge, Name: huge}, Reason: huge, Message: huge, Priority: huge, Response: huge,
+			}},
 			1,
 			1,
 			1,

@@ -105,14 +105,6 @@ func (d *draft) awaitsPermissive() bool {
 	return check != "" && (result == nil || result.Check != check)
 }
 
-// permissiveBlockers returns why the runtime's readings forbid the pending command, or "". Call it after awaitsPermissive.
-func (d *draft) permissiveBlockers() string {
-	if checkOf(d.unit) == "" {
-		return ""
-	}
-	return notice.Printable(joinSome(d.runtime.report.Permissive.Blockers), notice.Max)
-}
-
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.
 func (d *draft) setInterlocks() {
 	current := d.tripped()

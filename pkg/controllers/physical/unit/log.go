@@ -17,7 +17,11 @@ func logCommand(ctx context.Context, before *v1alpha1.Unit, status *v1alpha1.Uni
 	if c == nil || c.Outcome == before.Status.LastCommand.Outcome {
 		return
 	}
-	klog.FromContext(ctx).Info("Command finished", "unit", klog.KObj(before), "command", c.Command, "id", c.ID,
+	log := klog.FromContext(ctx)
+	if len(c.Warnings) > 0 {
+		log = log.WithValues("warnings", c.Warnings)
+	}
+	log.Info("Command finished", "unit", klog.KObj(before), "command", c.Command, "id", c.ID,
 		"user", c.Actor, "reason", c.Reason, "outcome", c.Outcome, "message", c.Message)
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
@@ -33,7 +32,13 @@ func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
 		}
 		modules = append(modules, c.moduleFacts(c.cache.newestModules.latest(stored)))
 	}
-	return c.factsOf(unit, modules)
+	f := c.factsOf(unit, modules)
+	if f.needsInvalid() {
+		f.invalid = c.cache.invalid.get(unit, func() []v1alpha1.UnitBlocker {
+			return c.findInvalid(unit, c.cachedMembers(unit), c.cachedSpecs(unit.Namespace))
+		})
+	}
+	return f
 }
 
 // liveFacts returns the facts of a Unit from the store. It reads the Unit first, so that all other facts are newer than the Unit's last
@@ -51,9 +56,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		return facts{}, fmt.Errorf("ControlModules of Unit %s: %w", key, err)
 	}
 	names := map[string]bool{}
-	var invalid []string
 	var members []*v1alpha1.ControlModule
-	seen := map[effective.Conflict]bool{}
 	for i := range controlModules.Items {
 		controlModule := &controlModules.Items[i]
 		contribution := contributionOf(controlModule)
@@ -63,17 +66,6 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		members = append(members, controlModule)
 		for _, name := range contribution.modules {
 			names[name] = true
-		}
-		if c := meta.FindStatusCondition(controlModule.Status.Conditions, v1alpha1.ConditionReferencesResolved); c != nil &&
-			c.Reason == v1alpha1.ReasonTagInvalid {
-			invalid = append(invalid, fmt.Sprintf("ControlModule %s: %s", controlModule.Name, c.Message))
-		}
-		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
-		for _, conflict := range c.cache.index.Conflicts(controlModule) {
-			if !seen[conflict] {
-				seen[conflict] = true
-				invalid = append(invalid, conflict.String())
-			}
 		}
 	}
 	stored, err := c.readModules(ctx, key.Namespace, names)
@@ -93,14 +85,15 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	}
 	f := c.factsOf(unit, modules)
 	f.live = true
-	f.invalid = invalid
 	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
 	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return stored[name] }, c.Profiles.Get)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
 		f.withoutHoldValue = config.WithoutHoldValue()
 		f.withoutHeartbeat = config.WithoutHeartbeat(specOf)
 		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
-		f.invalidLogic = effective.Messages(config.CheckReferences(config.Logic.References(), specOf))
+	}
+	if f.needsInvalid() {
+		f.invalid = c.findInvalid(unit, members, specOf)
 	}
 	f.holdPlan = config.HoldPlan(specOf).Digest
 	return f, nil
@@ -165,20 +158,33 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	if isa88.Holds(stateOf(unit)) {
 		f.holdPlan = c.cachedHoldPlan(unit)
 	}
+	if nextCommand(stateOf(unit)) != "" {
+		stored := observedState{uid: unit.UID, state: fmt.Sprint(unit.Status.Blockers, unit.Status.BlockerCount)}
+		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
+	}
 	f.unsupervised = c.checkSupervision(unit, modules)
 	return f
 }
 
 // cachedHoldPlan returns the digest of a Unit's hold plan from the caches.
 func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
+	config := effective.Of(effective.Objects{Unit: unit, ControlModules: c.cachedMembers(unit)})
+	return config.HoldPlan(c.cachedSpecs(unit.Namespace)).Digest
+}
+
+// cachedMembers returns the ControlModules of a Unit from the cache.
+func (c *Controller) cachedMembers(unit *v1alpha1.Unit) []*v1alpha1.ControlModule {
 	var members []*v1alpha1.ControlModule
 	for _, name := range c.Requirements.controlModulesOf(work.Key(unit)) {
 		if controlModule := c.ControlModules.Get(unit.Namespace, name); controlModule != nil {
 			members = append(members, controlModule)
 		}
 	}
-	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(unit.Namespace, name) }, c.Profiles.Get)
-	return effective.Of(effective.Objects{Unit: unit, ControlModules: members}).HoldPlan(specOf).Digest
+	return members
+}
+
+func (c *Controller) cachedSpecs(namespace string) effective.SpecLookup {
+	return effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return c.Modules.Get(namespace, name) }, c.Profiles.Get)
 }
 
 func seconds(t *metav1.Time) int64 {

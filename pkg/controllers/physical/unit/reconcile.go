@@ -162,6 +162,8 @@ func patchOf(unit *v1alpha1.Unit, status v1alpha1.UnitStatus) ([]byte, error) {
 		set("/status/sequence", status.Sequence),
 		set("/status/interlocks", status.Interlocks),
 		set("/status/overridden", status.Overridden),
+		set("/status/blockers", status.Blockers),
+		set("/status/blockerCount", status.BlockerCount),
 		set("/status/conditions", status.Conditions),
 		set("/status/runtimePodName", status.RuntimePodName),
 		set("/status/runtimePodUID", status.RuntimePodUID),
@@ -214,6 +216,7 @@ func (c *Controller) announce(ctx context.Context, unit, stored *v1alpha1.Unit, 
 func (c *Controller) forget(key types.NamespacedName) {
 	c.Runtimes.Forget(key)
 	c.cache.newestUnits.forget(key)
+	c.cache.invalid.forget(key)
 	c.skipped.forget(key)
 	c.timers.forgetUnit(key)
 }

@@ -60,8 +60,9 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	case !report.Applied || report.BeforeHoldValues:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
 	case report.HoldPlan != d.holdPlan:
+		_, problem := d.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
-			"the runtime holds with a former configuration: " + cmp.Or(d.planObstacle(), "it is loading the new one")
+			"the runtime holds with a former configuration: " + cmp.Or(problem, "it is loading the new one")
 	case observed != metav1.ConditionTrue:
 		unknown := texts[v1alpha1.ReasonNotSupervised]
 		if equipment.Message != "" {
@@ -105,23 +106,6 @@ func describeSafe(report *runtimeapi.Report) (reason, message string) {
 	default:
 		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither hold values nor safeWhen"
 	}
-}
-
-// mayLeaveSafeState reports whether a command may be executed now. After RESET nothing keeps the equipment safe, so it needs that state or
-// an override. While the state is unknown, the command waits for some seconds.
-func (d *draft) mayLeaveSafeState(c *v1alpha1.UnitCommandRecord) bool {
-	if c.Command != v1alpha1.CommandReset || c.Override || d.holdPlan == "" {
-		return true
-	}
-	if d.runtime.inContact && d.reportsOnHold() && d.runtime.report.AtGoal() {
-		return true
-	}
-	if status, _, message := d.safeState(); status == metav1.ConditionFalse || d.expired(c) {
-		d.refuseCommand(c, "%s. Make the equipment safe, or send RESET with override", notice.Cut(message, notice.Max/2))
-	} else {
-		d.recheckIn(confirmationPause)
-	}
-	return false
 }
 
 func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
@@ -172,20 +156,23 @@ func holdCommand(status *v1alpha1.UnitStatus) string {
 	return ""
 }
 
-// planObstacle returns why the runtime will not get the expected hold plan without a user, or "".
-func (d *draft) planObstacle() string {
-	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
-	if c != nil &&
-		slices.Contains([]string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonRuntimeNameTaken},
-			c.Reason) {
-		return c.Message
+// planProblem returns why the runtime will not get the expected hold plan without a user. The reason is empty if it will.
+func (d *draft) planProblem() (reason, message string) {
+	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonRuntimeNameTaken}
+	deployed := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
+	if deployed != nil && slices.Contains(lasting, deployed.Reason) {
+		return deployed.Reason, deployed.Message
 	}
-	return d.runtime.report.Runtime.ConfigError
+	if refusal := d.runtime.report.Runtime.ConfigError; refusal != "" {
+		return v1alpha1.ReasonRuntimeConfigRefused, refusal
+	}
+	return "", ""
 }
 
 // awaitsPlan reports whether the runtime has another hold plan than expected, and is about to get the right one.
 func (d *draft) awaitsPlan() bool {
-	return d.runtime.report.HoldPlan != d.holdPlan && d.planObstacle() == ""
+	reason, _ := d.planProblem()
+	return d.runtime.report.HoldPlan != d.holdPlan && reason == ""
 }
 
 // removedOutputs returns a cause if an edit takes outputs away. The controller unitruntime keeps them until the Unit is held.

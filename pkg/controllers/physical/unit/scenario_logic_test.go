@@ -55,7 +55,9 @@ func logicEvents() []phrase[eventFunc] {
 		{"interlock bypassed for TIME", func(s *scene, args []string) {
 			s.unit.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "broken sensor", Until: *at(s.now + duration(args[0]))}
 		}},
-		{"tag of the interlock missing", func(s *scene, _ []string) { s.invalidLogic = []string{"tank/level does not exist"} }},
+		{"tag of the interlock missing", func(s *scene, _ []string) {
+			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}
+		}},
 		{"completeWhen true", func(s *scene, _ []string) {
 			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
 		}},
@@ -74,7 +76,9 @@ func logicEvents() []phrase[eventFunc] {
 		{"equipment unsupervised", equipment(runtimeapi.EquipmentUnsupervised)},
 		{"permissive not read yet", permissive(nil)},
 		{"permissive met", permissive(&runtimeapi.Permissive{})},
-		{"permissive fails", permissive(&runtimeapi.Permissive{Blockers: []string{"tank/level has no good value"}})},
+		{"permissive fails", permissive(&runtimeapi.Permissive{Blockers: []runtimeapi.PermissiveBlocker{
+			{Condition: "safeWhen", Message: "safeWhen: tank/level has no good value"},
+		}})},
 		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
 		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},

@@ -154,8 +154,7 @@ type scene struct {
 	// now is the time since the scenario began, inState the time since the Unit changed its state.
 	now, inState time.Duration
 	devices      []module
-	invalid      []string
-	invalidLogic []string
+	invalid      []v1alpha1.UnitBlocker
 	runtimes     []runtimelink.Contact
 	// runtimeLostFor is the time without any runtime that answers.
 	runtimeLostFor time.Duration
@@ -266,9 +265,8 @@ func (s *scene) facts(live bool) facts {
 		}
 		f.modules = append(f.modules, m)
 	}
-	if live {
+	if f.needsInvalid() {
 		f.invalid = s.invalid
-		f.invalidLogic = s.invalidLogic
 	}
 	return f
 }
@@ -409,6 +407,11 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.runtime().Report.Outstanding = []runtimeapi.HoldWrite{write}
 		}
 	}
+	invalid := func(reason, message string) eventFunc {
+		return func(s *scene, _ []string) {
+			s.invalid = []v1alpha1.UnitBlocker{{Reason: reason, Object: "pump", Overridable: true, Message: message}}
+		}
+	}
 	send := func(s *scene, name string, ago time.Duration, override bool) {
 		s.commanded = true
 		c := command(v1alpha1.UnitCommandName(name))
@@ -437,6 +440,9 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"DEVICE does not get its hold value", outstanding(runtimeapi.HoldWrite{Unreachable: true, Reason: "Timeout"})},
 		{"DEVICE halted", func(s *scene, args []string) {
 			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceHalted, detail: "the program is stopped"}
+		}},
+		{"DEVICE exchanged", func(s *scene, args []string) {
+			s.device(args[0]).connection = connection{answers: true, problem: runtimeapi.DeviceExchanged, detail: "another device answers"}
 		}},
 		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 
@@ -486,9 +492,8 @@ func scenarioEvents() []phrase[eventFunc] {
 				Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "FromSnapshot",
 			})
 		}},
-		{"tag invalid", func(s *scene, _ []string) { s.invalid = []string{"ControlModule pump: no such register"} }},
-		{"another tag writes the same output",
-			func(s *scene, _ []string) { s.invalid = []string{"tag a writes the same output as tag b"} }},
+		{"tag invalid", invalid(v1alpha1.ReasonTagInvalid, "ControlModule pump: no such register")},
+		{"another tag writes the same output", invalid(v1alpha1.ReasonWrittenByOtherTag, "tag a writes the same output as tag b")},
 		{"hold value outside the range of DEVICE", func(s *scene, args []string) {
 			s.runtime().Report.OutOfRange = []runtimeapi.HoldWrite{{
 				ControlModule: args[0], Name: "speed", IOModule: args[0], Message: "0 is outside the range",
@@ -510,6 +515,18 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"COMMAND sent TIME ago", func(s *scene, args []string) { send(s, args[0], duration(args[1]), false) }},
 		{"COMMAND", func(s *scene, args []string) { send(s, args[0], 0, false) }},
 	}...)
+}
+
+func listBlockers(blockers []v1alpha1.UnitBlocker) string {
+	var all []string
+	for _, blocker := range blockers {
+		text := strings.TrimSpace(blocker.Reason + " " + blocker.Object)
+		if !blocker.Overridable {
+			text += " (final)"
+		}
+		all = append(all, text)
+	}
+	return cmp.Or(strings.Join(all, ", "), "none")
 }
 
 type expectationFunc = func(s *scene, args []string) (got string)
@@ -559,6 +576,17 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		{"done", outcome(v1alpha1.CommandDone)},
 		{"done: TEXT", outcome(v1alpha1.CommandDone)},
 		{"refused: TEXT", outcome(v1alpha1.CommandRefused)},
+		{"warning REASON", func(s *scene, _ []string) string {
+			var all []string
+			for _, warning := range s.unit.Status.LastCommand.Warnings {
+				all = append(all, warning.Reason)
+			}
+			return "warning " + strings.Join(all, ", ")
+		}},
+		{"blockers: TEXT", func(s *scene, _ []string) string { return "blockers: " + listBlockers(s.unit.Status.Blockers) }},
+		{"blockers of the command: TEXT", func(s *scene, _ []string) string {
+			return "blockers of the command: " + listBlockers(s.unit.Status.LastCommand.Blockers)
+		}},
 		{"superseded", outcome(v1alpha1.CommandSuperseded)},
 		{"expired", outcome(v1alpha1.CommandExpired)},
 		{"waits", func(s *scene, args []string) string {

@@ -122,20 +122,6 @@ func (d *draft) checkCompletion() {
 	}
 }
 
-// logicObstacles returns why the runtime cannot check the Unit's interlocks or execute its steps. No override ignores that.
-func (d *draft) logicObstacles() []string {
-	if effective.LogicOf(&d.unit.Spec).Empty() {
-		return nil
-	}
-	if len(d.invalidLogic) > 0 {
-		return d.invalidLogic
-	}
-	if obstacle := d.runtimeObstacle(); obstacle != "" {
-		return []string{obstacle}
-	}
-	return nil
-}
-
 // awaitsRuntime reports whether the runtime needs a moment before the Unit may enter a state.
 func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if !d.runtime.inContact {

@@ -17,6 +17,8 @@ type timers struct {
 	startTime func() time.Time
 
 	unitAges, moduleAges *stateAges
+	// blockerAges has the age of the stored blockers of each Unit.
+	blockerAges *stateAges
 	// runtimesLost has the Units without a runtime in contact.
 	runtimesLost *stateAges
 	losses       *losses
@@ -30,6 +32,7 @@ func newTimers(c clock.WithTicker, wall func() time.Time) timers {
 		startTime:    sync.OnceValue(c.Now),
 		unitAges:     newStateAges(c),
 		moduleAges:   newStateAges(c),
+		blockerAges:  newStateAges(c),
 		runtimesLost: newStateAges(c),
 		losses:       newLosses(c),
 		failures:     newFailures(),
@@ -43,6 +46,7 @@ func (t *timers) uptime() time.Duration { return t.clock.Since(t.startTime()) }
 
 func (t *timers) forgetUnit(key types.NamespacedName) {
 	t.unitAges.forget(key)
+	t.blockerAges.forget(key)
 	t.losses.ages(key, nil)
 	t.runtimesLost.forget(key)
 	t.failures.take(key)

@@ -13,11 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
-// maxWarningList is the length of the names in one warning, in bytes. All warnings fit into one message.
+// maxWarningList is the length of the names in one warning, in bytes. The status keeps the warnings of 16 commands.
 const maxWarningList = 80
 
-// withWarnings adds warnings to the message of a command that runs the Unit. A long message never hides them.
-func (d *draft) withWarnings(message string, c *v1alpha1.UnitCommandRecord) string {
+// warnings returns the warnings of a START or RESTART that is about to be executed.
+func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
 	var alarms, late, bypassed []string
 	for _, i := range d.unit.Spec.Interlocks {
 		if i.BypassedAt(d.now.Time) {
@@ -32,19 +32,34 @@ func (d *draft) withWarnings(message string, c *v1alpha1.UnitCommandRecord) stri
 			late = append(late, fmt.Sprintf("%s %s", m.name, m.faultTime))
 		}
 	}
-	warnings := warning("active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
-	warnings += warning("bypassed interlocks", bypassed, 0)
+	var all []v1alpha1.CommandWarning
+	add := func(reason, problem string, names []string, unlisted int) {
+		if len(names) > 0 {
+			all = append(all, v1alpha1.CommandWarning{Reason: reason, Message: problem + ": " + listNames(names, unlisted)})
+		}
+	}
+	heldInStart := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitStarting
+	if heldInStart && c.Command == v1alpha1.CommandRestart {
+		all = append(all, v1alpha1.CommandWarning{
+			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
+		})
+	}
+	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
+	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
 	unchanged := "these outputs have no hold value, so HOLD does not change them"
 	if effective.HasSteps(d.unit, isa88.Holding) {
 		unchanged = "these outputs have no hold value, and no step for HOLD, STOP or ABORT"
 	}
-	warnings += warning(unchanged, qualifiedNames(d.withoutHoldValue), 0)
-	warnings += warning("a Unit in another namespace writes the same endpoint and address as", qualifiedNames(d.writtenElsewhere), 0)
-	warnings += warning(fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime), late, 0)
+	add(v1alpha1.ReasonNoHoldValue, unchanged, qualifiedNames(d.withoutHoldValue), 0)
+	add(v1alpha1.ReasonWrittenElsewhere, "a Unit in another namespace writes the same endpoint and address as",
+		qualifiedNames(d.writtenElsewhere), 0)
+	add(v1alpha1.ReasonFaultTimeLong, fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime),
+		late, 0)
 	if c.Command == v1alpha1.CommandStart && !d.hasStartedBefore() {
-		warnings += warning("without an interlock with unchangedFor, a stopped program would go unnoticed in", d.unwatchedPrograms(), 0)
+		add(v1alpha1.ReasonProgramUnwatched, "without an interlock with unchangedFor, a stopped program would go unnoticed in",
+			d.unwatchedPrograms(), 0)
 	}
-	return notice.Cut(message, notice.Max-len(warnings)) + warnings
+	return all
 }
 
 func (d *draft) hasStartedBefore() bool {
@@ -64,18 +79,15 @@ func (d *draft) unwatchedPrograms() []string {
 	return names
 }
 
-// warning returns a warning with the first names, or "" without names. It counts the other names and the unlisted ones.
-func warning(problem string, names []string, unlisted int) string {
-	if len(names) == 0 {
-		return ""
-	}
+// listNames returns the first names. It counts the other names and the unlisted ones.
+func listNames(names []string, unlisted int) string {
 	shown := 1
 	for shown < len(names) && len(strings.Join(names[:shown+1], ", ")) <= maxWarningList {
 		shown++
 	}
 	list := notice.Cut(strings.Join(names[:shown], ", "), maxWarningList)
 	omitted := len(names) - shown + max(unlisted, 0)
-	return fmt.Sprintf("; warning: %s: %s", problem, shortlist.AndMore(list, omitted))
+	return shortlist.AndMore(list, omitted)
 }
 
 func qualifiedNames(tags []runtimeapi.TagKey) []string {

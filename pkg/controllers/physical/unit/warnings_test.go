@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -27,7 +27,7 @@ func TestStartWarnsAboutLateFaults(t *testing.T) {
 		meter.faultTime = tc.faultTime
 		last := decide(factsOf(unit, meter)).status.LastCommand
 		assert.Equal(t, v1alpha1.CommandDone, last.Outcome, "Fault time %s", tc.faultTime)
-		assert.Equal(t, tc.warns, strings.Contains(last.Message, "meter 6s"), "Fault time %s", tc.faultTime)
+		assert.Equal(t, tc.warns, strings.Contains(fmt.Sprint(last.Warnings), "meter 6s"), "Fault time %s", tc.faultTime)
 	}
 }
 
@@ -53,14 +53,16 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		p.idleWriters(mixer, writerOf("press", 5))
 		p.raise("mixer", alarm("pressure"))
 		time.Sleep(2 * alarmPause)
-		for unit, want := range map[string]string{
-			"press": "Idle → Running",
-			"mixer": "Idle → Running; warning: active alarms: tank/pressure above 80 bar" +
-				"; warning: these outputs have no hold value, so HOLD does not change them: mixer/t001" +
-				"; warning: a Unit in another namespace writes the same endpoint and address as: mixer/t000",
+		for unit, want := range map[string][]v1alpha1.CommandWarning{
+			"press": nil,
+			"mixer": {
+				{Reason: "AlarmsActive", Message: "active alarms: tank/pressure above 80 bar"},
+				{Reason: "NoHoldValue", Message: "these outputs have no hold value, so HOLD does not change them: mixer/t001"},
+				{Reason: "WrittenElsewhere", Message: "a Unit in another namespace writes the same endpoint and address as: mixer/t000"},
+			},
 		} {
 			p.send(unit, v1alpha1.CommandStart, false)
-			assert.Equal(t, want, p.want(unit, isa88.Running).Status.LastCommand.Message)
+			assert.Equal(t, want, p.want(unit, isa88.Running).Status.LastCommand.Warnings)
 		}
 	})
 }
@@ -84,12 +86,12 @@ func TestFirstStartWarnsAboutUnwatchedPrograms(t *testing.T) {
 		f.modules[0].connection = connection{connected: true, answers: true}
 		f.withoutHeartbeat = []string{"plc"}
 		tc.change(&f)
-		message := decide(f).status.LastCommand.Message
-		assert.Equal(t, tc.warns, strings.HasSuffix(message, "a stopped program would go unnoticed in: plc"), "%s: %s", name, message)
+		message := fmt.Sprint(decide(f).status.LastCommand.Warnings)
+		assert.Equal(t, tc.warns, strings.Contains(message, "a stopped program would go unnoticed in: plc"), "%s: %s", name, message)
 	}
 }
 
-func TestAllWarningsFitIntoMessage(t *testing.T) {
+func TestWarningsAreShort(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
 		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
@@ -105,8 +107,10 @@ func TestAllWarningsFitIntoMessage(t *testing.T) {
 		}
 		d.withoutHeartbeat = []string{name}
 		d.writtenElsewhere = d.withoutHoldValue
-		message := d.withWarnings(strings.Repeat(name, 8), command(v1alpha1.CommandStart))
-		require.LessOrEqual(t, len(message), notice.Max)
-		require.Equal(t, 6, strings.Count(message, "; warning: "))
+		warnings := d.warnings(command(v1alpha1.CommandStart))
+		require.Len(t, warnings, 6)
+		for _, warning := range warnings {
+			require.LessOrEqual(t, len(warning.Message), 200)
+		}
 	}
 }

@@ -38,6 +38,9 @@ const retryAfter = 5
 // maxToken limits the length of a continue token.
 const maxToken = 1024
 
+// maxQuirks limits the number of quirks of a device.
+const maxQuirks = 32
+
 // Ask requests a page of a module's channels from the probe of a namespace at an address (host:port).
 type Ask func(ctx context.Context, namespace, address, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error)
 
@@ -65,6 +68,9 @@ func NewReader(pods corev1client.PodsGetter, profiles physicalclient.DeviceProfi
 // Page returns a page of the channels of a module.
 func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error) {
 	if module.Spec.Protocol == physical.ProtocolSimulation {
+		if query.Quirks {
+			return &physical.IOModuleChannels{}, nil
+		}
 		return r.simulated(ctx, module, query)
 	}
 	address, err := r.probe(ctx, module)
@@ -84,6 +90,9 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 		return nil, apiError(ctx, module, err)
 	}
 	// Users who can edit the namespace control the pod, so its response is limited and checked.
+	if query.Quirks {
+		return quirksOf(page), nil
+	}
 	out := &physical.IOModuleChannels{
 		DiscoveredAt: &metav1.Time{Time: page.DiscoveredAt},
 		Truncated:    page.Truncated,
@@ -101,6 +110,14 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 		out.RemainingItemCount = ptr.To(int64(page.Remaining))
 	}
 	return out, nil
+}
+
+func quirksOf(page *probeapi.ChannelPage) *physical.IOModuleChannels {
+	out := &physical.IOModuleChannels{}
+	for _, found := range page.Quirks[:min(len(page.Quirks), maxQuirks)] {
+		out.Quirks = append(out.Quirks, physical.DeviceQuirk{Evidence: text(found.Evidence), Remedy: text(found.Remedy)})
+	}
+	return out
 }
 
 // probe returns the address of the probe that measures a module.

@@ -3,6 +3,7 @@ package channels
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,6 +21,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
@@ -312,4 +314,17 @@ func TestSimulationHasValues(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, page.Items, 1)
 	assert.Equal(t, "valve", page.Items[0].Name, "by address")
+}
+
+// Req: A-12, F-09
+func TestQuirksOfProbeAreLimited(t *testing.T) {
+	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), nil,
+		func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
+			found := quirk.Finding{Evidence: "requests\x1b are lost", Remedy: strings.Repeat("r", 1<<20)}
+			return &probeapi.ChannelPage{Quirks: slices.Repeat([]quirk.Finding{found}, 1000)}, nil
+		})
+	page, err := reader.Page(t.Context(), module(), probeapi.ChannelQuery{Quirks: true})
+	require.NoError(t, err)
+	require.Len(t, page.Quirks, maxQuirks)
+	assert.Equal(t, physical.DeviceQuirk{Evidence: "requests are lost", Remedy: strings.Repeat("r", 1024)}, page.Quirks[0])
 }

@@ -75,6 +75,9 @@ func (c *Client) Channels(ctx context.Context, module string, query probeapi.Cha
 		timeout = valuesTimeout
 		parameters.Set("values", "true")
 	}
+	if query.Quirks {
+		parameters.Set("quirks", "true")
+	}
 	path := probeapi.ChannelsPath(module) + "?" + parameters.Encode()
 	return wire.Call[probeapi.ChannelPage](ctx, c.requests, wire.Request{Path: path, Timeout: timeout, Limit: maxPage})
 }

@@ -129,7 +129,7 @@ func TestDevicesOfAllProtocolsAreFound(t *testing.T) {
 // Req: F-08 (D9)
 func TestSunSpecModelsAreListed(t *testing.T) {
 	const identify = 43
-	for name, habit := range map[string]func(*modbustest.Unit){
+	for name, quirk := range map[string]func(*modbustest.Unit){
 		"reports its identity":             func(u *modbustest.Unit) { u.SetIdentity(map[byte]string{0: "Example"}) },
 		"refuses the request for identity": func(*modbustest.Unit) {},
 		"ignores the request for identity": func(u *modbustest.Unit) { u.IgnoreFunction(identify) },
@@ -139,7 +139,7 @@ func TestSunSpecModelsAreListed(t *testing.T) {
 				gateway := modbustest.New("127.0.0.1:0")
 				gateway.Unit(2).SetHolding(0, 7)
 				for _, id := range []byte{1, 3} {
-					habit(gateway.Unit(id).SetHolding(40000, 0x5375, 0x6E53, 1, 2, 0, 0, 103, 1, 0, 64001, 0, 0xFFFF, 0))
+					quirk(gateway.Unit(id).SetHolding(40000, 0x5375, 0x6E53, 1, 2, 0, 0, 103, 1, 0, 64001, 0, 0xFFFF, 0))
 				}
 				result := run(t, v1alpha1.DeviceScanSpec{Addresses: []string{"127.0.0.1"}, Protocols: []v1alpha1.ScanProtocol{
 					{Protocol: v1alpha1.ProtocolModbus, Port: startGateway(t, gateway), UnitIDs: "1-3"},

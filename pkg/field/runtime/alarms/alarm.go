@@ -85,10 +85,10 @@ type alarm struct {
 	active bool
 	// since is when the value left the limits.
 	since time.Time
-	// exceeded is the last position outside the limits. It is notMeasured for an alarm that the former runtime began. Its message is then
-	// that of the former runtime.
+	// exceeded is the last position outside the limits. It is notMeasured for an alarm that the former runtime began. Its reason and
+	// message are then those of former.
 	exceeded position
-	message  string
+	former   runtimeapi.Alarm
 }
 
 // record records a value that was requested at a time. It reports whether the alarm changed.
@@ -137,7 +137,7 @@ func (a *alarm) resume(former runtimeapi.Alarm, now time.Time) {
 		a.active = true
 		a.since = former.Since
 		a.exceeded = notMeasured
-		a.message = former.Message
+		a.former = former
 	}
 }
 
@@ -156,6 +156,18 @@ func (a *alarm) setLimits(l limits, current values.Current) {
 // end ends the alarm. Later values begin a new one.
 func (a *alarm) end() { *a = alarm{limits: a.limits} }
 
+// reason returns the kind of an active alarm.
+func (a *alarm) reason() string {
+	switch a.exceeded {
+	case notMeasured:
+		return a.former.Reason
+	case bad:
+		return v1alpha1.ReasonBadMeasurement
+	default:
+		return v1alpha1.ReasonOutsideLimits
+	}
+}
+
 // describe names the limit that the tag exceeds.
 func (a *alarm) describe(current values.Current) string {
 	_, isBool := current.Raw.(bool)
@@ -164,7 +176,7 @@ func (a *alarm) describe(current values.Current) string {
 	}
 	switch {
 	case a.exceeded == notMeasured:
-		return validation.Cut(a.message)
+		return validation.Cut(a.former.Message)
 	case a.exceeded == bad:
 		return "bad measurement"
 	case isBool:

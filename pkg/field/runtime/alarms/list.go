@@ -96,8 +96,9 @@ func (l *List) Resume(encoded string) {
 	// Ignore invalid JSON: it has no alarms.
 	_ = json.Unmarshal([]byte(encoded), &former)
 	for _, f := range former {
-		// An alarm with another response is that of an output.
-		if a := l.byTag[f.TagKey]; l.armed(a) && f.Response == a.limits.response {
+		// The alarms of outputs begin again if their cause lasts.
+		ofLimits := f.Reason == v1alpha1.ReasonOutsideLimits || f.Reason == v1alpha1.ReasonBadMeasurement
+		if a := l.byTag[f.TagKey]; l.armed(a) && ofLimits {
 			a.resume(f, l.clock.Now())
 		}
 	}
@@ -135,7 +136,8 @@ func (l *List) update() bool {
 		}
 		if a.active {
 			active = append(active, runtimeapi.Alarm{
-				TagKey: key, Message: a.describe(current), Priority: string(a.limits.priority), Response: a.limits.response, Since: a.since,
+				TagKey: key, Reason: a.reason(), Message: a.describe(current),
+				Priority: string(a.limits.priority), Response: a.limits.response, Since: a.since,
 			})
 		}
 	}

@@ -26,25 +26,25 @@ func (m *Monitor) PermissiveTags(bypassed func(interlock string) bool) []runtime
 }
 
 // Blockers returns why the Unit must not start or restart. Only values that were requested since a time count.
-func (m *Monitor) Blockers(since time.Time, bypassed func(interlock string) bool) []string {
+func (m *Monitor) Blockers(since time.Time, bypassed func(interlock string) bool) []runtimeapi.PermissiveBlocker {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var blockers []string
-	add := func(subject, blocker string) {
-		if blocker != "" {
-			blockers = append(blockers, subject+": "+blocker)
+	var blockers []runtimeapi.PermissiveBlocker
+	add := func(kind, condition, problem string) {
+		if problem != "" {
+			blockers = append(blockers, runtimeapi.PermissiveBlocker{Condition: condition, Message: kind + condition + ": " + problem})
 		}
 	}
 	for _, i := range m.interlocks {
 		if !bypassed(i.name) {
-			add("interlock "+i.name, m.interlockBlocker(i, since))
+			add("interlock ", i.name, m.interlockBlocker(i, since))
 		}
 	}
 	if m.completion != nil {
-		add(v1alpha1.ObjectCompleteWhen, m.completionBlocker(since))
+		add("", v1alpha1.ObjectCompleteWhen, m.completionBlocker(since))
 	}
 	for _, w := range m.safeWhen {
-		add("safeWhen", m.unmeasured(w, since))
+		add("", "safeWhen", m.unmeasured(w, since))
 	}
 	return blockers
 }

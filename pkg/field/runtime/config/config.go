@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
@@ -46,6 +47,26 @@ func (c *Config) Tag(key runtimeapi.TagKey) *Tag {
 		return nil
 	}
 	return c.Tags[i]
+}
+
+// DescribeStep describes a step with the texts of its values, such as "write 2 (Start) to plc/command".
+func (c *Config) DescribeStep(step *v1alpha1.Step) string {
+	label := func(tag, value string) string {
+		if t := c.Tag(runtimeapi.ParseTagKey(tag)); t != nil && t.TextFor(value) != "" {
+			return value + " (" + t.TextFor(value) + ")"
+		}
+		return value
+	}
+	labeled := step.DeepCopy()
+	if write := labeled.Write; write != nil {
+		write.Value = label(write.Tag, write.Value)
+	}
+	if until := labeled.Until; until != nil {
+		for i, value := range until.In {
+			until.In[i] = label(until.Tag, value)
+		}
+	}
+	return labeled.Describe()
 }
 
 // CheckReplaces returns an error if c is not understood, or if it still declares an output of former but cannot write it.

@@ -46,7 +46,7 @@ func (o *Outputs) answerChecks(ctx context.Context) {
 }
 
 // checkPermissive reads the tags of all conditions, and returns why the Unit must not start.
-func (o *Outputs) checkPermissive(ctx context.Context, m mandate) []string {
+func (o *Outputs) checkPermissive(ctx context.Context, m mandate) []runtimeapi.PermissiveBlocker {
 	began := o.options.Clock.Now()
 	bypassed := func(interlock string) bool { return m.order.Bypassed(interlock, began) }
 	var reads sync.WaitGroup

@@ -138,7 +138,7 @@ func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 		m.execution = e.advanced(v1alpha1.SequenceFailed, 0, m.refusal, now)
 		return
 	}
-	m.execution = e.advanced(v1alpha1.SequenceRunning, 1, steps[0].Describe(), now)
+	m.execution = e.advanced(v1alpha1.SequenceRunning, 1, m.config.DescribeStep(&steps[0]), now)
 }
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".

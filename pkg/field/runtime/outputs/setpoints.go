@@ -236,7 +236,7 @@ func (p *setpoint) updateAlarm(at time.Time) {
 	case p.alarm == nil && at.Sub(p.wantedAt) >= setpointSettles:
 		p.alarm = &runtimeapi.Alarm{
 			TagKey: p.tag.TagKey, Message: "value not kept: " + describeDifference(p.tag, p.tag.Display(p.wanted), p.last),
-			Priority: string(v1alpha1.AlarmMedium), Response: setpointResponse, Since: at,
+			Reason: v1alpha1.ReasonSetpointNotKept, Priority: string(v1alpha1.AlarmMedium), Response: setpointResponse, Since: at,
 		}
 	}
 }

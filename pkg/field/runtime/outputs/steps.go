@@ -62,7 +62,10 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 	o.endPulses(ctx, m)
 	e := m.execution
 	if e.Name == v1alpha1.SequenceStart || e.Name == v1alpha1.SequenceRestart {
-		blockers := o.checkPermissive(ctx, m)
+		var blockers []string
+		for _, blocker := range o.checkPermissive(ctx, m) {
+			blockers = append(blockers, blocker.Message)
+		}
 		// The readings may have completed the run.
 		o.latchIfDue()
 		if len(blockers) > 0 && ctx.Err() == nil {
@@ -73,7 +76,7 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 	for i := range e.steps {
 		step := &e.steps[i]
 		number := int32(i + 1)
-		if ctx.Err() != nil || !o.advance(m.epoch, v1alpha1.SequenceRunning, number, step.Describe(), nil) {
+		if ctx.Err() != nil || !o.advance(m.epoch, v1alpha1.SequenceRunning, number, m.config.DescribeStep(step), nil) {
 			return
 		}
 		var err error
@@ -88,7 +91,7 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 			return
 		}
 		if err != nil {
-			o.advance(m.epoch, v1alpha1.SequenceFailed, number, step.Describe()+": "+err.Error(), written)
+			o.advance(m.epoch, v1alpha1.SequenceFailed, number, m.config.DescribeStep(step)+": "+err.Error(), written)
 			return
 		}
 	}

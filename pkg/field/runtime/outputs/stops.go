@@ -276,7 +276,7 @@ func (s *stops) raiseAlarm(tag runtimeapi.TagKey, now time.Time) {
 	}
 	s.alarm = &runtimeapi.Alarm{
 		TagKey: cmp.Or(tag, runtimeapi.ParseTagKey(cmp.Or(paths...))), Message: "the equipment is not in its safe state",
-		Priority: string(v1alpha1.AlarmHigh), Response: notSafeResponse, Since: now,
+		Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh), Response: notSafeResponse, Since: now,
 	}
 }
 

@@ -348,7 +348,8 @@ func (w *writer) alarms(m mandate) []runtimeapi.Alarm {
 			message = "hold value not kept: " + c.message
 		}
 		all = append(all, runtimeapi.Alarm{
-			TagKey: o.tag.TagKey, Message: message, Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse, Since: o.alarmSince,
+			TagKey: o.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Message: message,
+			Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse, Since: o.alarmSince,
 		})
 	}
 	return all

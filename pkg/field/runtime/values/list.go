@@ -28,6 +28,9 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 		Access: string(c.tag.Access), Unit: cmp.Or(c.tag.Unit, c.unit), Status: q.status, SourceTime: c.sourceTime,
 		Message: q.message(c.tag.Period), BeforeHold: s.beforeHold(c),
 	}
+	if q.status == driver.StatusBadNoCommunication {
+		t.Reason = c.source.down.reason
+	}
 	if c.value.Exists() {
 		text := c.value.Text()
 		t.Value = &text

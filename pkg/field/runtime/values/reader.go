@@ -350,11 +350,11 @@ func (r *reader) recordExchange(started time.Time, err error) {
 		return
 	}
 	r.CheckAfter(started)
-	down := ""
+	var down outage
 	if state := r.State(); state.Failing {
-		down = state.Reason + ": " + state.Message
+		down = outage{state.Reason, state.Reason + ": " + state.Message}
 	} else if err := r.Exchanged(); err != nil {
-		down = err.Error()
+		down = outage{string(driver.ReasonOf(err)), err.Error()}
 	}
 	r.options.Store.setDown(r.source, down)
 	if change.Returned {

@@ -60,9 +60,12 @@ type cell struct {
 type source struct {
 	// problem is set if the module does not exist or cannot be used.
 	problem string
-	// down is why the device delivers no values now, or "".
-	down string
+	// down is why the device delivers no values now. It is empty while it does.
+	down outage
 }
+
+// outage is why a device delivers no values.
+type outage struct{ reason, message string }
 
 // Reading is the result of one read of a tag.
 type Reading struct {
@@ -154,8 +157,8 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	s.endSubscriptions()
 }
 
-// setDown records why a device delivers no values, or "".
-func (s *Store) setDown(from *source, cause string) {
+// setDown records why a device delivers no values. An empty cause ends that.
+func (s *Store) setDown(from *source, cause outage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if from.down == cause {
@@ -274,7 +277,7 @@ func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 // quality returns the current quality.
 func (c *cell) quality(now time.Time) quality {
 	s := qualityInput{
-		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != "", cause: c.source.down,
+		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != outage{}, cause: c.source.down.message,
 		sampled: c.sampled, status: c.status, message: c.message, hasValue: c.value.Exists(), period: c.tag.Period,
 	}
 	if s.problem == "" {

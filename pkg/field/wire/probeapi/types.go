@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 )
 
@@ -167,6 +168,8 @@ type ChannelQuery struct {
 	Filter string
 	// Values reads the values of the page's channels from the device.
 	Values bool
+	// Quirks asks for a page that has only Quirks.
+	Quirks bool
 }
 
 // ChannelPage is a part of one list of channels.
@@ -185,6 +188,8 @@ type ChannelPage struct {
 	Items []driver.ChannelInfo `json:"items"`
 	// Values has the value of each item if the query asked for values.
 	Values []reading.Result `json:"values,omitempty"`
+	// Quirks is what the driver has observed about the device, if the query asked for that.
+	Quirks []quirk.Finding `json:"quirks,omitempty"`
 	// Continue is the token for the next page. It is empty on the last page.
 	Continue string `json:"continue,omitempty"`
 	// Remaining is the number of channels on later pages.

@@ -217,7 +217,14 @@ type Permissive struct {
 	// Check is the Order.Check that it answers.
 	Check string `json:"check"`
 	// Blockers are the reasons why the Unit must not start.
-	Blockers []string `json:"blockers,omitempty"`
+	Blockers []PermissiveBlocker `json:"blockers,omitempty"`
+}
+
+// PermissiveBlocker is a condition whose reading forbids a start.
+type PermissiveBlocker struct {
+	// Condition is the name of an interlock, completeWhen or safeWhen.
+	Condition string `json:"condition"`
+	Message   string `json:"message"`
 }
 
 // Delay is how long the comparison of a condition has been true.
@@ -269,6 +276,8 @@ type Publishing struct {
 // Alarm is a tag that is outside its limits or has a bad measurement, or an output that differs from what was written.
 type Alarm struct {
 	TagKey
+	// Reason is the kind of the alarm, as in v1alpha1.UnitAlarm.
+	Reason string `json:"reason"`
 	// Message names the limit, for example "above 80 bar", or "true" for a bool. It does not follow the value: the controllers store it.
 	Message string `json:"message"`
 	// Priority is High, Medium or Low.
@@ -425,7 +434,8 @@ type TagValue struct {
 	Status driver.StatusCode `json:"status"`
 	// SourceTime is the time of the value, or zero.
 	SourceTime time.Time `json:"sourceTime,omitzero"`
-	// Message explains why the quality is not Good.
+	// Reason is why the device delivers no values at all, or empty. Message explains why the quality is not Good.
+	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
 	// BeforeHold is the value before the last hold. It is set while the tag has its hold value.
 	BeforeHold *string `json:"beforeHold,omitempty"`

@@ -69,7 +69,7 @@ func (c *Channels) Get(ctx context.Context, name string, options runtime.Object)
 		return nil, err
 	}
 	return c.catalogue.Page(ctx, module.(*physical.IOModule), probeapi.ChannelQuery{
-		Limit: limit, Continue: query.Continue, Filter: query.Filter, Values: query.Values,
+		Limit: limit, Continue: query.Continue, Filter: query.Filter, Values: query.Values, Quirks: query.Quirks,
 	})
 }
 

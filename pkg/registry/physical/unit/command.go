@@ -221,7 +221,14 @@ func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec phys
 		if record.Outcome == physical.CommandRefused {
 			next = advice(unit, spec.Command)
 		}
-		return nil, refuse(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, next)
+		refusal := refuse(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, next)
+		details := refusal.ErrStatus.Details
+		for _, blocker := range record.Blockers {
+			details.Causes = append(details.Causes, metav1.StatusCause{
+				Type: metav1.CauseType(blocker.Reason), Field: blocker.Object, Message: blocker.Message,
+			})
+		}
+		return nil, refusal
 	}
 	return &physical.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name},
@@ -248,7 +255,7 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 	if known := findRecord(unit, spec.ID); known != nil {
 		return checkRepeated(unit, known, spec, actor)
 	}
-	if unit.DeletionTimestamp != nil && !stops(spec.Command) {
+	if unit.DeletionTimestamp != nil && !spec.Command.Stops() {
 		return refuse(unit, "the Unit is being deleted: only HOLD, STOP and ABORT are allowed")
 	}
 	status := &unit.Status
@@ -270,6 +277,8 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 
 	if last != nil {
 		earlier := *last.DeepCopy()
+		// The blockers of 16 commands would leave no room for a hold. The message names the first ones.
+		earlier.Blockers = nil
 		if earlier.Outcome == physical.CommandAccepted {
 			earlier.Outcome = physical.CommandSuperseded
 			earlier.Message = fmt.Sprintf("%s by %s came before it was executed", spec.Command, userName(actor))
@@ -315,10 +324,6 @@ func supersedes(command, pending physical.UnitCommandName) bool {
 	}
 }
 
-func stops(command physical.UnitCommandName) bool {
-	return command == physical.CommandHold || command == physical.CommandStop || command == physical.CommandAbort
-}
-
 // allows reports whether a state allows a command.
 func allows(state physical.UnitState, command physical.UnitCommandName) bool {
 	_, ok := isa88.Next(isa88.State(state), isa88.Command(command))
@@ -333,14 +338,13 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	return allowedCommands(unit, refused)
 }
 
-// heldInReset reports whether the Unit was held during its reset sequence. It then has no run to restart.
-func heldInReset(unit *physical.Unit) bool {
-	return unit.Status.Hold != nil && unit.Status.Hold.PreviousState == physical.UnitResetting
+func noRunToContinue(blocker physical.UnitBlocker) bool {
+	return blocker.Reason == physical.ReasonNoRunToContinue
 }
 
 // allowedCommands lists the commands that the Unit's state allows, except the refused ones, and explains the state.
 func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
-	if heldInReset(unit) {
+	if slices.ContainsFunc(unit.Status.Blockers, noRunToContinue) {
 		refused = append(refused, physical.CommandRestart)
 	}
 	state := unit.Status.State
@@ -379,6 +383,6 @@ func userName(actor string) string {
 	return actor
 }
 
-func refuse(unit *physical.Unit, format string, args ...any) error {
+func refuse(unit *physical.Unit, format string, args ...any) *apierrors.StatusError {
 	return apierrors.NewConflict(physical.Resource("units"), unit.Name, fmt.Errorf(format, args...))
 }

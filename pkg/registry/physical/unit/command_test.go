@@ -275,7 +275,7 @@ func TestWeakerCommandNeverFollowsAbortOrStop(t *testing.T) {
 			if !allowed {
 				continue
 			}
-			require.False(t, stops(command) && strength[command] < strongest, history)
+			require.False(t, command.Stops() && strength[command] < strongest, history)
 			done.Status.State = physical.UnitState(next)
 			explore(done.DeepCopy(), strength[command], history)
 			if ended, ok := isa88.Completed(next); ok {
@@ -344,9 +344,11 @@ func TestRecentCommandsAreNewestFirst(t *testing.T) {
 	for i := range 20 {
 		require.NoError(t, accept(unit, physical.UnitCommandSpec{ID: fmt.Sprint(i), Command: physical.CommandHold}, "ada", now))
 		unit.Status.LastCommand.Outcome = physical.CommandDone
+		unit.Status.LastCommand.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonModuleFault}}
 	}
 	var ids []string
 	for _, record := range unit.Status.RecentCommands {
+		assert.Empty(t, record.Blockers, "only the last command keeps them")
 		ids = append(ids, record.ID)
 	}
 	assert.Equal(t, "19", unit.Status.LastCommand.ID)
@@ -356,7 +358,7 @@ func TestRecentCommandsAreNewestFirst(t *testing.T) {
 // Req: P-16c, S-05
 func TestDeletedUnitOnlyAcceptsStoppingCommands(t *testing.T) {
 	for _, command := range validation.UnitCommands() {
-		if stops(command) {
+		if command.Stops() {
 			err := accept(in(physical.UnitRunning, deleted), physical.UnitCommandSpec{ID: "i", Command: command}, "ada", now)
 			assert.NoError(t, err, command)
 			continue
@@ -675,4 +677,13 @@ func TestRestartListsTagsAtHoldValues(t *testing.T) {
 		require.NoError(t, err, "a value was stored")
 		assert.NotContains(t, string(stored), "48.125", "a value was stored")
 	})
+}
+
+// Req: A-12
+func TestRefusalHasBlockersAsCauses(t *testing.T) {
+	record := &physical.UnitCommandRecord{Command: physical.CommandStart, Outcome: physical.CommandRefused}
+	record.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonModuleFault, Object: "pump", Message: "pump is Fault"}}
+	_, err := resultOf(in(physical.UnitIdle), record, physical.UnitCommandSpec{Command: physical.CommandStart})
+	cause, _ := apierrors.StatusCause(err, physical.ReasonModuleFault)
+	assert.Equal(t, metav1.StatusCause{Type: "ModuleFault", Field: "pump", Message: "pump is Fault"}, cause)
 }

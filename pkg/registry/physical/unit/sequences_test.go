@@ -124,6 +124,7 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 	held.Status.Hold = &physical.UnitHold{
 		Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "door"}}, PreviousState: physical.UnitResetting,
 	}
+	held.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonNoRunToContinue}}
 	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))
 }
 

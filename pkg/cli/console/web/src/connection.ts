@@ -135,7 +135,7 @@ export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {
 
 // confirmationTimeout is the time after which the page reports HOLD, STOP or ABORT as not confirmed. The plugin keeps trying.
 const confirmationTimeout = 5000
-const stopLocally = 'Outputs may not have their hold values: stop the equipment locally.'
+const stopLocally = 'The safe state is not confirmed: stop the equipment locally.'
 
 // sendCommand sends a command to a Unit. Each failure of HOLD, STOP or ABORT advises to stop the equipment locally.
 export function sendCommand(command: NonNullable<Action['command']>): Promise<void> {
@@ -145,6 +145,6 @@ export function sendCommand(command: NonNullable<Action['command']>): Promise<vo
     setTimeout(reject, confirmationTimeout, new Error(`${command.name} is not confirmed yet.`)),
   )
   return Promise.race([sent, timeout]).catch((error: Error) => {
-    throw error.message.includes(stopLocally) ? error : new Error(`${error.message} ${stopLocally}`)
+    throw new Error(`${error.message} ${stopLocally}`)
   })
 }

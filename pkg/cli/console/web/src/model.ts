@@ -236,9 +236,6 @@ export interface UnitRow {
 }
 
 //////////
-// source: quality.go
-
-//////////
 // source: reasons.go
 
 export const MarkFailure = 'F'
@@ -383,7 +380,8 @@ export interface UnitHead extends UnitRow {
   interlocks?: Interlock[]
   completion?: Condition
   safeState?: SafeState
-  obstacles?: Obstacle[]
+  blockers?: Blocker[]
+  unlistedBlockers?: number /* int */
   alarms?: Alarm[]
   groupedAlarms?: Alarm[]
   devices?: DeviceChain[]
@@ -398,12 +396,12 @@ export interface AllowedCommand {
   starts?: boolean
   steps?: Step[]
 }
-export interface Obstacle {
+export interface Blocker {
   subject?: string
   what: string
   todo?: string
   mark?: Mark
-  final?: boolean
+  overridable?: boolean
 }
 export interface DeviceChain extends DeviceRow {
   probe?: string
@@ -455,6 +453,7 @@ export interface ChannelListOptions {
   continue?: string
   filter?: string
   values?: boolean
+  quirks?: boolean
 }
 export interface IOModuleChannels {
   TypeMeta: unknown /* metav1.TypeMeta */
@@ -462,6 +461,11 @@ export interface IOModuleChannels {
   discoveredAt?: unknown /* metav1.Time */
   truncated?: boolean
   items: ModuleChannel[]
+  quirks?: DeviceQuirk[]
+}
+export interface DeviceQuirk {
+  evidence: string
+  remedy: string
 }
 export interface ModuleChannel {
   name: string

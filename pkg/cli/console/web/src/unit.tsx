@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
 import { List, narrow } from './list'
 import { Completion, Interlocks, Planned, Progress, Safety } from './logic'
-import type { Alarm, DeviceChain, AllowedCommand, Obstacle, TagValue, UnitHead } from './model'
+import type { Alarm, DeviceChain, AllowedCommand, Blocker, TagValue, UnitHead } from './model'
 import { Act, Cause, Mark, Priority, Sentence, Value } from './parts'
 import { openIfStillHere, route, to } from './route'
 import { clock, since } from './text'
@@ -82,7 +82,7 @@ const Grouped = ({ alarms }: { alarms: Alarm[] }) => (
     <summary>
       {alarms.length} more {alarms.length === 1 ? 'alarm' : 'alarms'} of tags
     </summary>
-    <ul class="obstacles">
+    <ul class="entries">
       {alarms.map(alarm => (
         <li key={`${alarm.subject} ${alarm.what}`}>
           <Priority of={alarm.priority} />
@@ -116,13 +116,12 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
   const reason = useSignal('')
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
-  const obstacles = command.starts ? (unit.obstacles ?? []) : []
+  const blockers = command.starts ? (unit.blockers ?? []) : []
   const close = openIfStillHere(to(site, 'unit', unit.name))
   const send = (override: boolean) => sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override }).then(close)
   const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined
-  // The server decides whether RESET needs an override, so the usual button stays.
   const unsafe = command.name === 'RESET' && unit.safeState?.open
-  const overridable = (obstacles.length > 0 || unsafe) && unit.override && !obstacles.some(found => found.final)
+  const overridable = blockers.length > 0 && unit.override && blockers.every(found => found.overridable)
   const kept = command.to === 'Running' ? order.value.filter(keeps).length : 0
   return (
     <section
@@ -145,19 +144,20 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
       {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
       {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
       {command.starts &&
-        (obstacles.length ? (
+        (blockers.length ? (
           <>
             <h3>{command.name} is refused until these problems are solved</h3>
-            <ul class="obstacles">
-              {obstacles.map(found => (
+            <ul class="entries">
+              {blockers.map(found => (
                 <Problem key={`${found.subject}${found.what}`} of={found} />
               ))}
             </ul>
+            {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
           </>
         ) : (
           !unsafe && <p>{command.name} is possible. Check the equipment first.</p>
         ))}
-      {!obstacles.length && !overridable && <Reason of={reason} label="Reason (optional)" />}
+      {!blockers.length && <Reason of={reason} label="Reason (optional)" />}
       {overridable && (
         <details>
           <summary>Ignore these problems</summary>
@@ -170,13 +170,13 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
         </details>
       )}
       <div class="buttons">
-        {!obstacles.length && (
+        {!blockers.length && (
           <Act main run={() => send(false)}>
             {command.name}
           </Act>
         )}
         <button type="button" onClick={close}>
-          {obstacles.length ? 'Close' : 'Cancel'}
+          {blockers.length ? 'Close' : 'Cancel'}
         </button>
       </div>
     </section>
@@ -197,7 +197,7 @@ const Reason = ({ of, label }: { of: Signal<string>; label: string }) => (
   </label>
 )
 
-const Problem = ({ of }: { of: Obstacle }) => (
+const Problem = ({ of }: { of: Blocker }) => (
   <li>
     {of.mark ? <Mark of={of.mark} /> : <span />}
     <Sentence subject={of.subject} what={of.what} todo={of.todo} />
@@ -209,7 +209,7 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
   return (
     <section class="panel">
       <h2>Devices</h2>
-      <ul class="obstacles">
+      <ul class="entries">
         {devices.map(device => (
           <li key={device.name}>
             {device.mark ? <Mark of={device.mark} /> : <span />}

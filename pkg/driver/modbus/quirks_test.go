@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/habit"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
 // remedies does what a probe and the command doctor do, and returns the advice.
@@ -33,14 +33,14 @@ func remedies(t *testing.T, c Config) string {
 	time.Sleep(time.Second)
 	_, _ = d.Read(driver.ReadOnce(t.Context()), c.Channels)
 	var text strings.Builder
-	for _, f := range habit.Parse(habit.Append("message", d.(habit.Observer).Habits())) {
+	for _, f := range d.(quirk.Observer).Quirks() {
 		text.WriteString(f.Remedy + "\n")
 	}
 	return text.String()
 }
 
 // Req: F-09
-func TestAdvisedSettingsCureGeneratedHabits(t *testing.T) {
+func TestAdvisedSettingsCureGeneratedQuirks(t *testing.T) {
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
@@ -97,7 +97,7 @@ func follow(t *testing.T, c *Config, remedy string) {
 }
 
 // Req: F-09
-func TestHabitsOfLinksAndAddressesAreNamed(t *testing.T) {
+func TestQuirksOfLinksAndAddressesAreNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
 		advice := func(channels ...driver.Channel) string {
@@ -152,21 +152,21 @@ func TestReadLimitSplitsLongTexts(t *testing.T) {
 
 // Req: F-09 (grid-x/modbus#52, home-assistant/core#114173)
 func TestBytesAfterReplyAreIgnored(t *testing.T) {
-	for _, habit := range []modbustest.Malformation{modbustest.Padded, modbustest.TrailingByte, modbustest.TrailingNoise} {
+	for _, quirk := range []modbustest.Malformation{modbustest.Padded, modbustest.TrailingByte, modbustest.TrailingNoise} {
 		synctest.Test(t, func(t *testing.T) {
 			dev := plc(t, 1)
 			u := dev.Unit(1).SetCoil(0, true)
-			dev.Malform(habit)
+			dev.Malform(quirk)
 			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
 			for value := range uint16(3) {
-				require.NoError(t, write(t, d, driver.Channel{Address: "holding:2"}, value), habit)
+				require.NoError(t, write(t, d, driver.Channel{Address: "holding:2"}, value), quirk)
 				samples, err := d.Read(t.Context(), []driver.Channel{{Address: "coil:0"}, {Address: "input:0"}, {Address: "holding:2"}})
-				require.NoError(t, err, habit)
-				assert.Equal(t, true, samples[0].Value, habit)
-				assert.Equal(t, driver.StatusBadConfigurationError, samples[1].Status, habit)
-				assert.Equal(t, value, samples[2].Value, habit)
+				require.NoError(t, err, quirk)
+				assert.Equal(t, true, samples[0].Value, quirk)
+				assert.Equal(t, driver.StatusBadConfigurationError, samples[1].Status, quirk)
+				assert.Equal(t, value, samples[2].Value, quirk)
 			}
-			assert.Len(t, u.Writes(), 3, habit)
+			assert.Len(t, u.Writes(), 3, quirk)
 		})
 	}
 }

@@ -19,8 +19,8 @@ import (
 // maxRequestDelay limits how long one module's pause can delay a hold on its line.
 const maxRequestDelay = time.Second
 
-// validateModbusHabits checks the settings that modules and profiles share.
-func validateModbusHabits(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
+// validateModbusQuirks checks the settings that modules and profiles share.
+func validateModbusQuirks(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
 	_, errs := modbusWriteSettings(spec, path)
 	if delay := requestDelay(spec); delay < 0 || delay > maxRequestDelay {
 		errs = append(errs, field.Invalid(path.Child("requestDelay"), delay.String(), "must be between 0s and "+maxRequestDelay.String()))
@@ -68,8 +68,8 @@ func modbusWriteSettings(spec *v1alpha1.IOModuleSpec, path *field.Path) (address
 	return settings, errs
 }
 
-// inheritModbusHabits adds the settings of a profile that a module does not set.
-func inheritModbusHabits(module *v1alpha1.ModbusConnection, profile *v1alpha1.ModbusProfile) {
+// inheritModbusQuirks adds the settings of a profile that a module does not set.
+func inheritModbusQuirks(module *v1alpha1.ModbusConnection, profile *v1alpha1.ModbusProfile) {
 	module.RequestDelay = cmp.Or(module.RequestDelay, profile.RequestDelay)
 	module.MaxReadRegisters = cmp.Or(module.MaxReadRegisters, profile.MaxReadRegisters)
 	module.MaxReadBits = cmp.Or(module.MaxReadBits, profile.MaxReadBits)

@@ -13,8 +13,8 @@ import (
 // GroupSize is the number of consecutive points that can share a block or a register.
 const GroupSize = 3
 
-// Habits are the lasting limits of a Modbus device.
-type Habits struct {
+// Quirks are the lasting limits of a Modbus device.
+type Quirks struct {
 	// MultipleOnly refuses function 5 and ignores function 6.
 	MultipleOnly bool
 	// Bits puts the bools of each group into one register, and refuses function 22.
@@ -32,9 +32,9 @@ type Habits struct {
 func (o Options) Rewritten(point int) (points []int) {
 	shared := func(p int) bool {
 		if o.Points[p] == v1alpha1.DataTypeBool {
-			return o.Habits.Bits
+			return o.Quirks.Bits
 		}
-		return o.Habits.Blocks
+		return o.Quirks.Blocks
 	}
 	for other := range o.Points {
 		if other/GroupSize == point/GroupSize && shared(point) && shared(other) {
@@ -45,20 +45,20 @@ func (o Options) Rewritten(point int) (points []int) {
 }
 
 func (m *modbusUnit) blocks() (blocks []modbustest.Block) {
-	for first := 0; m.device.options.Habits.Blocks && first < len(m.device.points); first += GroupSize {
+	for first := 0; m.device.options.Quirks.Blocks && first < len(m.device.points); first += GroupSize {
 		blocks = append(blocks, modbustest.Block{Address: int(m.place(first)), Count: 2 * GroupSize})
 	}
 	return blocks
 }
 
-func (m *modbusUnit) adoptHabits() {
-	habits := m.device.options.Habits
-	m.NeedPause(habits.Pause, false)
-	unit := m.Unit(m.id).AtMost(habits.MaxRead, true)
-	if habits.MultipleOnly {
+func (m *modbusUnit) adoptQuirks() {
+	quirks := m.device.options.Quirks
+	m.NeedPause(quirks.Pause, false)
+	unit := m.Unit(m.id).AtMost(quirks.MaxRead, true)
+	if quirks.MultipleOnly {
 		unit.FailFunction(writeCoil, illegalValue).IgnoreFunction(writeRegister)
 	}
-	if habits.Bits {
+	if quirks.Bits {
 		unit.FailFunction(maskRegister, illegalValue)
 	}
 	for _, block := range m.blocks() {
@@ -66,20 +66,20 @@ func (m *modbusUnit) adoptHabits() {
 	}
 }
 
-func (m *modbusUnit) declareHabits(connection *v1alpha1.ModbusConnection) {
-	habits := m.device.options.Habits
-	if habits.Pause > 0 {
-		connection.RequestDelay = &metav1.Duration{Duration: habits.Pause}
+func (m *modbusUnit) declareQuirks(connection *v1alpha1.ModbusConnection) {
+	quirks := m.device.options.Quirks
+	if quirks.Pause > 0 {
+		connection.RequestDelay = &metav1.Duration{Duration: quirks.Pause}
 	}
-	if habits.MaxRead > 0 {
-		connection.MaxReadRegisters = new(int32(habits.MaxRead))
-		connection.MaxReadBits = new(int32(habits.MaxRead))
+	if quirks.MaxRead > 0 {
+		connection.MaxReadRegisters = new(int32(quirks.MaxRead))
+		connection.MaxReadBits = new(int32(quirks.MaxRead))
 	}
-	if habits.MultipleOnly {
+	if quirks.MultipleOnly {
 		connection.CoilWriteFunction = new(int32(writeCoils))
 		connection.RegisterWriteFunction = new(int32(writeRegisters))
 	}
-	if habits.Bits {
+	if quirks.Bits {
 		connection.BitWrite = v1alpha1.ModbusBitWriteReadModifyWrite
 	}
 	for _, block := range m.blocks() {

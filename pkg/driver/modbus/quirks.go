@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/habit"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
 // Measured values are almost always from minPlausible to maxPlausible, or zero. Most floats in a wrong word order are not.
@@ -20,7 +20,7 @@ const (
 	maxPlausible = 1e10
 )
 
-// evidence is what the reads of a device show about its habits. It never changes how tags are read.
+// evidence is what the reads of a device show about its quirks. It never changes how tags are read.
 type evidence struct {
 	mu sync.Mutex
 	// answered is true after the first response to a check. ignoredOn is the start of the connection of the last ignored check.
@@ -30,7 +30,7 @@ type evidence struct {
 	warmUp          time.Duration
 	registers, bits blockEvidence
 	// verified are the findings of the last verification of the channels.
-	verified []habit.Finding
+	verified []quirk.Finding
 }
 
 // blockEvidence has the lengths of reads. Zero means that there was no such read.
@@ -41,8 +41,8 @@ type blockEvidence struct {
 	answersGaps           bool
 }
 
-// Habits implements habit.Observer.
-func (d *device) Habits() []habit.Finding {
+// Quirks implements quirk.Observer.
+func (d *device) Quirks() []quirk.Finding {
 	link := d.endpoint.currentLiveness()
 	e := &d.evidence
 	e.mu.Lock()
@@ -52,13 +52,13 @@ func (d *device) Habits() []habit.Finding {
 		if d.endpoint.framing == FramingRTU {
 			other = FramingTCP
 		}
-		return []habit.Finding{{
+		return []quirk.Finding{{
 			Evidence: "the device has accepted a connection, but has never sent a valid response",
 			Remedy:   fmt.Sprintf("Try one at a time in spec.modbus: another unitID, framing: %s, connectDelay: 10s", other),
 		}}
 	}
 	if !link.lastReply.IsZero() && !link.repeatsID {
-		return []habit.Finding{{
+		return []quirk.Finding{{
 			Evidence: "no response has the transaction ID of a request, so the values could belong to another client",
 			Remedy:   "Update the gateway. Or use its transparent mode, with spec.modbus.framing: rtu and maxConnections: 1",
 		}}
@@ -71,8 +71,8 @@ func (d *device) Habits() []habit.Finding {
 	return slices.Compact(findings)
 }
 
-func setting(evidence, name string, value any) habit.Finding {
-	return habit.Finding{Evidence: evidence, Remedy: fmt.Sprintf("Set spec.modbus.%s: %v", name, value)}
+func setting(evidence, name string, value any) quirk.Finding {
+	return quirk.Finding{Evidence: evidence, Remedy: fmt.Sprintf("Set spec.modbus.%s: %v", name, value)}
 }
 
 // recordCheck records a check on the connection that began at connectedAt.
@@ -117,8 +117,8 @@ func (e *evidence) recordBlock(block []span, whole bool) {
 	}
 }
 
-func (b blockEvidence) findings(limit string) []habit.Finding {
-	var findings []habit.Finding
+func (b blockEvidence) findings(limit string) []quirk.Finding {
+	var findings []quirk.Finding
 	if b.answersGaps && b.failedWithGap > b.longest {
 		b.failed = cmp.Or(b.failed, b.failedWithGap)
 	} else if b.failedWithGap > 0 {
@@ -173,7 +173,7 @@ func (v *verification) recordFloat(raw []byte) {
 	}
 }
 
-func (v *verification) wordOrder(current WordOrder) []habit.Finding {
+func (v *verification) wordOrder(current WordOrder) []quirk.Finding {
 	var better []string
 	for order, n := range v.plausible {
 		if n == v.floats && n >= 2*v.plausible[current] {
@@ -187,11 +187,11 @@ func (v *verification) wordOrder(current WordOrder) []habit.Finding {
 	text := fmt.Sprintf("%d of %d floats are implausible as %s", v.floats-v.plausible[current], v.floats, current)
 	f := setting(text, "wordOrder", strings.Join(better, " or "))
 	f.Remedy += ", and compare with the display. Addresses that are off by one look similar"
-	return []habit.Finding{f}
+	return []quirk.Finding{f}
 }
 
 // addresses explains the refused channels of a table. No other address is tried, because that stops some devices.
-func (v *verification) addresses(table, other address.Table) []habit.Finding {
+func (v *verification) addresses(table, other address.Table) []quirk.Finding {
 	elsewhere := func(value address.Value) bool { return value.Table != table }
 	read := slices.DeleteFunc(slices.Clone(v.read), elsewhere)
 	refused := slices.DeleteFunc(slices.Clone(v.refused), elsewhere)
@@ -199,7 +199,7 @@ func (v *verification) addresses(table, other address.Table) []habit.Finding {
 		return nil
 	}
 	if len(read) == 0 {
-		return []habit.Finding{{
+		return []quirk.Finding{{
 			Evidence: fmt.Sprintf("the device refuses every channel in the table %s", table),
 			Remedy:   fmt.Sprintf("Try the table %s. If the data sheet counts from 1, subtract 1 from each address", other),
 		}}
@@ -215,7 +215,7 @@ func (v *verification) addresses(table, other address.Table) []habit.Finding {
 			return nil
 		}
 	}
-	return []habit.Finding{{
+	return []quirk.Finding{{
 		Evidence: fmt.Sprintf("the device refuses only the last value of a range, such as %s", refused[0]),
 		Remedy:   "If the data sheet counts from 1, subtract 1 from each address",
 	}}

@@ -11,7 +11,7 @@ import (
 )
 
 // Req: F-09
-func TestInvalidModbusHabitsNameTheirField(t *testing.T) {
+func TestInvalidModbusQuirksNameTheirField(t *testing.T) {
 	block := func(fields string) string { return `"writeBlocks": [{` + fields + `}]` }
 	constant := func(fields string) string {
 		return block(`"address": "coil:1", "count": 2, "constants": [{` + fields + `}]`)

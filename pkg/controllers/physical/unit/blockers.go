@@ -1,0 +1,278 @@
+package unit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// blockerPause is the least time between two writes that change only status.blockers. A device that flaps must not flood the store.
+const blockerPause = time.Second
+
+// nextCommand returns START, RESTART or RESET if the state allows it, and otherwise "".
+func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
+	for _, command := range []isa88.Command{isa88.Start, isa88.Restart, isa88.Reset} {
+		if _, allowed := isa88.Next(state, command); allowed {
+			return v1alpha1.UnitCommandName(command)
+		}
+	}
+	return ""
+}
+
+// blockers returns the problems that refuse START, RESTART or RESET. Those that no override ignores come first. It decides both the
+// command and the status. measured are the blockers from measurements, of which a command has more than the status.
+func (d *draft) blockers(command v1alpha1.UnitCommandName, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	if command == v1alpha1.CommandReset {
+		all = d.safeStateBlockers()
+	}
+	if setsInMotion(d.unit, command) {
+		all = slices.Concat(all, d.unitBlockers(), d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
+	}
+	var final, overridable []v1alpha1.UnitBlocker
+	for _, blocker := range all {
+		if blocker.Overridable {
+			overridable = append(overridable, blocker)
+		} else {
+			final = append(final, blocker)
+		}
+	}
+	if len(overridable) > maxOverridden {
+		final = append(final, v1alpha1.UnitBlocker{
+			Reason:  v1alpha1.ReasonTooManyBlockers,
+			Message: fmt.Sprintf("an override can ignore up to %d problems, but the Unit has %d", maxOverridden, len(overridable)),
+		})
+	}
+	return append(final, overridable...)
+}
+
+// commandBlockers returns the blockers of the pending command, by the newest measurements.
+func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
+	conditions := d.interlockBlockers(d.tripped())
+	if len(conditions) == 0 {
+		conditions = d.permissiveBlockers()
+	}
+	return d.blockers(c.Command, append(conditions, d.unconfirmedModules()...))
+}
+
+// setBlockers sets status.blockers. Call it last.
+func (d *draft) setBlockers() {
+	command := nextCommand(d.state())
+	if command == "" {
+		d.status.Blockers = nil
+		d.status.BlockerCount = 0
+		return
+	}
+	incomplete := !d.stateChanged && (d.missing || d.keepsUntilReport(v1alpha1.ConditionRuntimeReady))
+	if incomplete || d.stopPending() {
+		return // a later decision knows more
+	}
+	// The messages of the stored trips do not follow the value of their tag. But these trips can stay after their end.
+	current := d.tripped()
+	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
+		return indexOfTrip(current, trip.Name) < 0
+	})
+	listed, count := storableBlockers(d.blockers(command, d.interlockBlockers(trips)))
+	if count == d.status.BlockerCount && slices.Equal(listed, d.status.Blockers) {
+		return
+	}
+	if d.blockersPausedFor > 0 && equality.Semantic.DeepEqual(d.status, d.unit.Status) {
+		d.recheckIn(d.blockersPausedFor)
+		return
+	}
+	d.status.Blockers = listed
+	d.status.BlockerCount = count
+}
+
+// storableBlockers returns the first blockers in a form that a status can store, and the number of all. The runtime may be compromised.
+func storableBlockers(all []v1alpha1.UnitBlocker) (listed []v1alpha1.UnitBlocker, count int32) {
+	for _, blocker := range all[:min(len(all), v1alpha1.MaxBlockers)] {
+		blocker.Object = notice.Printable(blocker.Object, maxReportedText)
+		blocker.Message = notice.Bounded(notice.Printable(blocker.Message, notice.Max))
+		listed = append(listed, blocker)
+	}
+	return listed, int32(len(all))
+}
+
+// describeBlockers joins the messages of the first blockers.
+func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
+	messages := make([]string, len(blockers))
+	for i, blocker := range blockers {
+		messages[i] = blocker.Message
+	}
+	return notice.Printable(joinSome(messages), notice.Max)
+}
+
+// safeStateBlockers returns a blocker unless the equipment is safe. After RESET nothing keeps it safe.
+func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
+	atGoal := d.runtime.inContact && d.reportsOnHold() && d.runtime.report.AtGoal()
+	if atGoal || d.holdPlan == "" {
+		return nil
+	}
+	status, _, message := d.safeState()
+	blocker := v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonSafeStateUnknown, Overridable: true, Message: notice.Cut(message, notice.Max/2)}
+	if status == metav1.ConditionFalse {
+		blocker.Reason = v1alpha1.ReasonNotSafe
+	}
+	return []v1alpha1.UnitBlocker{blocker}
+}
+
+// unitBlockers returns the blockers in the state of the Unit itself. No override ignores them.
+func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	add := func(reason, message string) {
+		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Message: message})
+	}
+	if d.unsupervised != "" {
+		// The runtime would not get the order.
+		add(v1alpha1.ConditionReconcileFailed, d.unsupervised)
+	}
+	if d.unit.DeletionTimestamp != nil {
+		add(v1alpha1.ReasonUnitDeleted, "the Unit is being deleted")
+	}
+	heldInReset := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitResetting
+	if heldInReset && d.state() == isa88.Held {
+		add(v1alpha1.ReasonNoRunToContinue, "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET")
+	}
+	if latch := d.runtime.latch(d.unit); latch != nil {
+		cause := cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run")
+		add(v1alpha1.ReasonRuntimeHolds, cause+". Try again in a moment")
+	}
+	return all
+}
+
+// moduleBlockers returns a blocker for each required device that is in service and has a problem.
+func (d *draft) moduleBlockers() []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	for _, m := range d.modules {
+		if reason, message := m.problem(); reason != "" && !d.outOfService(m) {
+			all = append(all, v1alpha1.UnitBlocker{
+				Reason: reason, Object: m.name, Overridable: !m.connection.exchanged(), Message: message,
+			})
+		}
+	}
+	return all
+}
+
+// problem returns why a Unit may not start with the module. The reason is empty if it may.
+func (m module) problem() (reason, message string) {
+	switch {
+	case !m.found:
+		return v1alpha1.ReasonModuleMissing, m.describe()
+	case m.connection.exchanged():
+		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
+	case m.state == v1alpha1.ModuleFault:
+		return v1alpha1.ReasonModuleFault, m.describe()
+	case m.state == v1alpha1.ModuleOffline:
+		return v1alpha1.ReasonModuleOffline, m.describe()
+	case m.state != v1alpha1.ModuleOnline:
+		return v1alpha1.ReasonModuleUnknown, m.describe()
+	case m.outdated:
+		return v1alpha1.ReasonModuleNotMeasured, m.name + " was not measured after its specification changed"
+	case m.connection.halted():
+		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
+	case m.connection.unreachable():
+		return v1alpha1.ReasonDeviceLost, m.connection.describe(m.name)
+	case m.connection.failed():
+		return v1alpha1.ReasonDeviceUnreadable, m.connection.describe(m.name)
+	default:
+		return "", ""
+	}
+}
+
+// ready reports whether a Unit may start with the module. The module must be read from the store.
+func (m module) ready() bool {
+	reason, _ := m.problem()
+	return reason == "" && m.confirmed
+}
+
+// unconfirmedModules returns a blocker for each module that is Online only according to a former server. The status leaves them out:
+// they end within seconds, and each start of the server would write each Unit twice.
+func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
+	if !d.live {
+		return nil
+	}
+	var all []v1alpha1.UnitBlocker
+	for _, m := range d.modules {
+		if reason, _ := m.problem(); reason == "" && !m.confirmed && !d.outOfService(m) {
+			all = append(all, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonModuleNotMeasured, Object: m.name, Overridable: true,
+				Message: m.name + " was not measured after the server started",
+			})
+		}
+	}
+	return all
+}
+
+// runtimeBlockers returns the blockers that concern the Unit's present and former runtimes.
+func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	reason, message := d.runtime.problem(d.unit)
+	if reason == "" {
+		reason, message = d.planProblem()
+	}
+	if reason != "" {
+		// Only a runtime with the Unit's hold plan can check interlocks and execute steps.
+		withoutLogic := effective.LogicOf(&d.unit.Spec).Empty()
+		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
+	}
+	if d.runtime.reportsOn(d.unit) {
+		for _, write := range d.runtime.report.OutOfRange {
+			all = append(all, outOfRangeBlocker(write))
+		}
+	}
+	for _, f := range d.runtime.awaitedEnd(d.unit) {
+		all = append(all, v1alpha1.UnitBlocker{
+			Reason: v1alpha1.ReasonFormerRuntime, Object: f.pod, Overridable: true, Message: f.describe(),
+		})
+	}
+	return all
+}
+
+// outOfRangeBlocker returns the blocker for a hold value or step that is outside the range of its device.
+func outOfRangeBlocker(write runtimeapi.HoldWrite) v1alpha1.UnitBlocker {
+	subject := "hold value of"
+	if write.Reason == runtimeapi.ReasonStepOutOfRange {
+		subject = "a step for"
+	}
+	tag := write.ControlModule + "/" + write.Name
+	return v1alpha1.UnitBlocker{
+		Reason: v1alpha1.ReasonValueOutOfRange, Object: tag, Overridable: true,
+		Message: fmt.Sprintf("%s %s: %s", subject, tag, write.Message),
+	}
+}
+
+// interlockBlockers returns a blocker for each trip of an interlock that is in effect.
+func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.UnitBlocker {
+	var all []v1alpha1.UnitBlocker
+	for _, trip := range trips {
+		if d.inEffect(trip.Name) {
+			all = append(all, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonInterlockTripped, Object: trip.Name, Message: causeOfTrip(trip).Message,
+			})
+		}
+	}
+	return all
+}
+
+// permissiveBlockers returns why the runtime's readings for the pending command forbid it.
+func (d *draft) permissiveBlockers() []v1alpha1.UnitBlocker {
+	if checkOf(d.unit) == "" || d.awaitsPermissive() {
+		return nil
+	}
+	var all []v1alpha1.UnitBlocker
+	for _, unmet := range d.runtime.report.Permissive.Blockers {
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: unmet.Condition, Message: unmet.Message})
+	}
+	return all
+}

@@ -1,0 +1,101 @@
+package unit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// needsInvalid reports whether a decision can use facts.invalid: the state has blockers, or is about to end in one that has.
+func (f facts) needsInvalid() bool {
+	state := stateOf(f.unit)
+	next, _ := isa88.Completed(state)
+	arrives := nextCommand(next) != "" && f.runtime.applied(f.unit)
+	return (nextCommand(state) != "" || arrives) && !f.stopPending()
+}
+
+// stopPending reports whether this decision gets a HOLD, STOP or ABORT. Such a decision spends no time on blockers.
+func (f facts) stopPending() bool {
+	c := f.unit.Status.LastCommand
+	return c != nil && c.Outcome == v1alpha1.CommandAccepted && c.Command.Stops()
+}
+
+// findInvalid returns a blocker for each tag, condition and step of a Unit that cannot work.
+func (c *Controller) findInvalid(
+	unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, specOf effective.SpecLookup,
+) []v1alpha1.UnitBlocker {
+	// Cache and store must have the same result.
+	members = slices.SortedFunc(slices.Values(members), func(a, b *v1alpha1.ControlModule) int { return strings.Compare(a.Name, b.Name) })
+	var all []v1alpha1.UnitBlocker
+	seen := map[effective.Conflict]bool{}
+	for _, member := range members {
+		resolved := meta.FindStatusCondition(member.Status.Conditions, v1alpha1.ConditionReferencesResolved)
+		if resolved != nil && resolved.Reason == v1alpha1.ReasonTagInvalid {
+			// An invalid hold value would keep the Unit in Holding or Stopping.
+			all = append(all, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonTagInvalid, Object: member.Name, Overridable: true,
+				Message: fmt.Sprintf("ControlModule %s: %s", member.Name, resolved.Message),
+			})
+		}
+		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
+		for _, conflict := range c.cache.index.Conflicts(member) {
+			if !seen[conflict] {
+				seen[conflict] = true
+				all = append(all, v1alpha1.UnitBlocker{
+					Reason: v1alpha1.ReasonWrittenByOtherTag, Object: member.Name, Overridable: true, Message: conflict.String(),
+				})
+			}
+		}
+	}
+	if references := effective.LogicOf(&unit.Spec).References(); len(references) > 0 {
+		config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
+		for _, err := range config.CheckReferences(references, specOf) {
+			all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
+		}
+	}
+	return all
+}
+
+// invalidCache has the result of findInvalid for each Unit until an edit concerns it. The search reads all tags and locks the index, so a
+// fault of a device must not repeat it for a thousand Units.
+type invalidCache struct {
+	mu      sync.Mutex
+	results map[types.NamespacedName]*invalidResult
+}
+
+type invalidResult struct {
+	uid        types.UID
+	generation int64
+	find       func() []v1alpha1.UnitBlocker
+}
+
+func newInvalidCache() *invalidCache {
+	return &invalidCache{results: map[types.NamespacedName]*invalidResult{}}
+}
+
+// get returns the known result for a Unit, or that of find. The entry exists before find reads objects, so no forget is lost.
+func (c *invalidCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	c.mu.Lock()
+	result := c.results[work.Key(unit)]
+	if result == nil || result.uid != unit.UID || result.generation != unit.Generation {
+		result = &invalidResult{uid: unit.UID, generation: unit.Generation, find: sync.OnceValue(find)}
+		c.results[work.Key(unit)] = result
+	}
+	c.mu.Unlock()
+	return result.find()
+}
+
+func (c *invalidCache) forget(unit types.NamespacedName) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.results, unit)
+}

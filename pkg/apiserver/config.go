@@ -179,7 +179,7 @@ func (s *Server) subresources(settings Settings) Subresources {
 		Planner:   &s.inspector,
 		Machines: talosmachine.Dependencies{
 			Configurations: configuration.NewReader(talos, s.bundles, settings.DialMachine),
-			Removals:       &s.inspector,
+			Operations:     &s.inspector,
 			Events:         host,
 			EventSource:    EventSource,
 		},

@@ -80,3 +80,6 @@ const (
 
 // CauseMachineSilent is in the details of a server error if the machine did not answer the server.
 const CauseMachineSilent metav1.CauseType = "MachineSilent"
+
+// CauseClusterChanged is in the details of a conflict if the TalosCluster has changed, and not the machine.
+const CauseClusterChanged metav1.CauseType = "ClusterChanged"

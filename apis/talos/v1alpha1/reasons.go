@@ -159,6 +159,24 @@ const (
 	ReasonConsentChanged     = "ConsentChanged"
 )
 
+// Reasons of blockers and warnings. They also use Paused, WaitingForTurn, WaitingForHealth, WaitingForDrain and NotAnswering.
+const (
+	ReasonUnitMoves          = "UnitMoves"
+	ReasonUnitNeedsMachine   = "UnitNeedsMachine"
+	ReasonHoldUnavailable    = "HoldUnavailable"
+	ReasonQuorumLoss         = "QuorumLoss"
+	ReasonDrainImpossible    = "DrainImpossible"
+	ReasonServerNeedsMachine = "ServerNeedsMachine"
+	ReasonEtcdNeedsMachine   = "EtcdNeedsMachine"
+	ReasonMachineMayRun      = "MachineMayRun"
+	ReasonUpgradePaused      = "UpgradePaused"
+	ReasonWindowClosed       = "WindowClosed"
+	ReasonUpgradeFailed      = "UpgradeFailed"
+	ReasonCannotUpgrade      = "CannotUpgrade"
+	ReasonTalosTooOld        = "TalosTooOld"
+	ReasonRequestFailed      = "RequestFailed"
+)
+
 // Reasons of BackInMaintenance, NodeAmbiguous and ApprovalLapsed of a TalosMachine.
 const (
 	ReasonAnswersInMaintenance = "AnswersInMaintenance"

@@ -1,7 +1,6 @@
 package v1alpha1
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,25 +11,32 @@ import (
 // WindowStartLayout is the format of MaintenanceWindow.Start, for time.Parse.
 const WindowStartLayout = "15:04"
 
-// Obstacle returns why no machine may begin an upgrade now: a pause, or a closed window. The phase is empty if there is no obstacle.
-func (u *ClusterUpgrade) Obstacle(now time.Time) (phase UpgradePhase, message string) {
-	if u.Paused {
-		return UpgradePaused, "spec.upgrade.paused is true"
+// UpgradeBlocker returns why no machine may begin an upgrade now: spec.upgrade.paused, or a closed window. Otherwise it returns nil.
+func (c *TalosCluster) UpgradeBlocker(now time.Time) *Blocker {
+	policy := c.Spec.Upgrade
+	if policy.Paused {
+		return &Blocker{Reason: ReasonUpgradePaused, Object: c.BlockerObject(), Message: "spec.upgrade.paused is true"}
+	}
+	if len(policy.Windows) == 0 {
+		return nil
 	}
 	var next time.Time
-	for _, window := range u.Windows {
+	for _, window := range policy.Windows {
 		opens := window.opening(now)
 		if !opens.IsZero() && (next.IsZero() || opens.Before(next)) {
 			next = opens
 		}
 	}
+	closed := &Blocker{Reason: ReasonWindowClosed, Object: c.BlockerObject()}
 	switch {
-	case len(u.Windows) == 0 || !next.IsZero() && !next.After(now):
-		return "", ""
 	case next.IsZero():
-		return UpgradeWaiting, "no window in spec.upgrade.windows is valid"
+		closed.Message = "no window in spec.upgrade.windows is valid"
+	case next.After(now):
+		closed.Message = "the next maintenance window opens on " + next.Format("Monday, 2006-01-02 15:04 MST")
+	default:
+		return nil
 	}
-	return UpgradeWaiting, fmt.Sprintf("the next maintenance window opens on %s", next.Format("Monday, 2006-01-02 15:04 MST"))
+	return closed
 }
 
 // opening returns the start of the window that is open now, or else of the next one. It is zero if the window is invalid.

@@ -11,6 +11,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
+func clusterWith(window MaintenanceWindow) *TalosCluster {
+	return &TalosCluster{Spec: TalosClusterSpec{Upgrade: ClusterUpgrade{Windows: []MaintenanceWindow{window}}}}
+}
+
 // The test looks back minute by minute for the start of a window, also over the change to summer time.
 //
 // Req: L-02
@@ -31,15 +35,15 @@ func TestWindowIsOpenForItsDuration(t *testing.T) {
 			onDay := window.Days == nil || slices.Contains(window.Days, Weekday(at.Weekday().String()))
 			open = open || onDay && at.Format(WindowStartLayout) == window.Start
 		}
-		phase, _ := (&ClusterUpgrade{Windows: []MaintenanceWindow{window}}).Obstacle(now)
-		assert.Equal(t, open, phase == "", "%+v at %s", window, now)
+		assert.Equal(t, open, clusterWith(window).UpgradeBlocker(now) == nil, "%+v at %s", window, now)
 	}
 }
 
 func TestInvalidWindowIsNeverOpen(t *testing.T) {
 	week := metav1.Duration{Duration: 168 * time.Hour}
 	for _, window := range []MaintenanceWindow{{Start: "noon", Duration: week}, {Start: "12:00", Duration: week, TimeZone: "Mars"}} {
-		phase, _ := (&ClusterUpgrade{Windows: []MaintenanceWindow{window}}).Obstacle(time.Now())
-		assert.Equal(t, UpgradeWaiting, phase)
+		blocker := clusterWith(window).UpgradeBlocker(time.Now())
+		require.NotNil(t, blocker)
+		assert.Equal(t, ReasonWindowClosed, blocker.Reason)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
@@ -124,9 +125,11 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	remove := p.approvals.add(cluster)
 	if p.edits.exist(cluster) {
 		remove()
-		return apierrors.NewConflict(a.GetResource().GroupResource(), machine.Name, fmt.Errorf(
+		conflict := apierrors.NewConflict(a.GetResource().GroupResource(), machine.Name, fmt.Errorf(
 			"TalosCluster %q was changed in the last seconds by a user who may not approve: check it, then approve again",
 			machine.Spec.ClusterRef.Name))
+		conflict.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: talos.CauseClusterChanged}}
+		return conflict
 	}
 	return nil
 }

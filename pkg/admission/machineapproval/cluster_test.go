@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -219,6 +220,7 @@ func TestSimultaneousClusterChangeAndApprovalConflict(t *testing.T) {
 			clock.SetTime(clock.Now().Add(tc.pause))
 			err := second(false)
 			assert.Equal(t, tc.code, code(err))
+			assert.Equal(t, tc.code == http.StatusConflict, apierrors.HasStatusCause(err, talos.CauseClusterChanged))
 		})
 	}
 }

@@ -54,24 +54,20 @@ type Operation struct {
 func operationOf(operation *machines.Operation) *Operation {
 	row := &Operation{
 		State: operation.Title + ": " + string(operation.Step), Message: messageOf(operation.Message), Failed: operation.Failed(),
-		Effects: operation.Effects, Command: operation.Command,
+		Command: operation.Command,
+	}
+	for _, effect := range operation.Effects {
+		row.Effects = append(row.Effects, sentence(effect))
 	}
 	if operation.AwaitsConsent {
 		row.State = operation.Title + ": Waits for consent"
-		// Such a message only repeats the effects and the command.
-		if strings.Contains(row.Message, operation.Command) {
-			row.Message = ""
-		}
 	}
 	return row
 }
 
-// messageOf returns a message of the server for the page. A full stop after a command would be copied with it.
+// messageOf returns a message of the server for the page. It gets no full stop, because it may end with a command that users copy.
 func messageOf(message string) string {
-	if strings.Contains(message, "kubectl ") {
-		return strings.TrimSuffix(sentence(message), ".")
-	}
-	return sentence(message)
+	return strings.TrimSuffix(sentence(message), ".")
 }
 
 // clusterRows returns the clusters that have an upgrade or backups.

@@ -33,16 +33,16 @@ func TestMachinesShowUpgradeAndWhatItWaitsFor(t *testing.T) {
 
 	assert.Equal(t, []ClusterRow{{
 		Name:     "plant",
-		Upgrades: []Upgrade{{Title: "Talos v1.13.9", Phase: "Waiting", What: "3 of 8 machines done. mixer-1: why.", Done: 3, Total: 8}},
+		Upgrades: []Upgrade{{Title: "Talos v1.13.9", Phase: "Waiting", What: "3 of 8 machines done. mixer-1: why", Done: 3, Total: 8}},
 		Backup:   &Backup{Taken: now.Add(-time.Hour).UnixMilli()},
 	}}, clusterRows(s))
 	rows := machineRows(s)
 	require.Len(t, rows, 1)
 	assert.Equal(t, &Operation{
-		State: "Upgrade to Talos v1.13.9: Waits for consent", Message: "Unit site-a/mixing is Running.",
+		State: "Upgrade to Talos v1.13.9: Waits for consent",
 		Effects: []string{
+			"Unit site-a/mixing is Running.",
 			"These Units move to other nodes without a hold: site-a/filling.",
-			"This Unit needs the machine: site-a/mixing: its runtime has no other node.",
 		},
 		Command: "kubectl fieldplane -n site-a consent machine " + plugintest.UUID,
 	}, rows[0].Operation)
@@ -70,13 +70,13 @@ func TestMaintenanceIsAnAlarmIfItNeedsAUser(t *testing.T) {
 		"machine failed": {
 			plantOf(upgrading(talos.StepFailed, func(o *talos.MachineOperation) { o.Message = "no image" }),
 				clusterIn(talos.UpgradeFailed)),
-			[]string{"mixer-1 needs help. Upgrade to Talos v1.13.9 failed. No image."},
+			[]string{"mixer-1 needs help. Upgrade to Talos v1.13.9 failed. No image"},
 		},
 		"only the cluster failed": {
 			plantOf(upgrading(talos.StepWaiting), clusterIn(talos.UpgradeFailed)),
-			[]string{"Cluster plant has stopped its upgrade to Talos v1.13.9. 3 of 8 machines done. mixer-1: why."},
+			[]string{"Cluster plant has stopped its upgrade to Talos v1.13.9. 3 of 8 machines done. mixer-1: why"},
 		},
-		"backup failed": {plantOf(notBackedUp), []string{"Cluster plant was not backed up. No space."}},
+		"backup failed": {plantOf(notBackedUp), []string{"Cluster plant was not backed up. No space"}},
 	} {
 		var have []string
 		for _, alarm := range alarmsOf(test.site, now).list {

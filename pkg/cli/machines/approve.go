@@ -330,9 +330,8 @@ func (a approveCommand) write(ctx context.Context, shown, wanted *v1alpha1.Talos
 	if err == nil {
 		return nil
 	}
-	problem, _, _ := strings.Cut(err.Error(), "\n")
 	return &terminal.Error{
-		Problem: "the old approval was withdrawn, but the new one failed: " + problem,
+		Problem: "the old approval was withdrawn, but the new one failed: " + terminal.FirstLine(err),
 		Advice:  "The machine is no longer approved and gets no configuration. Run the command again.",
 		Cause:   err,
 	}

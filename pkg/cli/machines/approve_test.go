@@ -586,7 +586,10 @@ func TestApproveShowsServerErrors(t *testing.T) {
 			"changed after it was shown; nothing was written", "Run the command again"},
 		{
 			"cluster changed seconds ago",
-			apierrors.NewConflict(group, plugintest.UUID, errors.New(`TalosCluster "plant" was changed in the last seconds`)),
+			&apierrors.StatusError{ErrStatus: metav1.Status{
+				Code: 409, Reason: metav1.StatusReasonConflict, Message: `TalosCluster "plant" was changed in the last seconds`,
+				Details: &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: v1alpha1.CauseClusterChanged}}},
+			}},
 			`TalosCluster "plant" was changed in the last seconds`, "check the TalosCluster",
 		},
 		{

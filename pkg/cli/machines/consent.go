@@ -3,10 +3,12 @@ package machines
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -87,28 +89,28 @@ func (c *consentCommand) run(ctx context.Context) error {
 	if c.withdraw {
 		return c.withdrawFrom(ctx, operation)
 	}
-	impact := operation.Impact
+	consent := ptr.Deref(operation.RequiredConsent, v1alpha1.Consent{})
 	switch {
-	case impact == nil:
-		return terminal.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
-	case c.skipDrain && impact.DrainProblem == "":
-		return terminal.NewError("the server reports no problem with the drain", "Remove --skip-drain.")
 	case operation.Step == v1alpha1.StepFailed:
 		return OperationOf(shown).progress().failure
+	case operation.Step == v1alpha1.StepWaiting && len(operation.Blockers) == 0 && operation.Consent == nil:
+		return terminal.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
+	case c.skipDrain && !consent.SkipDrain:
+		return terminal.NewError("the server reports no problem with the drain", "Remove --skip-drain.")
 	case !awaitsConsent(operation):
 		fmt.Fprint(c.Out, "\nThe operation does not wait for consent. Nothing to do.\n")
 		return nil
 	}
-	consent := neededConsent(operation)
+	waitsForDrain := consent.SkipDrain && !c.skipDrain
 	consent.SkipDrain = c.skipDrain
 	consent.Reason = c.reason
-	accepted := acceptedEffects(operation.Type, impact, consent)
+	accepted := acceptedEffects(operation, consent)
 	if len(accepted) == 0 {
 		return terminal.NewError("the operation waits only because the Node cannot be drained",
 			"Repair the Kubernetes API of the cluster. To continue without a drain, add --skip-drain.")
 	}
 	printList(c.Out, "With your consent:", accepted...)
-	if impact.DrainProblem != "" && !c.skipDrain {
+	if waitsForDrain {
 		printParagraph(c.Out, "The operation still waits for the drain. To continue without it, add --skip-drain.")
 	}
 	if !c.yes {
@@ -124,14 +126,15 @@ func (c *consentCommand) run(ctx context.Context) error {
 }
 
 // acceptedEffects returns what a consent allows, as sentences.
-func acceptedEffects(kind v1alpha1.OperationType, impact *v1alpha1.RebootImpact, consent v1alpha1.Consent) []string {
+func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) []string {
 	var accepted []string
 	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
-		if kind != v1alpha1.OperationRestart {
+		if operation.Type != v1alpha1.OperationRestart {
 			accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
 				". This includes Units that start later.")
 		}
-		if impact.Outage != "" {
+		isOutage := func(effect v1alpha1.Blocker) bool { return effect.Reason == v1alpha1.ReasonHoldUnavailable }
+		if slices.ContainsFunc(slices.Concat(operation.Blockers, operation.Warnings), isOutage) {
 			accepted = append(accepted, "Units that are not held keep running, but no user can hold them until the operation ends.")
 		}
 	}

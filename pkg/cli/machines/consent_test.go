@@ -19,30 +19,33 @@ import (
 func TestConsentAcceptsExactlyWhatItShowed(t *testing.T) {
 	const upgrade = v1alpha1.OperationUpgrade
 	sites := []string{"site-a", "site-b"}
-	outage := v1alpha1.RebootImpact{Outage: "it runs the server", Namespaces: sites}
-	noDrain := v1alpha1.RebootImpact{QuorumLoss: true, DrainProblem: "no answer"}
+	outage := needing(v1alpha1.Consent{Namespaces: sites}, v1alpha1.ReasonHoldUnavailable)
+	noDrain := needing(v1alpha1.Consent{AcceptQuorumLoss: true, SkipDrain: true}, v1alpha1.ReasonQuorumLoss, v1alpha1.ReasonDrainImpossible)
+	onlyDrain := needing(v1alpha1.Consent{SkipDrain: true}, v1alpha1.ReasonDrainImpossible)
+	queued := v1alpha1.Assessment{Blockers: []v1alpha1.Blocker{{Reason: v1alpha1.ReasonWaitingForTurn}}, Warnings: plugintest.MovingUnit()}
 	for _, test := range []struct {
-		name   string
-		kind   v1alpha1.OperationType
-		impact v1alpha1.RebootImpact
-		given  *v1alpha1.Consent
-		flags  string
-		sent   *v1alpha1.Consent
-		text   string
+		name    string
+		kind    v1alpha1.OperationType
+		effects v1alpha1.Assessment
+		given   *v1alpha1.Consent
+		flags   string
+		sent    *v1alpha1.Consent
+		text    string
 	}{
 		{"outage", upgrade, outage, nil, "--reason agreed", &v1alpha1.Consent{Namespaces: sites, Reason: "agreed"}, "no user can hold"},
 		{"new namespace", upgrade, outage, &v1alpha1.Consent{Namespaces: sites[:1]}, "", &v1alpha1.Consent{Namespaces: sites}, "site-b"},
 		{"drain without the flag", upgrade, noDrain, nil, "", &v1alpha1.Consent{AcceptQuorumLoss: true}, "still waits for the drain"},
 		{"drain", upgrade, noDrain, nil, "--skip-drain", &v1alpha1.Consent{AcceptQuorumLoss: true, SkipDrain: true}, "without a drain"},
-		{"reset", v1alpha1.OperationReset, noDrain, nil, "--skip-drain", &v1alpha1.Consent{SkipDrain: true}, "without a drain"},
+		{"reset", v1alpha1.OperationReset, onlyDrain, nil, "--skip-drain", &v1alpha1.Consent{SkipDrain: true}, "without a drain"},
 		{"withdrawal", upgrade, outage, &v1alpha1.Consent{Namespaces: sites}, "--withdraw", &v1alpha1.Consent{}, "no longer has consent"},
 		{"nothing to withdraw", upgrade, outage, nil, "--withdraw", nil, "Nothing to do"},
 		{"given", upgrade, outage, &v1alpha1.Consent{Namespaces: sites, User: "ada"}, "", nil, "ada has given consent"},
-		{"Units only move", upgrade, v1alpha1.RebootImpact{MovingUnits: []string{"site-a/filling"}}, nil, "", nil, "Nothing to do"},
+		{"Units only move", upgrade, queued, nil, "", nil, "Nothing to do"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			machine := member(plugintest.InOperation(test.kind, v1alpha1.StepWaiting))
-			machine.Status.Operation.Impact = &test.impact
+			machine.Status.Operation.Assessment = test.effects
+			machine.Status.Operation.Accept(test.given)
 			machine.Status.Operation.Consent = test.given
 			s := newSession(machine)
 			s.Input = "y\n"
@@ -65,7 +68,9 @@ func TestConsentRefuses(t *testing.T) {
 		return member(plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, edits...))
 	}
 	needed := waits(plugintest.NeededByUnit)
-	undrainable := waits(func(o *v1alpha1.MachineOperation) { o.Impact = &v1alpha1.RebootImpact{DrainProblem: "no answer"} })
+	undrainable := waits(func(o *v1alpha1.MachineOperation) {
+		o.Assessment = needing(v1alpha1.Consent{SkipDrain: true}, v1alpha1.ReasonDrainImpossible)
+	})
 	for _, test := range []struct {
 		machine           *v1alpha1.TalosMachine
 		flags, what, todo string

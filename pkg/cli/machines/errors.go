@@ -2,7 +2,6 @@ package machines
 
 import (
 	"fmt"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -69,8 +68,7 @@ func (a request) explain(err error) error {
 	case a.cluster != "" && connection.NotFound(err, a.cluster):
 		failed.Problem = fmt.Sprintf("there is no TalosCluster %s in namespace %s", terminal.Clean(a.cluster), a.namespace)
 		failed.Advice = "List them with: kubectl get talosclusters -A"
-	case apierrors.IsConflict(err) && a.permission == approveRight() && strings.Contains(err.Error(), "TalosCluster"):
-		// The cluster changed, not the machine.
+	case apierrors.HasStatusCause(err, v1alpha1.CauseClusterChanged):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
 	case apierrors.IsConflict(err) && a.permission == approveRight():

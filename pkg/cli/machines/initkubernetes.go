@@ -56,7 +56,7 @@ func (c newCluster) Apply(ctx context.Context, object *unstructured.Unstructured
 	return err
 }
 
-func (c newCluster) ServerObstacle(ctx context.Context) string {
+func (c newCluster) ServerBlocker(ctx context.Context) string {
 	if _, err := c.target.Client.TalosV1alpha1().TalosClusters("").List(ctx, metav1.ListOptions{Limit: 1}); err == nil {
 		return ""
 	}
@@ -67,10 +67,10 @@ func (c newCluster) ServerObstacle(ctx context.Context) string {
 	case len(pods.Items) == 0:
 		return "it has no pod yet"
 	}
-	return podObstacle(&pods.Items[0].Status)
+	return podBlocker(&pods.Items[0].Status)
 }
 
-func podObstacle(status *corev1.PodStatus) string {
+func podBlocker(status *corev1.PodStatus) string {
 	for _, container := range status.ContainerStatuses {
 		if waiting := container.State.Waiting; waiting != nil {
 			return "its pod waits: " + waiting.Reason + " " + waiting.Message

@@ -13,16 +13,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
-// shownUnits is the number of moving Units that a text names.
-const shownUnits = 10
+const (
+	// shownUnits is the number of moving Units that a text names.
+	shownUnits = 10
+	// shownBlockers is the number of blockers in one line.
+	shownBlockers = 3
+)
 
 // Operation describes the upgrade, reboot, reset or replacement of a machine.
 type Operation struct {
 	// Title is for example "Upgrade to Talos v1.13.9".
 	Title string
 	Step  v1alpha1.OperationStep
-	// Message is what the operation does or waits for.
+	// Message is what the operation does or waits for, except for consent.
 	Message string
+	// Summary is like Message, but also has the effects that wait for consent.
+	Summary string
 	// Effects are sentences about Units and the cluster.
 	Effects []string
 	// AwaitsConsent is true if the operation has effects that no user has accepted.
@@ -39,8 +45,8 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 		return nil
 	}
 	o := &Operation{
-		Title: string(stored.Type), Step: stored.Step, Message: stored.Message, Since: stored.StepStartedAt,
-		AwaitsConsent: awaitsConsent(stored),
+		Title: string(stored.Type), Step: stored.Step, Message: stored.Message, Summary: stored.Message, Since: stored.StepStartedAt,
+		Effects: effectsOf(&stored.Assessment), AwaitsConsent: awaitsConsent(stored),
 	}
 	if o.Since == nil {
 		o.Since = &stored.CreatedAt
@@ -48,11 +54,12 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 	if stored.Upgrade != nil {
 		o.Title += " to Talos " + stored.Upgrade.TalosVersion
 	}
-	if stored.Impact != nil {
-		o.Effects = effectsOf(stored.Impact)
+	if o.AwaitsConsent {
+		o.Message = joinBlockers(stored.FinalBlockers())
+		o.Summary = joinBlockers(stored.Blockers)
 	}
 	switch {
-	case o.AwaitsConsent && stored.Impact.DrainProblem != "":
+	case o.AwaitsConsent && stored.BlockedBy(v1alpha1.ReasonDrainImpossible):
 		o.Command = pluginCommand(machine.Namespace, "consent machine", machine.Name, "--skip-drain")
 	case o.AwaitsConsent:
 		o.Command = pluginCommand(machine.Namespace, "consent machine", machine.Name)
@@ -69,7 +76,8 @@ func (o *Operation) Failed() bool { return o != nil && o.Step == v1alpha1.StepFa
 
 // TakesMachineDown reports whether there is an operation that explains why the machine does not answer.
 func (o *Operation) TakesMachineDown() bool {
-	return o != nil && (o.Step == v1alpha1.StepRebooting || o.Step == v1alpha1.StepRemoving)
+	down := []v1alpha1.OperationStep{v1alpha1.StepRebooting, v1alpha1.StepRemoving, v1alpha1.StepErasing}
+	return o != nil && slices.Contains(down, o.Step)
 }
 
 // progress returns the step as one line, or the failure.
@@ -78,32 +86,12 @@ func (o *Operation) progress() progress {
 		return progress{failure: terminal.NewUnfinished(terminal.Clean(joinParts(o.Title+" failed", o.Message)),
 			"Solve the problem, then run: "+terminal.Clean(o.Command))}
 	}
-	return progress{text: withCommand(joinParts(string(o.Step), o.Message), o.Command)}
+	return progress{text: withCommand(joinParts(string(o.Step), o.Summary), o.Command)}
 }
 
-// awaitsConsent reports whether the consent of an operation does not cover its impact.
+// awaitsConsent reports whether there is an operation with a blocker that consent overrides.
 func awaitsConsent(operation *v1alpha1.MachineOperation) bool {
-	beforeReboot := []v1alpha1.OperationStep{v1alpha1.StepWaiting, v1alpha1.StepInstalling, v1alpha1.StepDraining}
-	if operation == nil || !slices.Contains(beforeReboot, operation.Step) {
-		return false
-	}
-	needed := neededConsent(operation)
-	given := consentOf(operation)
-	return needed.AcceptQuorumLoss && !given.AcceptQuorumLoss || needed.SkipDrain && !given.SkipDrain ||
-		slices.ContainsFunc(needed.Namespaces, func(namespace string) bool { return !slices.Contains(given.Namespaces, namespace) })
-}
-
-// neededConsent returns the consent that covers the impact of an operation. No consent removes a machine that Units or etcd need.
-func neededConsent(operation *v1alpha1.MachineOperation) v1alpha1.Consent {
-	impact := operation.Impact
-	switch {
-	case impact == nil || operation.Type == v1alpha1.OperationReplace:
-		return v1alpha1.Consent{}
-	case operation.Type == v1alpha1.OperationReset:
-		return v1alpha1.Consent{SkipDrain: impact.DrainProblem != ""}
-	default:
-		return v1alpha1.Consent{Namespaces: impact.Namespaces, AcceptQuorumLoss: impact.QuorumLoss, SkipDrain: impact.DrainProblem != ""}
-	}
+	return operation != nil && len(operation.OverridableBlockers()) > 0
 }
 
 func consentOf(operation *v1alpha1.MachineOperation) v1alpha1.Consent {
@@ -113,23 +101,32 @@ func consentOf(operation *v1alpha1.MachineOperation) v1alpha1.Consent {
 	return *operation.Consent
 }
 
-// effectsOf returns the effects of a reboot as sentences.
-func effectsOf(impact *v1alpha1.RebootImpact) []string {
-	var effects []string
-	add := func(applies bool, text string) {
-		if applies {
-			effects = append(effects, strings.TrimSuffix(text, ".")+".")
+// effectsOf returns the blockers that wait for consent, and the warnings.
+func effectsOf(assessment *v1alpha1.Assessment) []string {
+	return append(v1alpha1.Messages(assessment.OverridableBlockers()), warningsOf(assessment)...)
+}
+
+// warningsOf returns the warnings. Units that move share one line.
+func warningsOf(assessment *v1alpha1.Assessment) []string {
+	var effects, moving []string
+	for _, warning := range assessment.Warnings {
+		switch {
+		case warning.Reason == v1alpha1.ReasonUnitMoves && warning.Object != nil:
+			moving = append(moving, warning.Object.Namespace+"/"+warning.Object.Name)
+		case warning.Overridable:
+			effects = append(effects, "accepted: "+warning.Message)
+		default:
+			effects = append(effects, warning.Message)
 		}
 	}
-	add(len(impact.MovingUnits) > 0, "These Units move to other nodes without a hold: "+shortlist.Join(impact.MovingUnits, shownUnits))
-	for _, unit := range impact.BlockingUnits {
-		add(true, "This Unit needs the machine: "+unit)
+	if len(moving) > 0 {
+		effects = append(effects, "these Units move to other nodes without a hold: "+shortlist.Join(moving, shownUnits))
 	}
-	add(len(impact.Namespaces) > 0 && len(impact.BlockingUnits) == 0 && impact.Outage == "", "Active Units need the machine")
-	add(impact.Outage != "", "No HOLD can be sent meanwhile: "+impact.Outage)
-	add(impact.QuorumLoss, "etcd loses its quorum. The Kubernetes API is down until the machine is back")
-	add(impact.DrainProblem != "", "The Node cannot be drained: "+impact.DrainProblem)
 	return effects
+}
+
+func joinBlockers(blockers []v1alpha1.Blocker) string {
+	return shortlist.JoinWith(v1alpha1.Messages(blockers), shownBlockers, "; ")
 }
 
 func pluginCommand(namespace string, words ...string) string {
@@ -140,9 +137,9 @@ func resumeCommand(namespace, cluster string) string {
 	return pluginCommand(namespace, "upgrade resume cluster", cluster)
 }
 
-// withCommand appends a command to a message, unless the server has named it there.
+// withCommand appends a command to a message, unless the command is empty.
 func withCommand(message, command string) string {
-	if strings.Contains(message, command) {
+	if command == "" {
 		return message
 	}
 	return strings.TrimSuffix(message, ".") + ". To continue: " + command

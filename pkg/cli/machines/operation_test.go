@@ -38,13 +38,26 @@ func wantNothingStored(t *testing.T, s *plugintest.Session, texts ...string) {
 	assert.Empty(t, stores(s))
 }
 
+// needing returns an assessment with overridable blockers.
+func needing(consent v1alpha1.Consent, reasons ...string) v1alpha1.Assessment {
+	assessment := v1alpha1.Assessment{RequiredConsent: &consent}
+	for _, reason := range reasons {
+		assessment.Blockers = append(assessment.Blockers, v1alpha1.Blocker{Reason: reason, Overridable: true, Message: "about " + reason})
+	}
+	return assessment
+}
+
 // Req: A-08
 func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 	const escape = "\x1b[2J\r\u202e"
 	hostile := escape + strings.Repeat("a long text ", 30)
 	list := []string{hostile, hostile}
-	impact := v1alpha1.RebootImpact{
-		MovingUnits: list, BlockingUnits: list, Outage: hostile, DrainProblem: hostile, Namespaces: []string{escape}, QuorumLoss: true,
+	blockers := []v1alpha1.Blocker{{Reason: escape, Message: hostile}}
+	moving := v1alpha1.Blocker{Reason: v1alpha1.ReasonUnitMoves, Object: &v1alpha1.BlockerObject{Namespace: escape, Name: hostile}}
+	assessment := v1alpha1.Assessment{
+		Blockers:        []v1alpha1.Blocker{{Message: hostile, Overridable: true}},
+		Warnings:        []v1alpha1.Blocker{moving, {Message: hostile}, {Message: hostile, Overridable: true}},
+		RequiredConsent: &v1alpha1.Consent{Namespaces: []string{escape}, SkipDrain: true},
 	}
 	for _, step := range []v1alpha1.OperationStep{v1alpha1.StepWaiting, v1alpha1.StepFailed} {
 		for _, command := range []string{
@@ -57,7 +70,7 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 			t.Run(string(step)+" "+command, func(t *testing.T) {
 				machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, step, func(o *v1alpha1.MachineOperation) {
 					o.Message = hostile
-					o.Impact = &impact
+					o.Assessment = assessment
 					o.Consent = &v1alpha1.Consent{User: escape, Reason: hostile}
 				}))
 				machine.Spec.Network.Hostname = ""
@@ -67,10 +80,12 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 				spare := plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = escape })
 				s := newSession(machine, spare, oldCluster(talosUpgrade(v1alpha1.UpgradePhase(step), hostile)))
 				s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{
-					Machines:   []v1alpha1.PlannedMachine{{Name: plugintest.UUID, Image: hostile, Problem: hostile, Impact: impact}},
-					Kubernetes: &v1alpha1.KubernetesPlan{Steps: list, Problems: list, PinnedImages: list, Manifests: list},
+					Machines:   []v1alpha1.PlannedMachine{{Name: plugintest.UUID, Image: hostile, Assessment: assessment}},
+					Kubernetes: &v1alpha1.KubernetesPlan{Steps: list, PinnedImages: list, Manifests: list},
+					Blockers:   blockers,
+					Warnings:   blockers,
 				})
-				s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Impact: impact})
+				s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Assessment: assessment})
 				s.Input = escape[:4] + "\n"
 				s.Run(t, strings.Fields(command)...)
 

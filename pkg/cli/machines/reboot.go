@@ -3,13 +3,13 @@ package machines
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/printers"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -81,89 +81,78 @@ func (r rebootCommand) run(ctx context.Context) error {
 		return err
 	}
 	review{machine: shown, now: r.Clock.Now()}.printIdentity(r.Out)
-	if err := r.validate(shown); err != nil {
+	hash := ptr.Deref(shown.Status.Update, v1alpha1.MachineUpdate{}).Hash
+	addsConsent := r.acceptQuorumLoss && !consentOf(rebootOperation(shown)).AcceptQuorumLoss
+	if rebootPending(shown) && !addsConsent {
+		r.printPending(shown)
+	} else if err := r.request(ctx, shown, hash); err != nil {
 		return err
-	}
-	update := shown.Status.Update
-	storedRequest := shown.Status.Reboot
-	r.printWaiting(ctx, shown)
-	if rebootPending(shown) && (consentOf(rebootOperation(shown)).AcceptQuorumLoss || !r.acceptQuorumLoss) {
-		fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
-			terminal.OrUnknown(storedRequest.RequestedBy), terminal.Age(r.Clock.Now(), *storedRequest.RequestedAt))
-		if rebootOperation(shown) != nil && !r.wait {
-			printItems(r.Out, OperationOf(shown).progress().text)
-		}
-	} else {
-		if err := r.checkQuorum(ctx, shown); err != nil {
-			return err
-		}
-		if !r.yes {
-			if err := r.Confirm(terminal.Question{Text: "Reboot it now?", Done: "rebooted", Flag: "--yes"}); err != nil {
-				return err
-			}
-		}
-		// The hash makes sure that the machine reboots only into the configuration that was shown.
-		rebootRequest := &v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: update.Hash, AcceptQuorumLoss: r.acceptQuorumLoss}}
-		_, err := r.Client.TalosV1alpha1().TalosMachines(r.Namespace).RequestReboot(ctx, r.machine, rebootRequest, metav1.CreateOptions{})
-		if err != nil {
-			return request{
-				operation: "request the reboot", namespace: r.Namespace, machine: r.machine, writes: true,
-				permission: operatorRight("create", "talosmachines", "reboot"),
-			}.explain(err)
-		}
-		fmt.Fprintf(r.Out, "The reboot of %s was requested.\n", resourceName(r.machine))
 	}
 	if !r.wait {
 		fmt.Fprintf(r.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", r.Namespace, r.machine)
 		return nil
 	}
-	return r.follow(ctx, update.Hash)
+	return r.follow(ctx, hash)
 }
 
-func (r rebootCommand) validate(machine *v1alpha1.TalosMachine) error {
-	const plain = "This command reboots a machine only to apply a configuration that waits for a reboot."
-	switch update := machine.Status.Update; {
-	case machine.DeletionTimestamp != nil:
-		return terminal.NewError("the machine is being deleted",
-			"The server does not configure it any more, so a reboot would change nothing.")
-	case !approved(machine):
-		return terminal.NewError("the machine is not approved",
-			fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
-	case update == nil:
-		found := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-		if found != nil && found.Status == metav1.ConditionFalse {
-			return terminal.NewError(
-				fmt.Sprintf("no change waits for a reboot: %s: %s", terminal.Clean(found.Reason), terminal.Clean(found.Message)), plain)
-		}
-		return terminal.NewError("no configuration change waits for this machine", plain)
-	case !rebootRequired(machine) && !rebootPending(machine):
-		return terminal.NewError("the current configuration change needs no reboot",
-			plain+fmt.Sprintf(" Follow it with: kubectl -n %s get talosmachine %s --watch", r.Namespace, r.machine))
-	default:
-		return nil
+// printPending prints a reboot that a user has already requested.
+func (r rebootCommand) printPending(machine *v1alpha1.TalosMachine) {
+	r.printWaiting(machine)
+	stored := machine.Status.Reboot
+	fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
+		terminal.OrUnknown(stored.RequestedBy), terminal.Age(r.Clock.Now(), *stored.RequestedAt))
+	if rebootOperation(machine) != nil && !r.wait {
+		printItems(r.Out, OperationOf(machine).progress().text)
 	}
 }
 
 // quorumAdvice is the advice for a reboot that would stop etcd.
 const quorumAdvice = "The Kubernetes API is down until the machine is back. If you accept that, add --accept-quorum-loss."
 
-// checkQuorum refuses early what the server would not begin. The server asks etcd itself, so missing rights do not matter here.
-func (r rebootCommand) checkQuorum(ctx context.Context, machine *v1alpha1.TalosMachine) error {
-	if machine.Spec.Role != v1alpha1.RoleControlPlane || r.acceptQuorumLoss {
-		return nil
+// request shows the server's dry run, asks, and requests the reboot.
+func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine, hash string) error {
+	preview, err := r.post(ctx, hash, metav1.DryRunAll)
+	if err != nil {
+		return err
 	}
-	all, _ := listMachines(ctx, r.Target)
-	members := len(slices.DeleteFunc(all, func(other v1alpha1.TalosMachine) bool {
-		return other.Spec.ClusterRef != machine.Spec.ClusterRef || other.Spec.Role != v1alpha1.RoleControlPlane || !configured(&other)
-	}))
-	if members != 1 && members != 2 {
-		return nil
+	// Without a hash, the server would take a configuration that was not shown.
+	if hash == "" {
+		return terminal.NewError("the machine changed after it was shown", "Nothing was written. Run the command again.")
 	}
-	return terminal.NewError(fmt.Sprintf("etcd would lose its quorum with %d of %d members", members-1, members), quorumAdvice)
+	r.printWaiting(shown)
+	printList(r.Out, "The reboot will wait:", v1alpha1.Messages(preview.Blockers)...)
+	printList(r.Out, "Effects on Units and the cluster:", warningsOf(&preview.Assessment)...)
+	if preview.BlockedBy(v1alpha1.ReasonQuorumLoss) {
+		return terminal.NewError("etcd would lose its quorum", quorumAdvice)
+	}
+	if !r.yes {
+		if err := r.Confirm(terminal.Question{Text: "Reboot it now?", Done: "rebooted", Flag: "--yes"}); err != nil {
+			return err
+		}
+	}
+	if _, err := r.post(ctx, hash); err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "The reboot of %s was requested.\n", resourceName(r.machine))
+	return nil
 }
 
-// printWaiting prints the waiting configuration and the effects of the reboot.
-func (r rebootCommand) printWaiting(ctx context.Context, machine *v1alpha1.TalosMachine) {
+// post sends the request. The hash makes sure that the machine reboots only into the configuration that was shown.
+func (r rebootCommand) post(ctx context.Context, hash string, dryRun ...string) (*v1alpha1.RebootRequestStatus, error) {
+	body := &v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: hash, AcceptQuorumLoss: r.acceptQuorumLoss}}
+	client := r.Client.TalosV1alpha1().TalosMachines(r.Namespace)
+	response, err := client.RequestReboot(ctx, r.machine, body, metav1.CreateOptions{DryRun: dryRun})
+	if err != nil {
+		return nil, request{
+			operation: "request the reboot", namespace: r.Namespace, machine: r.machine, writes: len(dryRun) == 0,
+			permission: operatorRight("create", "talosmachines", "reboot"),
+		}.explain(err)
+	}
+	return &response.Status, nil
+}
+
+// printWaiting prints the waiting configuration.
+func (r rebootCommand) printWaiting(machine *v1alpha1.TalosMachine) {
 	update := machine.Status.Update
 	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
 	table := printers.GetNewTabWriter(r.Out)
@@ -180,12 +169,6 @@ func (r rebootCommand) printWaiting(ctx context.Context, machine *v1alpha1.Talos
 	fmt.Fprint(r.Out, "\nThe server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.\n")
 	if machine.Spec.Role == v1alpha1.RoleControlPlane {
 		fmt.Fprint(r.Out, "Warning: this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.\n")
-	}
-	// This warning needs the right to read the cluster.
-	cluster, err := r.Client.TalosV1alpha1().TalosClusters(r.Namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
-	if err == nil && cluster.Spec.Paused {
-		fmt.Fprintf(r.Out, "Warning: TalosCluster %s is paused. The machine reboots after you clear spec.paused.\n",
-			terminal.Clean(cluster.Name))
 	}
 }
 
@@ -227,7 +210,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) p
 		return fail("the reboot did not happen"+upToDateMessage(machine), retryAdvice)
 	case operation == nil:
 		return progress{text: string(v1alpha1.StepWaiting) + upToDateMessage(machine)}
-	case awaitsConsent(operation) && operation.Impact.QuorumLoss && !consentOf(operation).AcceptQuorumLoss:
+	case operation.BlockedBy(v1alpha1.ReasonQuorumLoss):
 		return fail("the reboot waits, because etcd would lose its quorum", quorumAdvice)
 	default:
 		return OperationOf(machine).progress()

@@ -20,7 +20,7 @@ import (
 
 func wantReboot(t *testing.T, s *plugintest.Session) {
 	t.Helper()
-	writes := s.Writes()
+	writes := s.Stores()
 	require.Len(t, writes, 1)
 	require.True(t, writes[0].Matches("create", "talosmachines/reboot"), writes)
 	create := writes[0].(clienttesting.CreateActionImpl)
@@ -50,39 +50,38 @@ Follow it with: kubectl -n site-a get talosmachine 4c4c4544-004d-4b10-8056-b4c04
 	plugintest.WantContains(t, s.Out, "Node:", "mixer-1", "approved as worker by alice")
 }
 
-// Req: T-18a
-func TestRebootWarnsOfInterruption(t *testing.T) {
-	s := newSession(
-		plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }),
-		plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true }))
-	s.NoTerminal = true
-	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "-y", "--accept-quorum-loss").WantOK(t))
-	plugintest.WantContains(t, s.Out,
-		"Its etcd member and its Kubernetes API are down", "TalosCluster plant is paused. The machine reboots after")
+// answerReboots makes the server answer dry runs and requests of reboots.
+func answerReboots(s *plugintest.Session, assessment v1alpha1.Assessment, err error) *plugintest.Session {
+	s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, &v1alpha1.RebootRequest{Status: v1alpha1.RebootRequestStatus{Assessment: assessment}}, err
+	})
+	return s
 }
 
-// Req: L-09
-func TestRebootAsksConsentForLossOfQuorum(t *testing.T) {
-	for members := 1; members <= 3; members++ {
-		objects := []runtime.Object{plugintest.PlantCluster()}
-		for i := range members {
-			objects = append(objects, plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) {
-				m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.Now())}
-				m.Name += strings.Repeat("x", i)
-				m.Spec.Role = v1alpha1.RoleControlPlane
-			}))
+// The plugin does not count the control planes: only the server's answer decides.
+//
+// Req: A-12, L-09, T-18a
+func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {
+	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleWorker, v1alpha1.RoleControlPlane} {
+		machine := member(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = role })
+		run := func(answer v1alpha1.Assessment, flags ...string) *plugintest.Session {
+			s := answerReboots(newSession(machine), answer, nil)
+			return s.Run(t, append([]string{"reboot", "machine", plugintest.UUID, "--yes"}, flags...)...)
 		}
-		s := newSession(objects...).Run(t, "reboot", "machine", plugintest.UUID, "--yes")
-		if members == 3 {
-			wantReboot(t, s.WantOK(t))
-			continue
-		}
-		plugintest.WantContains(t, s.ErrOut, "etcd would lose its quorum", "--accept-quorum-loss")
-		assert.Empty(t, s.Writes())
+		paused := v1alpha1.Blocker{Reason: v1alpha1.ReasonPaused, Message: "the cluster is paused"}
+		s := run(v1alpha1.Assessment{Blockers: []v1alpha1.Blocker{paused}, Warnings: plugintest.MovingUnit()})
+		wantReboot(t, s.WantOK(t))
+		plugintest.WantContains(t, s.Out, "The reboot will wait:\n* the cluster is paused\n", "without a hold: site-a/filling")
+		assert.Equal(t, role == v1alpha1.RoleControlPlane, strings.Contains(s.Out, "Its etcd member and its Kubernetes API are down"))
 
-		s = newSession(objects...).Run(t, "reboot", "machine", plugintest.UUID, "--yes", "--accept-quorum-loss").WantOK(t)
-		wantReboot(t, s)
-		assert.True(t, s.Writes()[0].(clienttesting.CreateActionImpl).Object.(*v1alpha1.RebootRequest).Spec.AcceptQuorumLoss)
+		s = run(needing(v1alpha1.Consent{AcceptQuorumLoss: true}, v1alpha1.ReasonQuorumLoss))
+		wantNothingStored(t, s, "etcd would lose its quorum", "--accept-quorum-loss")
+
+		s = run(v1alpha1.Assessment{}, "--accept-quorum-loss")
+		wantReboot(t, s.WantOK(t))
+		for _, write := range s.Writes() {
+			assert.True(t, write.(clienttesting.CreateActionImpl).Object.(*v1alpha1.RebootRequest).Spec.AcceptQuorumLoss)
+		}
 	}
 }
 
@@ -105,7 +104,9 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 		plugintest.RebootAsked(intended, completed)(m)
 		m.Status.Operation = nil
 	}
-	withoutQuorum := func(o *v1alpha1.MachineOperation) { o.Impact = &v1alpha1.RebootImpact{QuorumLoss: true} }
+	withoutQuorum := func(o *v1alpha1.MachineOperation) {
+		o.Assessment = needing(v1alpha1.Consent{AcceptQuorumLoss: true}, v1alpha1.ReasonQuorumLoss)
+	}
 	for _, test := range []struct {
 		name string
 		// first changes the machine when the server receives the request.
@@ -135,7 +136,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 		{
 			name: "quorum with consent",
 			first: in(v1alpha1.StepWaiting, withoutQuorum, func(o *v1alpha1.MachineOperation) {
-				o.Consent = &v1alpha1.Consent{AcceptQuorumLoss: true}
+				o.Accept(o.RequiredConsent)
 			}),
 			then: []func(*v1alpha1.TalosMachine){finished},
 		},
@@ -201,7 +202,11 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot), plugintest.PlantCluster())
 			s.NoTerminal = true
+			previewed := false
 			s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
+				if previewed = !previewed; previewed {
+					return false, nil, nil
+				}
 				s.ThenMachine(t, test.first)
 				s.Steps[0]()
 				s.Steps = nil
@@ -272,33 +277,11 @@ func TestRebootRefuses(t *testing.T) {
 		what, todo string
 	}{
 		{
-			name: "no pending change",
+			name: "a change appears after the machine was read",
 			edit: func(m *v1alpha1.TalosMachine) { m.Status.Update = nil },
-			what: "no configuration change waits for this machine",
-			todo: "only to apply a configuration",
+			what: "changed after it was shown",
+			todo: "Run the command again",
 		},
-		{name: "change failed", edit: func(m *v1alpha1.TalosMachine) {
-			m.Status.Update = nil
-			m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{
-				Type: "UpToDate", Status: metav1.ConditionFalse, Reason: "RenderFailed", Message: "spec.configPatches[0]: no\x1b",
-			})
-		}, what: "no change waits for a reboot: RenderFailed: spec.configPatches[0]: no\uFFFD", todo: "only to apply a configuration"},
-		{
-			name: "pending change needs no reboot",
-			edit: func(m *v1alpha1.TalosMachine) { m.Status.Update.RebootRequired = false },
-			what: "needs no reboot",
-			todo: "--watch",
-		},
-		{
-			name: "machine not approved",
-			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Approved = nil },
-			what: "is not approved",
-			todo: "pending",
-		},
-		{name: "machine being deleted", edit: func(m *v1alpha1.TalosMachine) {
-			m.DeletionTimestamp = ptr.To(metav1.NewTime(plugintest.Now()))
-			m.Finalizers = []string{"example.com/hold"}
-		}, what: "being deleted", todo: "a reboot would change nothing"},
 		{name: "no terminal and no --yes", noTerminal: true, input: "y\n", what: "nothing was rebooted: no terminal", todo: "--yes"},
 		{name: "answer no", input: "n\n", what: "the answer was not yes", todo: "nothing was written"},
 		{name: "invalid timeout", args: []string{"--wait", "--timeout", "-1s"}, what: "not a valid time", todo: "--wait"},
@@ -311,7 +294,7 @@ func TestRebootRefuses(t *testing.T) {
 			s := newSession(machine, plugintest.PlantCluster())
 			s.Input = test.input
 			s.NoTerminal = test.noTerminal
-			s.Run(t, append([]string{"reboot", "machine", plugintest.UUID}, test.args...)...).WantRefused(t, test.what, test.todo)
+			wantNothingStored(t, s.Run(t, append([]string{"reboot", "machine", plugintest.UUID}, test.args...)...), test.what, test.todo)
 		})
 	}
 	for _, test := range []struct {
@@ -330,12 +313,17 @@ func TestRebootRefuses(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot), plugintest.PlantCluster())
+			previewed := false
 			s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
-				return true, nil, test.answer
+				previewed = !previewed
+				return !previewed, nil, test.answer
 			})
 			wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes", "--wait"))
 			s.Client.ClearActions()
 			s.WantRefused(t, test.what, test.todo)
 		})
 	}
+	refusal := apierrors.NewConflict(v1alpha1.Resource("talosmachines"), plugintest.UUID, errors.New("the machine is not approved"))
+	s := answerReboots(newSession(plugintest.PendingMachine()), v1alpha1.Assessment{}, refusal)
+	wantNothingStored(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes"), "the machine is not approved")
 }

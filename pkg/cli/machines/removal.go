@@ -54,12 +54,13 @@ func (r *removal) preview(ctx context.Context) error {
 	status := &response.Status
 	printList(r.Out, "This is erased or deleted:", status.Erased...)
 	printList(r.Out, "This is kept:", status.Kept...)
-	printList(r.Out, "Effects on Units and the cluster:", effectsOf(&status.Impact)...)
-	if len(status.Refusals) == 0 {
+	printList(r.Out, "Effects on Units and the cluster:", effectsOf(&status.Assessment)...)
+	refusals := status.FinalBlockers()
+	if len(refusals) == 0 {
 		return nil
 	}
 	var reasons strings.Builder
-	printItems(&reasons, status.Refusals...)
+	printItems(&reasons, v1alpha1.Messages(refusals)...)
 	return terminal.NewError(fmt.Sprintf("the server refuses to %s the machine", r.subresource()),
 		reasons.String()+"Nothing was written. Solve this, then run the command again.")
 }

@@ -17,7 +17,7 @@ import (
 func TestResetListsEffectsAndAsksForTheName(t *testing.T) {
 	s := newSession(member()).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{
 		Erased: []string{"the partition STATE", "the Node mixer-1"}, Kept: []string{"the volume data"},
-		Impact: v1alpha1.RebootImpact{MovingUnits: []string{"site-a/filling"}},
+		Assessment: v1alpha1.Assessment{Warnings: plugintest.MovingUnit()},
 	}).ThenMachine(t, plugintest.Removed)
 	s.Input = "mixer-1\n"
 	s.Run(t, "reset", "machine", "4c4c", "--wait").WantOK(t)
@@ -34,7 +34,7 @@ This is kept:
 * the volume data
 
 Effects on Units and the cluster:
-* These Units move to other nodes without a hold: site-a/filling.
+* these Units move to other nodes without a hold: site-a/filling
 
 This cannot be undone. To erase the machine, type its name (mixer-1): `+
 		`The removal of talosmachine.talos.fieldplane.dev/4c4c4544-004d-4b10-8056-b4c04f4a3133 from its cluster was requested.
@@ -60,7 +60,11 @@ func TestResetRefuses(t *testing.T) {
 		{name: "needed in a dry run", flags: "--dry-run", refusals: []string{"it has the store"}, want: "* it has the store"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(member()).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Refusals: test.refusals})
+			var answer v1alpha1.RemovalRequestStatus
+			for _, refusal := range test.refusals {
+				answer.Blockers = append(answer.Blockers, v1alpha1.Blocker{Message: refusal})
+			}
+			s := newSession(member()).AnswerRemovals(t, answer)
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
 			wantNothingStored(t, s.Run(t, strings.Fields("reset machine mixer-1 "+test.flags)...), test.want)

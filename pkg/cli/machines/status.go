@@ -37,7 +37,7 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		emphasis = terminal.Alarm
 		waits = joinParts(operation.Title+" failed", operation.Message)
 	case operation.AwaitsConsent:
-		waits = joinParts("consent", operation.Title, operation.Message)
+		waits = joinParts("consent", operation.Title, operation.Summary)
 	case machine.Status.Operation.Underway() || machine.Status.Operation.Type != v1alpha1.OperationUpgrade:
 		// Machines that only wait for their turn in an upgrade would fill the table.
 		rank = 3

@@ -331,11 +331,11 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t connection
 			if err != nil && !connection.Retriable(err) {
 				return request{operation: "follow the adoption", namespace: planned.Namespace, machine: planned.Name}.explain(err)
 			}
-			obstacle, final := adoptionObstacle(machine, err)
-			if obstacle == "" {
+			blocker, final := adoptionBlocker(machine, err)
+			if blocker == "" {
 				break
 			}
-			problem := fmt.Sprintf("machine %s is not adopted: %s", planned.Name, terminal.Clean(obstacle))
+			problem := fmt.Sprintf("machine %s is not adopted: %s", planned.Name, terminal.Clean(blocker))
 			if final {
 				return terminal.NewError(problem, "The server sends it nothing. Check it: "+inspect)
 			}
@@ -351,8 +351,8 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t connection
 	return nil
 }
 
-// adoptionObstacle returns why a machine is not adopted, or "". final is true if only a user can change that.
-func adoptionObstacle(machine *v1alpha1.TalosMachine, readErr error) (obstacle string, final bool) {
+// adoptionBlocker returns why a machine is not adopted, or "". final is true if only a user can change that.
+func adoptionBlocker(machine *v1alpha1.TalosMachine, readErr error) (blocker string, final bool) {
 	if readErr != nil {
 		return readErr.Error(), false
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
@@ -165,9 +164,6 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 	if err != nil {
 		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
 	}
-	if err := u.checkOrder(machines); err != nil {
-		return err
-	}
 	plan, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		PlanUpgrade(ctx, u.cluster.Name, &v1alpha1.UpgradePlan{Spec: u.versions}, metav1.CreateOptions{})
 	if err != nil {
@@ -175,6 +171,9 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 			operation: "plan the upgrade", namespace: u.Namespace, cluster: u.cluster.Name,
 			permission: permission{verb: "create", resource: "talosclusters", subresource: "upgradeplan", role: "fieldplane-approver"},
 		}.explain(err)
+	}
+	if err := u.explainOrder(plan.Status.Blockers); err != nil {
+		return err
 	}
 	u.printPlan(&plan.Status, machines)
 	if change := u.change(); len(change) == 0 {
@@ -195,29 +194,16 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 	return u.finish(ctx, awaited)
 }
 
-// checkOrder returns an error if only the new Talos supports the new Kubernetes. The server refuses that version until all machines run
-// the new Talos.
-func (u *upgradeCommand) checkOrder(machines []v1alpha1.TalosMachine) error {
-	spec := &u.cluster.Spec
-	kubernetes := u.versions.KubernetesVersion
-	talos := cmp.Or(u.versions.TalosVersion, spec.Upgrade.TalosVersion)
-	if kubernetes == "" || talos == "" {
+// explainOrder returns an error with both commands if the server reports that Talos must be upgraded before Kubernetes.
+func (u *upgradeCommand) explainOrder(blockers []v1alpha1.Blocker) error {
+	i := slices.IndexFunc(blockers, func(blocker v1alpha1.Blocker) bool { return blocker.Reason == v1alpha1.ReasonTalosTooOld })
+	if i < 0 {
 		return nil
 	}
-	for i := range machines {
-		upgraded := machines[i].DeepCopy()
-		upgraded.Status.TalosVersion = talos
-		if render.ValidateUpgrade(spec.KubernetesVersion, kubernetes, spec, &machines[i]) != nil &&
-			render.ValidateUpgrade(spec.KubernetesVersion, kubernetes, spec, upgraded) == nil {
-			command := pluginCommand(u.Namespace, "upgrade cluster", u.cluster.Name)
-			return terminal.NewError(
-				terminal.Clean(fmt.Sprintf("Talos comes first: %s runs Talos %s, which does not support Kubernetes %s",
-					shortName(&machines[i]), machines[i].Status.TalosVersion, kubernetes)),
-				fmt.Sprintf("Run one after the other:\n  %[1]s --talos %[2]s --wait\n  %[1]s --kubernetes %[3]s --wait",
-					command, terminal.Clean(talos), kubernetes))
-		}
-	}
-	return nil
+	talos := cmp.Or(u.versions.TalosVersion, u.cluster.Spec.Upgrade.TalosVersion)
+	return terminal.NewError(terminal.Clean("Talos comes first: "+blockers[i].Message),
+		fmt.Sprintf("Run one after the other:\n  %[1]s --talos %[2]s --wait\n  %[1]s --kubernetes %[3]s --wait",
+			pluginCommand(u.Namespace, "upgrade cluster", u.cluster.Name), terminal.Clean(talos), u.versions.KubernetesVersion))
 }
 
 // change returns the merge patch for the spec. It is empty if the spec has the versions.
@@ -237,8 +223,7 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 	if err := u.patch(ctx, "start the upgrade", change, metav1.DryRunAll); err != nil {
 		return err
 	}
-	if plan.Kubernetes != nil && len(plan.Kubernetes.Problems) > 0 ||
-		slices.ContainsFunc(plan.Machines, func(machine v1alpha1.PlannedMachine) bool { return machine.Problem != "" }) {
+	if len(plan.Blockers) > 0 {
 		return terminal.NewError("the plan has problems that would stop the upgrade",
 			"Nothing was written. Solve the problems above, then run the command again.")
 	}

@@ -38,7 +38,7 @@ func planForMember() v1alpha1.UpgradePlanStatus {
 	plugintest.NeededByUnit(&operation)
 	return v1alpha1.UpgradePlanStatus{Machines: []v1alpha1.PlannedMachine{{
 		Name: plugintest.UUID, Role: v1alpha1.RoleWorker, TalosVersion: "v1.12.4", Image: "example.com/installer:v1.13.9",
-		Impact: *operation.Impact,
+		Assessment: operation.Assessment,
 	}}}
 }
 
@@ -52,14 +52,13 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 	plan := planForMember()
 	plan.Machines = append(plan.Machines, v1alpha1.PlannedMachine{
 		Name: plugintest.SecondUUID, Role: v1alpha1.RoleControlPlane, TalosVersion: "v1.12.4", Image: "example.com/installer:v1.13.9",
-		Impact: v1alpha1.RebootImpact{Outage: "it runs the fieldplane server", QuorumLoss: true},
+		Assessment: needing(v1alpha1.Consent{AcceptQuorumLoss: true}, v1alpha1.ReasonQuorumLoss),
 	})
 	plan.Kubernetes = &v1alpha1.KubernetesPlan{
 		Steps: []string{"Pull the images."}, PinnedImages: []string{"kube-proxy:v1.34.0"}, Manifests: []string{"Deployment coredns"},
 	}
-	s := newSession(member(), oldCluster(func(c *v1alpha1.TalosCluster) {
-		c.Spec.Upgrade.Windows = []v1alpha1.MaintenanceWindow{{Start: "22:00"}}
-	})).AnswerUpgrades(plan)
+	plan.Warnings = []v1alpha1.Blocker{{Reason: v1alpha1.ReasonWindowClosed, Message: "the window opens on Sunday"}}
+	s := newSession(member(), oldCluster()).AnswerUpgrades(plan)
 	s.Input = "y\n"
 	runUpgrade(t, s, "cluster plant --talos 1.13.9 --kubernetes v1.35.2").WantOK(t)
 
@@ -69,16 +68,13 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 These machines get Talos v1.13.9, one at a time. Each one is drained and rebooted.
 
 1. mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133), worker, runs v1.12.4
-* Image: example.com/installer:v1.13.9
-* These Units move to other nodes without a hold: site-a/filling.
-* This Unit needs the machine: site-a/mixing: its runtime has no other node.
-* It will wait until the Units are at rest, or for consent.
+* image: example.com/installer:v1.13.9
+* needs consent: Unit site-a/mixing is Running
+* these Units move to other nodes without a hold: site-a/filling
 
 2. 5d5d5544-004d-4b10-8056-b4c04f4a3134, controlplane, runs v1.12.4
-* Image: example.com/installer:v1.13.9
-* No HOLD can be sent meanwhile: it runs the fieldplane server.
-* etcd loses its quorum. The Kubernetes API is down until the machine is back.
-* It will wait for consent.
+* image: example.com/installer:v1.13.9
+* needs consent: about QuorumLoss
 
 Kubernetes goes from v1.35.1 to v1.35.2. No machine reboots, and no Unit moves.
 * Pull the images.
@@ -89,7 +85,7 @@ These objects of Talos's manifests change. Their pods may restart:
 Patches set these images, so the upgrade does not change them:
 * kube-proxy:v1.34.0
 
-No machine begins now: the next maintenance window opens on Sunday, 2026-11-29 22:00 UTC.
+No machine begins now: the window opens on Sunday.
 
 Start the upgrade? [y/N]: The upgrade of taloscluster.talos.fieldplane.dev/plant was requested.
 Follow it with: kubectl fieldplane -n site-a upgrade status cluster plant --wait
@@ -107,6 +103,11 @@ func TestUpgradeDryRunChecksOnTheServer(t *testing.T) {
 // Req: L-01, L-02
 func TestUpgradeRefuses(t *testing.T) {
 	const talos = "cluster plant --talos v1.13.9"
+	blockedBy := func(reason string) func(*plugintest.Session) {
+		return func(s *plugintest.Session) {
+			s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{Blockers: []v1alpha1.Blocker{{Reason: reason, Message: "the server's answer"}}})
+		}
+	}
 	failPatch := func(err error) func(*plugintest.Session) {
 		return func(s *plugintest.Session) {
 			s.Client.PrependReactor("patch", "*", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err })
@@ -123,15 +124,11 @@ func TestUpgradeRefuses(t *testing.T) {
 		{"unknown cluster", "cluster other --talos v1.13.9", nil, []string{"there is no TalosCluster other"}},
 		{"answer no", talos, func(s *plugintest.Session) { s.Input = "n\n" }, []string{"the answer was not yes"}},
 		{"no terminal", talos, func(s *plugintest.Session) { s.NoTerminal = true }, []string{"--yes"}},
-		{"Kubernetes needs the new Talos", talos + " --kubernetes v1.36.2", nil, []string{
-			"Talos comes first: mixer-1 runs Talos v1.12.4", "--talos v1.13.9 --wait\n", "--kubernetes v1.36.2 --wait\n",
+		{"Kubernetes needs the new Talos", talos + " --kubernetes v1.36.2", blockedBy(v1alpha1.ReasonTalosTooOld), []string{
+			"Talos comes first: the server's answer", "--talos v1.13.9 --wait\n", "--kubernetes v1.36.2 --wait\n",
 		}},
-		{"problem of a machine", talos, func(s *plugintest.Session) {
-			s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{Machines: []v1alpha1.PlannedMachine{{Problem: "it does not answer"}}})
-		}, []string{"the plan has problems"}},
-		{"removed API", "cluster plant --kubernetes v1.35.2", func(s *plugintest.Session) {
-			s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{Kubernetes: &v1alpha1.KubernetesPlan{Problems: []string{"an API is removed"}}})
-		}, []string{"the plan has problems"}},
+		{"problem of a machine", talos, blockedBy(v1alpha1.ReasonCannotUpgrade), []string{"the plan has problems"}},
+		{"unknown reason", "cluster plant --kubernetes v1.35.2", blockedBy("Other"), []string{"the plan has problems"}},
 		{"missing right", talos, failPatch(apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no"))), []string{
 			"the verb patch on talosclusters, as", "can-i patch talosclusters.talos.fieldplane.dev/plant -n site-a", "the verb approve",
 		}},
@@ -164,7 +161,8 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 		want  string
 	}{
 		{"complete", []edit{talosUpgrade(v1alpha1.UpgradeWaiting, "a Unit runs"), plugintest.Upgraded}, terminal.ExitDone,
-			"0s  Talos v1.13.9: waiting for the server\n0s  Talos v1.13.9: Waiting: 3 of 8 machines done. mixer-1: a Unit runs. " +
+			"0s  Talos v1.13.9: waiting for the server\n0s  Talos v1.13.9: Waiting: 3 of 8 machines done. " +
+				"mixer-1: Unit site-a/mixing is Running. " +
 				"To continue: kubectl fieldplane -n site-a consent machine " + plugintest.UUID + "\n"},
 		{"failed", []edit{talosUpgrade(v1alpha1.UpgradeFailed, "no image")}, terminal.ExitUnfinished,
 			"error: Talos v1.13.9: Failed: 3 of 8 machines done. mixer-1: no image\n" +
@@ -242,9 +240,9 @@ MACHINE    ROLE           TALOS     KUBERNETES   OPERATION   STEP      SINCE   M
 server-1   controlplane   v1.13.9   v1.35.1
 mixer-1    worker         v1.12.4   v1.35.1      Upgrade     Waiting   60m     Unit site-a/mixing is Running
 
-mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133): Upgrade to Talos v1.13.9: Waiting: Unit site-a/mixing is Running
-* These Units move to other nodes without a hold: site-a/filling.
-* This Unit needs the machine: site-a/mixing: its runtime has no other node.
+mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133): Upgrade to Talos v1.13.9: Waiting
+* Unit site-a/mixing is Running
+* these Units move to other nodes without a hold: site-a/filling
 To continue:
   kubectl fieldplane -n site-a consent machine 4c4c4544-004d-4b10-8056-b4c04f4a3133
 `)

@@ -33,37 +33,24 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 		printItems(u.Out, kubernetes.Steps...)
 		printList(u.Out, "These objects of Talos's manifests change. Their pods may restart:", kubernetes.Manifests...)
 		printList(u.Out, "Patches set these images, so the upgrade does not change them:", kubernetes.PinnedImages...)
-		printList(u.Out, "Problems that stop the upgrade of Kubernetes:", kubernetes.Problems...)
 	}
-	u.printObstacle()
+	printList(u.Out, "Problems that stop the upgrade:", v1alpha1.Messages(plan.Blockers)...)
+	for _, warning := range plan.Warnings {
+		text := "No machine begins now: " + warning.Message + "."
+		if warning.Reason == v1alpha1.ReasonUpgradePaused {
+			text = withCommand(text, resumeCommand(u.Namespace, u.cluster.Name))
+		}
+		printParagraph(u.Out, text)
+	}
 }
 
-// describePlanned returns the sentences about one machine of a plan.
+// describePlanned returns the items about one machine of a plan.
 func describePlanned(planned *v1alpha1.PlannedMachine) []string {
-	items := []string{"Image: " + terminal.OrUnknown(planned.Image)}
-	if planned.Problem != "" {
-		items = append(items, "Problem: "+planned.Problem)
+	items := []string{"image: " + terminal.OrUnknown(planned.Image)}
+	for _, blocker := range planned.Blockers {
+		items = append(items, "needs consent: "+blocker.Message)
 	}
-	items = append(items, effectsOf(&planned.Impact)...)
-	switch impact := &planned.Impact; {
-	case impact.QuorumLoss || impact.DrainProblem != "":
-		items = append(items, "It will wait for consent.")
-	case len(impact.Namespaces) > 0:
-		items = append(items, "It will wait until the Units are at rest, or for consent.")
-	}
-	return items
-}
-
-// printObstacle prints why no machine may begin now, if there is a reason.
-func (u *upgradeCommand) printObstacle() {
-	switch phase, reason := u.cluster.Spec.Upgrade.Obstacle(u.Clock.Now()); {
-	case u.cluster.Spec.Paused:
-		printParagraph(u.Out, "No machine begins until you clear spec.paused of the TalosCluster.")
-	case phase == v1alpha1.UpgradePaused:
-		printParagraph(u.Out, withCommand("Upgrades are paused", resumeCommand(u.Namespace, u.cluster.Name)))
-	case phase != "":
-		printParagraph(u.Out, "No machine begins now: "+reason+".")
-	}
+	return append(items, warningsOf(&planned.Assessment)...)
 }
 
 // machineNamed returns the machine with a UUID, or nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -56,7 +57,8 @@ func UpgradesOf(cluster *v1alpha1.TalosCluster) []Upgrade {
 			Title:           product + " " + stored.Version,
 			Count:           fmt.Sprintf("%d of %d %s done", stored.Done, stored.Total, counted),
 		}
-		if upgrade.Failed() || stored.Phase == v1alpha1.UpgradePaused && cluster.Spec.Upgrade.Paused {
+		paused := stored.Blocker != nil && stored.Blocker.Reason == v1alpha1.ReasonUpgradePaused
+		if upgrade.Failed() || paused {
 			upgrade.Command = resumeCommand(cluster.Namespace, cluster.Name)
 		}
 		upgrades = append(upgrades, upgrade)
@@ -109,16 +111,21 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 		printItems(u.Out, "none so far")
 	}
 	for _, upgrade := range upgrades {
-		text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machineNamed(machines, upgrade.MachineName)))
+		machine := machineNamed(machines, upgrade.MachineName)
+		text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 		if upgrade.Phase == v1alpha1.UpgradeComplete && upgrade.CompletedAt != nil {
 			text += ", " + terminal.Age(u.Clock.Now(), *upgrade.CompletedAt) + " ago"
 		}
-		if upgrade.Failed() {
-			text = withCommand(text, upgrade.Command)
-		}
 		printItems(u.Out, text)
+		// A failed operation has the command in its details.
+		hasDetails := machine != nil && OperationOf(machine).Failed()
+		if upgrade.Failed() && !hasDetails {
+			printCommand(u.Out, upgrade.Command)
+		}
 	}
-	u.printObstacle()
+	if u.cluster.Spec.Upgrade.Paused {
+		printParagraph(u.Out, withCommand("Upgrades are paused", resumeCommand(u.Namespace, u.cluster.Name)))
+	}
 	u.printMachines(machines)
 	if !u.wait {
 		return nil
@@ -142,7 +149,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 			machine.Status.TalosVersion, machine.Status.KubernetesVersion)
 		if operation := OperationOf(machine); operation != nil {
 			cells = append(cells, terminal.Cells(string(machine.Status.Operation.Type), string(operation.Step),
-				terminal.Since(u.Clock.Now(), operation.Since), operation.Message)...)
+				terminal.Since(u.Clock.Now(), operation.Since), operation.Summary)...)
 			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
 				detailed = append(detailed, machine)
 			}
@@ -155,10 +162,14 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)
 		if command := OperationOf(machine).Command; command != "" {
-			// A wrapped command could not be copied.
-			fmt.Fprintf(u.Out, "To continue:\n  %s\n", terminal.Clean(command))
+			printCommand(u.Out, command)
 		}
 	}
+}
+
+// printCommand prints the command that lets work continue. It has its own line, because a wrapped command could not be copied.
+func printCommand(out io.Writer, command string) {
+	fmt.Fprintf(out, "To continue:\n  %s\n", terminal.Clean(command))
 }
 
 // finish waits until the cluster has the versions, or prints how to follow the upgrade.
@@ -227,13 +238,14 @@ func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade Upgrade)
 		// The machine only adds its name and a hint, so an error does not matter.
 		machine, _ = getMachine(ctx, u.Target, upgrade.MachineName)
 	}
-	text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
-	switch {
-	case upgrade.Failed():
-		return progress{failure: terminal.NewUnfinished(terminal.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
-	case upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && awaitsConsent(machine.Status.Operation):
-		return progress{text: withCommand(text, OperationOf(machine).Command)}
-	default:
-		return progress{text: withCommand(text, upgrade.Command)}
+	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && awaitsConsent(machine.Status.Operation) {
+		operation := OperationOf(machine)
+		upgrade.Message = operation.Summary
+		upgrade.Command = operation.Command
 	}
+	text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+	if upgrade.Failed() {
+		return progress{failure: terminal.NewUnfinished(terminal.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
+	}
+	return progress{text: withCommand(text, upgrade.Command)}
 }

@@ -65,6 +65,7 @@ func openOperation(m *v1alpha1.TalosMachine) bool {
 func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Time) string {
 	operation := status.Operation
 	operation.Consent = nil
+	operation.Assessment = v1alpha1.Assessment{}
 	switch {
 	case operation.Step == v1alpha1.StepWaiting:
 		status.Operation = nil

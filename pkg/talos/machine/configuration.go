@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"regexp"
 
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/cosi-project/runtime/pkg/resource/protobuf"
@@ -145,18 +144,6 @@ func (s *session) applyError(ctx context.Context, op Op, config []byte, err erro
 		}
 	}
 	return failure
-}
-
-// diffStart matches the beginning of a diff of configurations in a node's message.
-var diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)
-
-// beforeDiff removes the diff of configurations from a node's message. It is too long for a message and contains
-// secrets.
-func beforeDiff(message string) string {
-	if at := diffStart.FindStringIndex(message); at != nil {
-		return message[:at[0]]
-	}
-	return message
 }
 
 // api returns the mode of the machine API. ModeReboot has none, because it exists only in responses.

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"context"
-	"regexp"
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
@@ -52,7 +51,7 @@ func (s *session) pullError(ctx context.Context, image string, err error) error 
 		failure.Class = nodeerror.NodeError
 		failure.Detail = "image " + name + " did not arrive in time: check that the machine can reach the registry and may read the image"
 	default:
-		reason := remark.Scrub(pullNoise.ReplaceAllString(client.Status(err).Message(), ""))
+		reason := remark.Scrub(withoutPullNoise(client.Status(err).Message()))
 		if reason == "" {
 			reason = code.String()
 		}
@@ -60,6 +59,3 @@ func (s *session) pullError(ctx context.Context, image string, err error) error 
 	}
 	return failure
 }
-
-// pullNoise matches the parts of a node's message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
-var pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)

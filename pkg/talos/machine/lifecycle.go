@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"time"
 
@@ -60,16 +59,6 @@ const (
 	maxInstallerOutput = 4096
 )
 
-// Talos has no codes for these responses, so only their texts identify them.
-var (
-	// cannotInstall has the same code as an installer that still runs.
-	cannotInstall = regexp.MustCompile(`is not (installed|supported)`)
-	// imageRefusal and etcdRefusal have the code of their cause, which can be that of a broken connection.
-	imageRefusal = regexp.MustCompile(`(?s)^error validating installer image "[^"]*": (.*)`)
-	etcdRefusal  = regexp.MustCompile(`^(failed to create etcd client|failed to acquire upgrade mutex|error validating etcd)`)
-	onlyMember   = regexp.MustCompile(`only one member$`)
-)
-
 func (s *session) BootID(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -101,7 +90,7 @@ func (s *session) Install(ctx context.Context, image string) error {
 	switch {
 	case errors.Is(err, io.EOF):
 		return s.failure(OpInstall, nodeerror.OutcomeUnknown, "the installer reported no result")
-	case client.StatusCode(err) == codes.FailedPrecondition && cannotInstall.MatchString(client.Status(err).Message()):
+	case cannotInstall(err):
 		return s.failure(OpInstall, nodeerror.Rejected, remark.Scrub(client.Status(err).Message()))
 	case err != nil:
 		return s.changeError(ctx, OpInstall, errorRules{changes: true}, err)
@@ -171,26 +160,25 @@ func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
 	_, err := client.FilterMessages(s.machine.Upgrade(ctx, &machineapi.UpgradeRequest{
 		Image: image, Force: force, RebootMode: machineapi.UpgradeRequest_POWERCYCLE,
 	}))
-	message := client.Status(err).Message()
-	if match := imageRefusal.FindStringSubmatch(message); match != nil {
-		return s.installerRefusal(image, match[1])
+	if problem := installerProblemOf(err); problem != nil {
+		return s.installerRefusal(image, problem)
 	}
-	if etcdRefusal.MatchString(message) {
-		return s.failure(OpUpgrade, nodeerror.NodeError, remark.Scrub(message))
+	if etcdRefusesUpgrade(err) {
+		return s.failure(OpUpgrade, nodeerror.NodeError, remark.Scrub(client.Status(err).Message()))
 	}
 	return s.changeError(ctx, OpUpgrade, errorRules{changes: true}, err)
 }
 
 // installerRefusal explains why a node could not pull or start an installer image.
-func (s *session) installerRefusal(image, cause string) error {
+func (s *session) installerRefusal(image string, problem *installerProblem) error {
 	name := "image " + remark.Clean(image)
 	switch {
-	case strings.Contains(cause, ": not found"):
+	case problem.missing:
 		return s.failure(OpUpgrade, nodeerror.Rejected, name+" does not exist")
-	case strings.Contains(cause, "invalid installer"), strings.Contains(cause, "/bin/installer"):
+	case problem.invalid:
 		return s.failure(OpUpgrade, nodeerror.Rejected, name+" is no installer for this machine")
 	default:
-		return s.failure(OpUpgrade, nodeerror.NodeError, name+": "+remark.Scrub(pullNoise.ReplaceAllString(cause, "")))
+		return s.failure(OpUpgrade, nodeerror.NodeError, name+": "+remark.Scrub(problem.cause))
 	}
 }
 
@@ -221,7 +209,7 @@ func (s *session) ForfeitLeadership(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := client.FilterMessages(s.machine.EtcdForfeitLeadership(ctx, &machineapi.EtcdForfeitLeadershipRequest{}))
-	if onlyMember.MatchString(client.Status(err).Message()) {
+	if isOnlyMember(err) {
 		return nil
 	}
 	return s.changeError(ctx, OpForfeitLeadership, errorRules{changes: true}, err)

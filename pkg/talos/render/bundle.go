@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -19,7 +18,7 @@ import (
 
 const redacted = "***"
 
-var errNotABundle = errors.New("render: the secrets bundle must be the YAML output of `talosctl gen secrets`")
+var errNotABundle = errorf("the secrets bundle must be the YAML output of `talosctl gen secrets`")
 
 // ParseBundle parses a secrets bundle, the YAML output of `talosctl gen secrets`, and checks that it is complete. Its errors
 // contain no secrets.
@@ -39,7 +38,7 @@ func ParseBundle(data []byte) (*secrets.Bundle, error) {
 	// Talos needs a clock for the certificates that it creates.
 	bundle.Clock = secrets.NewClock()
 	if err := bundle.Validate(); err != nil {
-		return nil, fmt.Errorf("render: the secrets bundle is incomplete: %s", Redact(oneLine(err), bundle))
+		return nil, errorf("the secrets bundle is incomplete: %s", Redact(oneLine(err), bundle))
 	}
 	return bundle, nil
 }
@@ -48,11 +47,11 @@ func ParseBundle(data []byte) (*secrets.Bundle, error) {
 func GenerateBundle(talosVersion string) ([]byte, error) {
 	contract, err := parseContract(talosVersion)
 	if err != nil {
-		return nil, fmt.Errorf("render: %w", err)
+		return nil, errorf("%w", err)
 	}
 	bundle, err := secrets.NewBundle(secrets.NewClock(), contract)
 	if err != nil {
-		return nil, fmt.Errorf("render: %w", err)
+		return nil, errorf("%w", err)
 	}
 	return yaml.Marshal(bundle)
 }

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/textdiff"
@@ -42,7 +41,7 @@ func Difference(running []byte, in Input) (string, error) {
 	}
 	text, err := textdiff.DiffWithCustomPaths(string(before), string(after), "running", "rendered")
 	if err != nil {
-		return "", errors.New("render: the configurations cannot be compared") // The cause may contain secrets.
+		return "", errorf("the configurations cannot be compared") // The cause may contain secrets.
 	}
 	return Redact(text, in.Bundle), nil
 }

@@ -2,7 +2,6 @@ package render
 
 import (
 	"cmp"
-	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ import (
 func Normalise(data []byte) (known, unknown []byte, err error) {
 	provider, unknown, _, err := multidoc.Load(data)
 	if err != nil {
-		return nil, nil, errors.New("render: the configuration is not readable") // the cause may quote it
+		return nil, nil, errorf("the configuration is not readable") // the cause may quote it
 	}
 	// The machinery panics when it copies some values, for example a date in a static pod.
 	err = panics.Catch(func() error {
@@ -33,7 +32,7 @@ func Normalise(data []byte) (known, unknown []byte, err error) {
 		return err
 	})
 	if err != nil {
-		return nil, nil, errors.New("render: the configuration cannot be written")
+		return nil, nil, errorf("the configuration cannot be written")
 	}
 	return known, unknown, nil
 }

@@ -23,7 +23,7 @@ import (
 )
 
 // ErrRoleNotSet means that the machine has no role. Talos itself would configure it as a worker.
-var ErrRoleNotSet = errors.New("render: machine role is not set")
+var ErrRoleNotSet = errorf("machine role is not set")
 
 // Input is the input of Render.
 type Input struct {
@@ -76,11 +76,25 @@ func render(in Input, patches []Patch) (*rendering, error) {
 				strings.Join(names, " or "))
 		}
 	}
-	return nil, fmt.Errorf("render: %s", Redact(oneLine(err), in.Bundle))
+	return nil, errorf("%s", Redact(oneLine(err), in.Bundle))
 }
 
+// renderError is an error that this package returns.
+type renderError struct{ cause error }
+
+func (e *renderError) Error() string { return "render: " + e.cause.Error() }
+
+func (e *renderError) Unwrap() error { return e.cause }
+
+func errorf(format string, args ...any) error { return &renderError{fmt.Errorf(format, args...)} }
+
 // Explain returns the text of an error of this package without the prefix "render: ".
-func Explain(err error) string { return strings.TrimPrefix(err.Error(), "render: ") }
+func Explain(err error) string {
+	if failure, ok := errors.AsType[*renderError](err); ok {
+		return failure.cause.Error()
+	}
+	return err.Error()
+}
 
 // unquotedError is an error that contains no value of a patch.
 type unquotedError struct{ error }

@@ -175,7 +175,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 
 	// These machines have no Kubernetes API, so the server cannot drain them.
 	f.waitForMachine(t, turnLimit, "worker", func(m *v1alpha1.TalosMachine) string {
-		if op := m.Status.Operation; op == nil || op.Impact == nil || op.Impact.DrainProblem == "" {
+		if op := m.Status.Operation; op == nil || !op.BlockedBy(v1alpha1.ReasonDrainImpossible) {
 			return "the reboot does not wait for a drain"
 		}
 		return ""

@@ -207,7 +207,8 @@ func (s *site) waitForReady(name string) *v1alpha1.TalosMachine {
 }
 
 func waitsForConsent(m *v1alpha1.TalosMachine) bool {
-	return m.Status.Operation != nil && strings.HasPrefix(m.Status.Operation.Message, "waits for consent")
+	op := m.Status.Operation
+	return op != nil && len(op.OverridableBlockers()) > 0 && len(op.FinalBlockers()) == 0
 }
 
 // expectInService checks that all machines run the versions with their schematic, and that their Nodes take pods.

@@ -69,7 +69,8 @@ func TestUnitsRunThroughBothUpgrades(t *testing.T) {
 
 	waitForOtherTests()
 	waiting := s.waitFor(stepLimit, host, "waiting for consent", waitsForConsent).Status.Operation
-	assert.Contains(t, waiting.Impact.Outage, "server")
+	assert.True(t, waiting.BlockedBy(v1alpha1.ReasonHoldUnavailable))
+	assert.Contains(t, waiting.Message, "server")
 	assert.Contains(t, page.run(showStatus), "consent machine")
 	assert.Empty(t, s.nodes[host].Shutdowns(), "the server's node has rebooted without consent")
 	s.expectNoHold()
@@ -111,9 +112,13 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	page := s.readPage("upgrade.md")
 
 	page.run(startTalos, "--yes")
-	impact := s.expectOutage(page, "control")
-	require.Len(t, impact.BlockingUnits, 1)
-	assert.Contains(t, impact.BlockingUnits[0], s.namespace+"/line-1")
+	var units []*v1alpha1.BlockerObject
+	for _, blocker := range s.expectOutage(page, "control").Blockers {
+		if blocker.Reason == v1alpha1.ReasonUnitNeedsMachine {
+			units = append(units, blocker.Object)
+		}
+	}
+	assert.Equal(t, []*v1alpha1.BlockerObject{{Kind: "Unit", Namespace: s.namespace, Name: "line-1"}}, units)
 	s.expectNoHold()
 
 	s.acceptUntilUpgraded(page, "control")
@@ -153,16 +158,17 @@ func TestTwoMembersWaitForConsent(t *testing.T) {
 }
 
 // expectOutage checks that a machine waits for consent because etcd would lose its quorum.
-func (s *site) expectOutage(page page, name string) *v1alpha1.RebootImpact {
+func (s *site) expectOutage(page page, name string) *v1alpha1.MachineOperation {
 	s.Helper()
-	impact := s.waitFor(stepLimit, name, "waiting for consent", waitsForConsent).Status.Operation.Impact
-	assert.True(s, impact.QuorumLoss)
-	assert.Contains(s, impact.Outage, "Kubernetes API")
-	assert.Contains(s, impact.Namespaces, s.namespace)
+	operation := s.waitFor(stepLimit, name, "waiting for consent", waitsForConsent).Status.Operation
+	assert.True(s, operation.BlockedBy(v1alpha1.ReasonQuorumLoss))
+	assert.True(s, operation.BlockedBy(v1alpha1.ReasonHoldUnavailable))
+	assert.Contains(s, operation.Message, "Kubernetes API that fieldplane needs")
+	assert.Contains(s, operation.RequiredConsent.Namespaces, s.namespace)
 	assert.Contains(s, page.run(showStatus), "quorum")
 	assert.Equal(s, talosnode.StageRunning, s.nodes[name].Stage())
 	assert.Empty(s, s.nodes[name].Shutdowns())
-	return impact
+	return operation
 }
 
 // acceptUntilUpgraded gives consent whenever a machine waits for it. The Units of other tests can make a consent incomplete.

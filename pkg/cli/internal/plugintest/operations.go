@@ -62,12 +62,20 @@ func InOperation(
 
 // NeededByUnit makes an operation wait for the Unit mixing.
 func NeededByUnit(o *v1alpha1.MachineOperation) {
-	o.Message = "Unit site-a/mixing is Running"
-	o.Impact = &v1alpha1.RebootImpact{
-		MovingUnits:   []string{"site-a/filling"},
-		BlockingUnits: []string{"site-a/mixing: its runtime has no other node"},
-		Namespaces:    []string{"site-a"},
+	o.Message = "waits for consent"
+	o.Assessment = v1alpha1.Assessment{
+		Blockers: []v1alpha1.Blocker{
+			{Reason: v1alpha1.ReasonUnitNeedsMachine, Overridable: true, Message: "Unit site-a/mixing is Running"},
+		},
+		Warnings:        MovingUnit(),
+		RequiredConsent: &v1alpha1.Consent{Namespaces: []string{"site-a"}},
 	}
+}
+
+// MovingUnit returns the warning that the Unit filling moves.
+func MovingUnit() []v1alpha1.Blocker {
+	unit := &v1alpha1.BlockerObject{Kind: "Unit", Namespace: "site-a", Name: "filling"}
+	return []v1alpha1.Blocker{{Reason: v1alpha1.ReasonUnitMoves, Object: unit}}
 }
 
 // Upgraded completes the upgrades to the versions in the spec.

@@ -12,7 +12,7 @@ import (
 
 const etcdStarts = "etcd starts"
 
-// advanceEtcd bootstraps etcd only if the machine reports on the same connection that it has never had one. It returns the obstacle, or ""
+// advanceEtcd bootstraps etcd only if the machine reports on the same connection that it has never had one. It returns the blocker, or ""
 // if etcd runs.
 func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, error) {
 	if r.request.Reinstall {
@@ -51,8 +51,8 @@ func (r *run) bootstrap(ctx context.Context, session machine.Client) (string, er
 		return "", err
 	}
 	const advice = "Copy the image to the mirror, and run the command again. To change a version, wipe the machine and add --reinstall."
-	if obstacle, err := r.pull(ctx, session, summary.Images, advice); obstacle != "" || err != nil {
-		return obstacle, err
+	if blocker, err := r.pull(ctx, session, summary.Images, advice); blocker != "" || err != nil {
+		return blocker, err
 	}
 
 	if err := r.save(func(saved *record) { saved.BootstrapAt = r.Clock.Now() }); err != nil {

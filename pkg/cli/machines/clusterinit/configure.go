@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the obstacle, or "" if etcd runs.
+// advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the blocker, or "" if etcd runs.
 func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	if !r.record.perhapsSent() {
 		read, err := r.readHardware(ctx)

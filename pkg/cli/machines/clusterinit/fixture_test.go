@@ -245,7 +245,7 @@ func (w *world) Apply(_ context.Context, object *unstructured.Unstructured) erro
 	return nil
 }
 
-func (w *world) ServerObstacle(context.Context) string {
+func (w *world) ServerBlocker(context.Context) string {
 	if err := w.event("ask server"); err != nil {
 		return err.Error()
 	}

@@ -61,8 +61,8 @@ type Options struct {
 type Kubernetes interface {
 	// Apply creates or updates an object.
 	Apply(ctx context.Context, object *unstructured.Unstructured) error
-	// ServerObstacle returns why fieldplane does not answer, or "".
-	ServerObstacle(ctx context.Context) string
+	// ServerBlocker returns why fieldplane does not answer, or "".
+	ServerBlocker(ctx context.Context) string
 	// Adopt stores the objects, and waits until the server has adopted the machine.
 	Adopt(ctx context.Context, plan adoption.Plan) error
 }
@@ -220,7 +220,7 @@ func (r *run) installFieldplane(ctx context.Context) error {
 		{"the fieldplane server", func(ctx context.Context) (string, error) {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
-			return cluster.ServerObstacle(ctx), nil
+			return cluster.ServerBlocker(ctx), nil
 		}},
 		{"the adoption", func(ctx context.Context) (string, error) {
 			r.progress.End()
@@ -288,20 +288,20 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 	return "", nil
 }
 
-// await calls advance until it returns neither an obstacle nor an error.
-func (r *run) await(ctx context.Context, awaited string, advance func(context.Context) (obstacle string, err error)) error {
+// await calls advance until it returns neither a blocker nor an error.
+func (r *run) await(ctx context.Context, awaited string, advance func(context.Context) (blocker string, err error)) error {
 	defer r.progress.End()
-	// The time begins with the first obstacle, because a user may take long to answer the question.
+	// The time begins with the first blocker, because a user may take long to answer the question.
 	var since time.Time
 	for {
-		obstacle, err := advance(ctx)
-		if err != nil || obstacle == "" {
+		blocker, err := advance(ctx)
+		if err != nil || blocker == "" {
 			return err
 		}
 		if since.IsZero() {
 			since = r.Clock.Now()
 		}
-		text := fmt.Sprintf("waiting for %s: %s", awaited, terminal.Clean(obstacle))
+		text := fmt.Sprintf("waiting for %s: %s", awaited, terminal.Clean(blocker))
 		if r.Clock.Since(since) >= r.Timeout {
 			return terminal.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
 				"Read the machine's console. Run the same command again to continue.")

@@ -196,7 +196,7 @@ func TestNothingIsSentWithoutSavedFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			// Permissions would not stop root.
-			require.NoError(t, os.MkdirAll(filepath.Join(w.dir, name, "obstacle"), 0o700))
+			require.NoError(t, os.MkdirAll(filepath.Join(w.dir, name, "blocker"), 0o700))
 			require.ErrorContains(t, w.run(), name)
 			assert.NotContains(t, w.events, "before apply")
 		})

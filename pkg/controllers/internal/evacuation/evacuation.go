@@ -33,8 +33,8 @@ type Usage struct {
 // Unit is an active Unit that depends on a Node.
 type Unit struct {
 	types.NamespacedName
-	// Obstacle is why the Unit cannot become independent of the Node without a hold, or "".
-	Obstacle string
+	// Blocker is why the Unit cannot become independent of the Node without a hold, or "".
+	Blocker string
 	// Safe is true if the Unit runs no sequence, and its devices are confirmed to have their hold values.
 	Safe bool
 }

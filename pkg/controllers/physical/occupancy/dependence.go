@@ -30,14 +30,14 @@ const (
 // dependence is what one Unit needs of one node.
 type dependence struct {
 	exists bool
-	// obstacle is the first reason why the Unit cannot leave the node without a hold.
-	obstacle string
-	pods     []*corev1.Pod
+	// blocker is the first reason why the Unit cannot leave the node without a hold.
+	blocker string
+	pods    []*corev1.Pod
 }
 
-func (d *dependence) add(pod *corev1.Pod, obstacle string) {
+func (d *dependence) add(pod *corev1.Pod, blocker string) {
 	d.exists = true
-	d.obstacle = cmp.Or(d.obstacle, obstacle)
+	d.blocker = cmp.Or(d.blocker, blocker)
 	if pod != nil {
 		d.pods = append(d.pods, pod)
 	}
@@ -50,7 +50,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 		switch {
 		case pod.Spec.NodeName != name:
 		case u.isWriter(pod):
-			d.add(pod, p.runtimeObstacle(u, pod))
+			d.add(pod, p.runtimeBlocker(u, pod))
 		default:
 			// A successor is about to take over here, or a former runtime has not ended yet.
 			d.add(pod, "")
@@ -64,7 +64,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 				d.add(nil, fmt.Sprintf("IOModule %s belongs to Controller %s, and its probe runs only on this node", module.Name, ref.Name))
 			}
 		case probe != nil && probe.Spec.NodeName == name:
-			d.add(probe, cmp.Or(p.probeObstacle(u, module, probe), p.reachObstacle(u, active, module, probe)))
+			d.add(probe, cmp.Or(p.probeBlocker(u, module, probe), p.reachBlocker(u, active, module, probe)))
 		case p.healthOf(name).Drain != "" && p.awaitsProbe(module, probe):
 			d.add(nil, "")
 		}
@@ -72,8 +72,8 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	return d
 }
 
-// runtimeObstacle returns why the writer of a Unit cannot hand over to a runtime on another node, or "".
-func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
+// runtimeBlocker returns why the writer of a Unit cannot hand over to a runtime on another node, or "".
+func (p *Plant) runtimeBlocker(u activeUnit, writer *corev1.Pod) string {
 	elsewhere := func(pod *corev1.Pod) bool {
 		return pod.Spec.NodeName != "" && pod.Spec.NodeName != writer.Spec.NodeName && pod.DeletionTimestamp == nil
 	}
@@ -87,11 +87,11 @@ func (p *Plant) runtimeObstacle(u activeUnit, writer *corev1.Pod) string {
 			return module.Name + " has no free connection to test another node. Select nodes that reach it in spec.nodeSelector"
 		}
 	}
-	return p.handoverObstacle(u)
+	return p.handoverBlocker(u)
 }
 
-// handoverObstacle returns why the move of a runtime is stuck, or "".
-func (p *Plant) handoverObstacle(u activeUnit) string {
+// handoverBlocker returns why the move of a runtime is stuck, or "".
+func (p *Plant) handoverBlocker(u activeUnit) string {
 	// A successor that finds no room gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
@@ -109,9 +109,9 @@ func (p *Plant) handoverObstacle(u activeUnit) string {
 	return fmt.Sprintf("its next runtime %s does not start", u.runtimes[i].Name)
 }
 
-// probeObstacle returns why a Unit must be held before a shared probe leaves its node, or "". A probe that stays because of another Unit
-// is no obstacle: it moves when that Unit is held.
-func (p *Plant) probeObstacle(u activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
+// probeBlocker returns why a Unit must be held before a shared probe leaves its node, or "". A probe that stays because of another Unit
+// is no blocker: it moves when that Unit is held.
+func (p *Plant) probeBlocker(u activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
 	if !hosted.HasDestination(p.Nodes, probe) {
 		return fmt.Sprintf("probe %s %s", probe.Name, noDestination(probe))
 	}
@@ -124,8 +124,8 @@ func (p *Plant) probeObstacle(u activeUnit, module *v1alpha1.IOModule, probe *co
 	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
 	}
-	if obstacle := p.handoverObstacle(u); obstacle != "" && p.needsProbeForNow(u) {
-		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, obstacle)
+	if blocker := p.handoverBlocker(u); blocker != "" && p.needsProbeForNow(u) {
+		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, blocker)
 	}
 	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
 	if image != nil && hosted.Draining(p.Nodes, probe) && !networkprobe.HasImage(image) && p.lasts(image.CreationTimestamp, patience) {

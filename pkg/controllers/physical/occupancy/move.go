@@ -67,8 +67,8 @@ func (u activeUnit) provenNode(probe *corev1.Pod) string {
 	return ""
 }
 
-// reachObstacle returns why a probe cannot move to the only node that is known to reach the device of a module, or "".
-func (p *Plant) reachObstacle(u activeUnit, active []activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
+// reachBlocker returns why a probe cannot move to the only node that is known to reach the device of a module, or "".
+func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
 	// The next node of a runtime that is about to move is not known yet.
 	finalNode := func(unit activeUnit) string {
 		node := unit.provenNode(probe)

@@ -70,7 +70,7 @@ func (p *Plant) On(node string) evacuation.Usage {
 		for _, u := range active {
 			d := p.dependence(u, active, node)
 			if d.exists {
-				usage.Units = append(usage.Units, evacuation.Unit{NamespacedName: work.Key(u), Obstacle: d.obstacle, Safe: isSafe(u.Unit)})
+				usage.Units = append(usage.Units, evacuation.Unit{NamespacedName: work.Key(u), Blocker: d.blocker, Safe: isSafe(u.Unit)})
 			}
 			for _, pod := range d.pods {
 				kept[work.Key(pod)] = true

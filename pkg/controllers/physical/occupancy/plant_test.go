@@ -218,7 +218,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 	type changes = []change
 	for name, tc := range map[string]struct {
 		changes changes
-		// want is a part of the obstacle, free or moving.
+		// want is a part of the blocker, free or moving.
 		want       string
 		probeMoves bool
 	}{
@@ -277,8 +277,8 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 				return
 			}
 			require.Len(t, units, 1)
-			assert.Contains(t, units[0].Obstacle, tc.want)
-			assert.Equal(t, tc.want == moving, units[0].Obstacle == "", units[0].Obstacle)
+			assert.Contains(t, units[0].Blocker, tc.want)
+			assert.Equal(t, tc.want == moving, units[0].Blocker == "", units[0].Blocker)
 		})
 	}
 }
@@ -325,7 +325,7 @@ func TestNextNodeMustReachTheDevices(t *testing.T) {
 				assert.Equal(t, *tc.want, move)
 			}
 			for _, unit := range p.On("old").Units {
-				assert.Equal(t, allowed, unit.Obstacle == "", unit)
+				assert.Equal(t, allowed, unit.Blocker == "", unit)
 			}
 		})
 	}
@@ -342,8 +342,8 @@ func TestOnlyTheUnitThatKeepsAProbeIsHeld(t *testing.T) {
 	assert.Equal(t, []types.NamespacedName{work.Key(s.unit), work.Key(oven)}, p.Active())
 	units := p.On("old").Units
 	require.Len(t, units, 2)
-	assert.NotEmpty(t, units[0].Obstacle)
-	assert.Empty(t, units[1].Obstacle)
+	assert.NotEmpty(t, units[0].Blocker)
+	assert.Empty(t, units[1].Blocker)
 }
 
 // Req: L-03
@@ -373,8 +373,8 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 			assert.Equal(t, kept, slices.Contains(usage.Pods, work.Key(pod)), "%d: %s", n, pod.Name)
 		}
 		require.Equal(t, used, len(usage.Units) == 1, n)
-		if used && s.runtime.Spec.NodeName != "old" && usage.Units[0].Obstacle == "" {
-			assert.True(t, mayMove(p, s.probe), "%d: the probe stays, and no obstacle shows it", n)
+		if used && s.runtime.Spec.NodeName != "old" && usage.Units[0].Blocker == "" {
+			assert.True(t, mayMove(p, s.probe), "%d: the probe stays, and no blocker shows it", n)
 		}
 	}
 }

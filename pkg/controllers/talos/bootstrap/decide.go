@@ -40,7 +40,7 @@ func decide(recorded *v1alpha1.ClusterBootstrap, reports []etcdReport, bundleHas
 	if found := filter(reports, func(report etcdReport) bool { return report.state == etcdMember }); len(found) > 0 {
 		return decision{progress: adopted(recorded, found, now)}
 	}
-	if open, ok := firstObstacle(reports, bundleHash, now); ok {
+	if open, ok := firstBlocker(reports, bundleHash, now); ok {
 		return open
 	}
 	if found := filter(reports, func(report etcdReport) bool { return report.adopted }); len(found) > 0 {
@@ -135,8 +135,8 @@ func sameID(a machine.EtcdMember) func(machine.EtcdMember) bool {
 	return func(b machine.EtcdMember) bool { return a.ID == b.ID }
 }
 
-// firstObstacle returns the first reason to wait. Reasons that need an action by a user come first.
-func firstObstacle(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
+// firstBlocker returns the first reason to wait. Reasons that need an action by a user come first.
+func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decision, bool) {
 	required := func(f etcdState) func(etcdReport) bool {
 		return func(report etcdReport) bool { return report.required && report.state == f }
 	}

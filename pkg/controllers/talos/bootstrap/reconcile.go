@@ -42,7 +42,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(outcomes()[result.reason].retryAfter), nil
 }
 
-// advance checks each step up to the bootstrap and stops at the first obstacle.
+// advance checks each step up to the bootstrap and stops at the first blocker.
 func (c *Controller) advance(ctx context.Context, cluster *v1alpha1.TalosCluster) (progress, error) {
 	switch {
 	case completed(cluster) && cluster.Status.Bootstrap.IntendedAt != nil:
@@ -59,8 +59,8 @@ func (c *Controller) advance(ctx context.Context, cluster *v1alpha1.TalosCluster
 
 	all := subjects(cluster, c.Machines.In(cluster.Namespace))
 	known, askedOnce := split(all)
-	if obstacle, ok := noCandidate(all); ok {
-		return obstacle, nil
+	if blocker, ok := noCandidate(all); ok {
+		return blocker, nil
 	}
 
 	secrets, bundleProblem, err := c.Bundles.Load(ctx, cluster)

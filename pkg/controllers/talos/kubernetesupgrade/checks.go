@@ -13,6 +13,7 @@ import (
 	"github.com/siderolabs/go-kubernetes/kubernetes/upgrade"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -26,7 +27,7 @@ func (s *subject) checks(ctx context.Context) outcome {
 	problems, err := s.findProblems(ctx)
 	switch {
 	case err != nil:
-		return waiting("", "%v", err)
+		return retrying("", err)
 	case len(problems) > 0:
 		return failed("", shortlist.JoinWith(problems, maxListed, "; "), "Correct this, or go back to the former version")
 	}
@@ -38,7 +39,8 @@ func (s *subject) checks(ctx context.Context) outcome {
 func (s *subject) drifted() outcome {
 	for _, m := range s.members {
 		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift && m.lacks(render.Components()) != "" {
-			return waiting(m.Name, "TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.Name)
+			return waiting(v1alpha1.ReasonDriftNotAccepted, m.Name,
+				"TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.Name)
 		}
 	}
 	return outcome{}

@@ -28,7 +28,7 @@ func (s *subject) pullImages(ctx context.Context, name string) outcome {
 func (s *subject) pullOn(ctx context.Context, m member) outcome {
 	session, err := s.connect(ctx, m, machine.RoleOperator)
 	if err != nil {
-		return waiting(m.Name, "%v", err)
+		return retrying(m.Name, err)
 	}
 	defer session.Close()
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
@@ -48,7 +48,7 @@ func (s *subject) pullOn(ctx context.Context, m member) outcome {
 		case class == nodeerror.Rejected || class == nodeerror.NodeError:
 			return failed(m.Name, s.machineError(m, err).Error(), "Check spec.kubernetesVersion and the registry")
 		default:
-			return waiting(m.Name, "%v", s.machineError(m, err))
+			return retrying(m.Name, s.machineError(m, err))
 		}
 	}
 	return outcome{}

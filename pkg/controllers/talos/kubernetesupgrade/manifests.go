@@ -38,7 +38,7 @@ const (
 func (s *subject) syncManifests(ctx context.Context, elapsed time.Duration) outcome {
 	objects, api, err := s.openManifests(ctx)
 	if err != nil {
-		return waiting("", "%v", err)
+		return retrying("", err)
 	}
 	limit := manifestTime + time.Duration(len(s.members))*timePerMachine
 	pending := func(what string) outcome {

@@ -1,6 +1,7 @@
 package kubernetesupgrade
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,31 +16,32 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// Plan returns what an upgrade of a cluster to a Kubernetes version would do now. It changes nothing. A machine or a Kubernetes API that
-// does not answer is a problem of the plan. An error means that the server cannot read its own objects.
-func Plan(ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, version string) (*v1alpha1.KubernetesPlan, error) {
+// Plan returns what an upgrade of a cluster to a Kubernetes version would do now, and what would stop it. It changes nothing. A machine
+// or a Kubernetes API that does not answer is a blocker. An error means that the server cannot read its own objects.
+func Plan(
+	ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, versions v1alpha1.UpgradePlanSpec,
+) (*v1alpha1.KubernetesPlan, []v1alpha1.Blocker, error) {
+	version := versions.KubernetesVersion
 	plan := &v1alpha1.KubernetesPlan{}
 	switch {
 	case version == cluster.Spec.KubernetesVersion && !render.Upgrading(cluster):
-		return plan, nil
+		return plan, nil, nil
 	case !machines.Bootstrapped(cluster):
 		plan.Steps = []string{"Change all components to " + version + " at once, because the cluster is not bootstrapped."}
-		return plan, nil
+		return plan, nil, nil
 	}
 	for _, step := range steps() {
 		plan.Steps = append(plan.Steps, notice.Sentence(fmt.Sprintf(step.action, version))+".")
 	}
 	s, problem, err := options.withDefaults().gather(ctx, cluster, version)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if problem.done() {
+		problem = s.checkVersion(cmp.Or(versions.TalosVersion, cluster.Spec.Upgrade.TalosVersion))
 	}
 	if !problem.done() {
-		plan.Problems = []string{problem.message}
-		return plan, nil
-	}
-	if err := s.validateVersion(); err != nil {
-		plan.Problems = []string{fmt.Sprintf("Kubernetes %s: %v", version, err)}
-		return plan, nil
+		return plan, []v1alpha1.Blocker{*problem.blocker(cluster)}, nil
 	}
 
 	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m member) bool { return !m.isControlPlane() })
@@ -47,45 +49,64 @@ func Plan(ctx context.Context, options Options, cluster *v1alpha1.TalosCluster, 
 		plan.Steps[stepIndex(stepImages)+1] += " No HOLD can be sent meanwhile, so this waits until all Units are at rest, or for consent."
 	}
 	plan.PinnedImages = s.pinnedImages()
-	if drifted := s.drifted(); !drifted.done() {
-		plan.Problems = append(plan.Problems, drifted.message)
-	}
-	for _, m := range s.members {
-		if unready := m.unready(); !unready.done() {
-			plan.Problems = append(plan.Problems, unready.message)
-		}
-	}
-	found, checkErr := s.findProblems(ctx)
-	plan.Problems = append(plan.Problems, found...)
-	manifestErr := s.planManifests(ctx, plan)
-	for _, err := range []error{checkErr, manifestErr} {
-		if err != nil && !slices.Contains(plan.Problems, err.Error()) {
-			plan.Problems = append(plan.Problems, err.Error())
-		}
-	}
-	for _, texts := range [][]string{plan.Problems, plan.PinnedImages, plan.Manifests} {
+	blockers := s.planSteps(ctx, plan)
+	for _, texts := range [][]string{plan.PinnedImages, plan.Manifests} {
 		for i, text := range texts {
 			texts[i] = notice.Redacted(text, s.bundle)
 		}
 	}
-	return plan, nil
+	return plan, blockers, nil
 }
 
-// validateVersion applies the rules of admission.
-func (s *subject) validateVersion() error {
+// planSteps adds the manifests to a plan, and returns what would stop the steps.
+func (s *subject) planSteps(ctx context.Context, plan *v1alpha1.KubernetesPlan) []v1alpha1.Blocker {
+	outcomes := []outcome{s.drifted()}
 	for _, m := range s.members {
-		if err := render.ValidateUpgrade(s.cluster.Spec.KubernetesVersion, s.version, &s.cluster.Spec, m.TalosMachine); err != nil {
-			return err
-		}
+		outcomes = append(outcomes, m.unready())
 	}
-	return render.ValidateRetarget(s.cluster, s.version, s.objects())
+	found, checkErr := s.findProblems(ctx)
+	refused, manifestErr := s.planManifests(ctx, plan)
+	for _, problem := range slices.Concat(found, refused) {
+		outcomes = append(outcomes, waiting(v1alpha1.ReasonCannotUpgrade, "", "%s", problem))
+	}
+	if err := cmp.Or(checkErr, manifestErr); err != nil {
+		outcomes = append(outcomes, retrying("", err))
+	}
+	var blockers []v1alpha1.Blocker
+	for _, result := range slices.DeleteFunc(outcomes, outcome.done) {
+		result.message = render.Redact(result.message, s.bundle)
+		blockers = append(blockers, *result.blocker(s.cluster))
+	}
+	return blockers
 }
 
-// planManifests adds the objects that a dry run changes or that the cluster refuses.
-func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPlan) error {
+// checkVersion applies the rules of admission. nextTalos is the Talos version that the machines are to get, or "".
+func (s *subject) checkVersion(nextTalos string) outcome {
+	spec := &s.cluster.Spec
+	for _, m := range s.members {
+		err := render.ValidateUpgrade(spec.KubernetesVersion, s.version, spec, m.TalosMachine)
+		if err == nil {
+			continue
+		}
+		upgraded := m.DeepCopy()
+		upgraded.Status.TalosVersion = nextTalos
+		if nextTalos != "" && render.ValidateUpgrade(spec.KubernetesVersion, s.version, spec, upgraded) == nil {
+			return waiting(v1alpha1.ReasonTalosTooOld, m.Name, "TalosMachine %s runs Talos %s, which does not support Kubernetes %s",
+				m.Name, m.Status.TalosVersion, s.version)
+		}
+		return waiting(v1alpha1.ReasonCannotUpgrade, m.Name, "Kubernetes %s: %v", s.version, err)
+	}
+	if err := render.ValidateRetarget(s.cluster, s.version, s.objects()); err != nil {
+		return waiting(v1alpha1.ReasonCannotUpgrade, "", "Kubernetes %s: %v", s.version, err)
+	}
+	return outcome{}
+}
+
+// planManifests adds the objects that a dry run changes, and returns why the cluster refuses others.
+func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPlan) (refused []string, err error) {
 	objects, api, err := s.openManifests(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	// The manifests get the new kube-proxy only during the upgrade.
 	newProxy := s.controlPlane().lacks([]render.Component{render.Proxy}) != ""
@@ -93,15 +114,15 @@ func (s *subject) planManifests(ctx context.Context, plan *v1alpha1.KubernetesPl
 		_, changed, err := api.apply(ctx, object, true)
 		switch {
 		case isRefusal(err):
-			plan.Problems = append(plan.Problems, apiError(nameOf(object), err).Error())
+			refused = append(refused, apiError(nameOf(object), err).Error())
 		// An earlier object of the manifests may create the kind or the namespace.
 		case changed, errors.Is(err, errUnknownKind), apierrors.IsNotFound(err), err == nil && newProxy && isProxy(object):
 			plan.Manifests = append(plan.Manifests, nameOf(object))
 		case err != nil:
-			return apiError(nameOf(object), err)
+			return refused, apiError(nameOf(object), err)
 		}
 	}
-	return nil
+	return refused, nil
 }
 
 func isProxy(object *unstructured.Unstructured) bool {

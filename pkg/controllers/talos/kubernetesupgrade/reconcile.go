@@ -34,7 +34,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	case p.Phase == v1alpha1.UpgradeFailed:
 		result = running("", "the server repeats the step")
 	case cluster.Spec.Paused:
-		result = outcome{phase: v1alpha1.UpgradePaused, message: "spec.paused is true"}
+		result = blockedBy(cluster.PauseBlocker())
 	default:
 		if result, err = c.work(ctx, cluster); err != nil {
 			return work.Again{}, err
@@ -63,15 +63,15 @@ func (c *Controller) work(ctx context.Context, cluster *v1alpha1.TalosCluster) (
 	progress := cluster.Status.Upgrade.Kubernetes
 	elapsed := c.runningFor(progress, now)
 	current := steps()[stepIndex(progress.Step)]
-	obstacle := obstacleOf(cluster, now)
+	blocked := blockedBy(cluster.UpgradeBlocker(now))
 	var result outcome
 	switch {
 	case current.component != "":
 		result = s.rollout(current.component, now, elapsed)
 	case current.name == stepChecks && s.withdrawn():
 		result = s.confirmWithdrawal(ctx, now, elapsed)
-	case !obstacle.done():
-		result = obstacle
+	case !blocked.done():
+		result = blocked
 	case current.name == stepChecks:
 		result = s.checks(ctx)
 	case current.name == stepImages:

@@ -26,14 +26,15 @@ func (s *subject) rollout(last render.Component, now time.Time, elapsed time.Dur
 			return m.whileUpdating(min(elapsed, now.Sub(update.IntendedAt.Time)))
 		}
 		if operation := m.Status.Operation; operation.Underway() {
-			return waiting(m.Name, "TalosMachine %s has the turn for its operation %s. See its status.operation", m.Name, operation.Type)
+			return waiting(v1alpha1.ReasonWaitingForTurn, m.Name,
+				"TalosMachine %s has the turn for its operation %s. See its status.operation", m.Name, operation.Type)
 		}
 		if m.lacks(released) != "" {
 			behind = append(behind, m)
 		}
 	}
-	if obstacle := obstacleOf(s.cluster, now); len(behind) > 0 && !obstacle.done() {
-		return obstacle
+	if blocked := blockedBy(s.cluster.UpgradeBlocker(now)); len(behind) > 0 && !blocked.done() {
+		return blocked
 	}
 	for _, m := range s.members {
 		if result := m.unready(); !result.done() {
@@ -41,7 +42,7 @@ func (s *subject) rollout(last render.Component, now time.Time, elapsed time.Dur
 		}
 	}
 	for _, m := range behind {
-		if result := m.obstacle(m.lacks(released)); !result.done() {
+		if result := m.blocked(m.lacks(released)); !result.done() {
 			return result
 		}
 	}
@@ -65,7 +66,8 @@ func (m member) lacks(components []render.Component) string {
 // unready returns the outcome for a machine that is not ready. It is empty otherwise.
 func (m member) unready() outcome {
 	if ready := m.condition(v1alpha1.ConditionReady); ready.Status != metav1.ConditionTrue {
-		return waiting(m.Name, "TalosMachine %s is not ready: %s. Wait for it, repair it, or replace it", m.Name, ready.Message)
+		return waiting(v1alpha1.ReasonWaitingForHealth, m.Name,
+			"TalosMachine %s is not ready: %s. Wait for it, repair it, or replace it", m.Name, ready.Message)
 	}
 	return outcome{}
 }
@@ -83,8 +85,8 @@ func (m member) whileUpdating(elapsed time.Duration) outcome {
 		"Read its logs with talosctl, and repair it or correct the patches")
 }
 
-// obstacle returns why a ready machine does not get a component. It is empty if the machine only waits for its turn.
-func (m member) obstacle(component string) outcome {
+// blocked returns why a ready machine does not get a component. It is empty if the machine only waits for its turn.
+func (m member) blocked(component string) outcome {
 	switch upToDate := m.condition(v1alpha1.ConditionUpToDate); upToDate.Reason {
 	case v1alpha1.ReasonRefused, v1alpha1.ReasonImagePullFailed:
 		return failed(m.Name, fmt.Sprintf("TalosMachine %s does not get %s: %s", m.Name, component, upToDate.Message), "Correct the cause")
@@ -94,7 +96,7 @@ func (m member) obstacle(component string) outcome {
 		// The condition is older than the release.
 		return outcome{}
 	default:
-		return waiting(m.Name, "TalosMachine %s needs %s: %s", m.Name, component, upToDate.Message)
+		return waiting(upToDate.Reason, m.Name, "TalosMachine %s needs %s: %s", m.Name, component, upToDate.Message)
 	}
 }
 

@@ -52,14 +52,21 @@ type outcome struct {
 	// phase is empty if the step is done, and Complete if no further step is needed.
 	phase            v1alpha1.UpgradePhase
 	machine, message string
+	// reason is that of the blocker of a step that waits or is paused.
+	reason string
 }
 
 func running(machine, format string, args ...any) outcome {
-	return outcome{v1alpha1.UpgradeRunning, machine, fmt.Sprintf(format, args...)}
+	return outcome{phase: v1alpha1.UpgradeRunning, machine: machine, message: fmt.Sprintf(format, args...)}
 }
 
-func waiting(machine, format string, args ...any) outcome {
-	return outcome{v1alpha1.UpgradeWaiting, machine, fmt.Sprintf(format, args...)}
+func waiting(reason, machine, format string, args ...any) outcome {
+	return outcome{phase: v1alpha1.UpgradeWaiting, reason: reason, machine: machine, message: fmt.Sprintf(format, args...)}
+}
+
+// retrying returns the outcome for a request that the server repeats.
+func retrying(machine string, err error) outcome {
+	return waiting(v1alpha1.ReasonRequestFailed, machine, "%v", err)
 }
 
 // failed stops the upgrade. The advice is the first thing to do.
@@ -67,15 +74,32 @@ func failed(machine, problem, advice string) outcome {
 	// The advice must not be cut off.
 	const maxProblem = notice.Max - 300
 	message := fmt.Sprintf("%s. %s. Then increase spec.upgrade.attempt", notice.Cut(problem, maxProblem), advice)
-	return outcome{v1alpha1.UpgradeFailed, machine, message}
+	return outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
 }
 
 func (o outcome) done() bool { return o.phase == "" }
 
-// obstacleOf returns the outcome for a pause or a closed window. It is empty if there is neither.
-func obstacleOf(cluster *v1alpha1.TalosCluster, now time.Time) outcome {
-	phase, message := cluster.Spec.Upgrade.Obstacle(now)
-	return outcome{phase: phase, message: message}
+// blocker returns what the outcome waits for, or nil.
+func (o outcome) blocker(cluster *v1alpha1.TalosCluster) *v1alpha1.Blocker {
+	if o.reason == "" {
+		return nil
+	}
+	object := cluster.BlockerObject()
+	if o.machine != "" {
+		object = &v1alpha1.BlockerObject{Kind: "TalosMachine", Namespace: cluster.Namespace, Name: o.machine}
+	}
+	return &v1alpha1.Blocker{Reason: o.reason, Object: object, Message: notice.Bounded(o.message)}
+}
+
+// blockedBy returns the outcome for a pause or a closed window. It is empty for nil.
+func blockedBy(blocker *v1alpha1.Blocker) outcome {
+	switch {
+	case blocker == nil:
+		return outcome{}
+	case blocker.Reason == v1alpha1.ReasonWindowClosed:
+		return waiting(blocker.Reason, "", "%s", blocker.Message)
+	}
+	return outcome{phase: v1alpha1.UpgradePaused, reason: blocker.Reason, message: blocker.Message}
 }
 
 // isNew reports whether the progress in the status belongs to an earlier upgrade.
@@ -110,6 +134,7 @@ func enter(status *v1alpha1.ClusterUpgradeStatus, index int, now time.Time) {
 	p.Step = next.name
 	p.Done = int32(index)
 	p.MachineName = ""
+	p.Blocker = nil
 	p.Message = fmt.Sprintf(next.action, p.Version)
 	p.StepStartedAt = new(metav1.NewTime(now))
 	if next.component != "" {
@@ -123,7 +148,7 @@ func advance(cluster *v1alpha1.TalosCluster, result outcome, now time.Time) *v1a
 	p := status.Kubernetes
 	p.Attempt = cluster.Spec.Upgrade.Attempt
 	if result.done() {
-		result = obstacleOf(cluster, now)
+		result = blockedBy(cluster.UpgradeBlocker(now))
 	}
 	switch {
 	case result.done():
@@ -142,5 +167,6 @@ func advance(cluster *v1alpha1.TalosCluster, result outcome, now time.Time) *v1a
 	p.Phase = result.phase
 	p.MachineName = result.machine
 	p.Message = notice.Bounded(result.message)
+	p.Blocker = result.blocker(cluster)
 	return status
 }

@@ -48,7 +48,7 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 		return nil, outcome{}, err
 	}
 	if problem != nil {
-		return nil, waiting("", "%s", problem.Message), nil
+		return nil, waiting(problem.Reason, "", "%s", problem.Message), nil
 	}
 	// An old status in the cache could end a step too early.
 	list, err := o.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
@@ -63,13 +63,13 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 			s.members = append(s.members, member{TalosMachine: m})
 		// Its API server keeps running, and no other component may be newer than an API server.
 		case m.Spec.Role == v1alpha1.RoleControlPlane && render.MinorOf(m.Status.KubernetesVersion) < render.MinorOf(version):
-			return nil, waiting(m.Name, "TalosMachine %s is not approved, so its API server gets no upgrade. "+
-				"Approve it, or delete it if it is gone", m.Name), nil
+			return nil, waiting(v1alpha1.ReasonAwaitingApproval, m.Name,
+				"TalosMachine %s is not approved, so its API server gets no upgrade. Approve it, or delete it if it is gone", m.Name), nil
 		}
 	}
 	slices.SortFunc(s.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
 	if !slices.ContainsFunc(s.members, member.isControlPlane) {
-		return nil, waiting("", "the cluster has no control plane that is approved and configured"), nil
+		return nil, waiting(v1alpha1.ReasonNoControlPlane, "", "the cluster has no control plane that is approved and configured"), nil
 	}
 
 	in := render.Input{Cluster: render.AfterUpgrade(cluster, version), Bundle: bundle}
@@ -80,7 +80,7 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 		in.Machine = m.TalosMachine
 		config, err := o.Render(in)
 		if err != nil {
-			return nil, waiting(m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
+			return nil, waiting(v1alpha1.ReasonRenderFailed, m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
 				m.Name, notice.Redacted(render.Explain(err), bundle)), nil
 		}
 		s.members[i].target = render.Summarize(config)

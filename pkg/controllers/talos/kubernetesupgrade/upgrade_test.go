@@ -448,29 +448,52 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 	patches := slices.Concat(patch(removedGate), patch("machine: {kubelet: {image: 'r.example/kubelet:"+former+"'}}"))
 	scenario(t, patches, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
 		plan := func(version string) *v1alpha1.KubernetesPlan {
-			plan, err := Plan(t.Context(), f.options, f.cluster(), version)
+			plan, _, err := Plan(t.Context(), f.options, f.cluster(), v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
 			require.NoError(t, err)
 			return plan
+		}
+		problems := func(version string) []string {
+			_, blockers, err := Plan(t.Context(), f.options, f.cluster(), v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
+			require.NoError(t, err)
+			return v1alpha1.Messages(blockers)
 		}
 		writes := f.api.Writes()
 		full := plan(target)
 		assert.Len(t, full.Steps, len(steps()))
-		require.Len(t, full.Problems, 1)
-		assert.Contains(t, full.Problems[0], "HonorPVReclaimPolicy")
+		require.Len(t, problems(target), 1)
+		assert.Contains(t, problems(target)[0], "HonorPVReclaimPolicy")
 		assert.Equal(t, []string{"r.example/kubelet:" + former}, full.PinnedImages)
 		assert.Equal(t, []string{"DaemonSet kube-system/kube-proxy"}, full.Manifests)
 
 		delete(f.kubernetes.objects, accountPath)
 		assert.Contains(t, plan(target).Manifests, "ServiceAccount kube-system/kube-proxy")
 		assert.Empty(t, plan(former))
-		assert.Empty(t, plan("v1.35.4").Problems)
-		assert.Contains(t, plan("v1.34.0").Problems[0], "cannot be downgraded")
+		assert.Empty(t, problems("v1.35.4"))
+		assert.Contains(t, problems("v1.34.0")[0], "cannot be downgraded")
 		f.kubernetes.fail(apiFaults{down: true})
-		assert.Equal(t, []string{"the Kubernetes API does not answer"}, plan(target).Problems)
+		assert.Equal(t, []string{"the Kubernetes API does not answer"}, problems(target))
 
 		assert.Equal(t, writes, f.api.Writes())
 		assert.Empty(t, f.kubernetes.applied)
 		assert.Empty(t, f.node(1).Calls(machine.OpPull, machine.OpTry, machine.OpApply))
+	})
+}
+
+// Req: A-12, L-01
+func TestPlanReportsThatTalosComesFirst(t *testing.T) {
+	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
+		cluster := f.cluster()
+		s, _, err := f.options.withDefaults().gather(t.Context(), cluster, target)
+		require.NoError(t, err)
+		s.members[1].Status.TalosVersion = "v1.12.4"
+		for nextTalos, want := range map[string]string{
+			"": v1alpha1.ReasonCannotUpgrade, "v1.12.9": v1alpha1.ReasonCannotUpgrade, "v1.13.9": v1alpha1.ReasonTalosTooOld,
+		} {
+			blocker := s.checkVersion(nextTalos).blocker(cluster)
+			require.NotNil(t, blocker, nextTalos)
+			assert.Equal(t, want, blocker.Reason, nextTalos)
+			assert.Equal(t, s.members[1].BlockerObject(), blocker.Object)
+		}
 	})
 }
 

@@ -69,7 +69,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return outcomes()[result.reason].retry.work(), nil
 }
 
-// advance checks each step up to sending the configuration and stops at the first obstacle.
+// advance checks each step up to sending the configuration and stops at the first blocker.
 func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine) (attemptResult, error) {
 	stop := func(reason, format string, args ...any) (attemptResult, error) {
 		return attemptResult{problem: problem{reason, fmt.Sprintf(format, args...)}, machine: machine}, nil

@@ -129,8 +129,8 @@ func (d *decision) awaitedComponent() string {
 	return ""
 }
 
-// upgradeObstacle returns why the machine may not get other versions of Kubernetes now. It is "" if the change has none.
-func (d *decision) upgradeObstacle() string {
+// upgradeBlocker returns why the machine may not get other versions of Kubernetes now. It is "" if the change has none.
+func (d *decision) upgradeBlocker() string {
 	changes := func(component render.Component) bool {
 		from := d.observed.summary.Version(component)
 		to := d.desired.summary.Version(component)
@@ -151,19 +151,21 @@ func (d *decision) upgradeObstacle() string {
 	if render.UpgradeFailed(d.cluster) {
 		return "the upgrade has failed. See status.upgrade of TalosCluster " + d.cluster.Name
 	}
-	_, obstacle := d.cluster.Spec.Upgrade.Obstacle(d.now)
-	return obstacle
+	if blocker := d.cluster.UpgradeBlocker(d.now); blocker != nil {
+		return blocker.Message
+	}
+	return ""
 }
 
 // versionsAllowed reports whether the versions of Kubernetes in the configuration may be sent now.
 func (d *decision) versionsAllowed() bool {
-	obstacle := d.upgradeObstacle()
-	if obstacle == "" {
+	blocker := d.upgradeBlocker()
+	if blocker == "" {
 		return true
 	}
 	// Otherwise a user could request the reboot into it. And a refused configuration needs another dry run.
 	d.status.Update = nil
-	d.set(v1alpha1.ReasonWaitingForUpgrade, "the change of the Kubernetes version waits: "+obstacle)
+	d.set(v1alpha1.ReasonWaitingForUpgrade, "the change of the Kubernetes version waits: "+blocker)
 	return false
 }
 

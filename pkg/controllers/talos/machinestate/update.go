@@ -100,7 +100,7 @@ func (d *decision) releaseTurn(rebootRequired bool) {
 	d.status.Update = &v1alpha1.MachineUpdate{Hash: u.Hash, Since: u.Since, RebootRequired: rebootRequired}
 }
 
-// update checks each step up to sending the configuration and stops at the first obstacle.
+// update checks each step up to sending the configuration and stops at the first blocker.
 func (d *decision) update() {
 	s := d.status
 	switch {

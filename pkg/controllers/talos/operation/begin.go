@@ -9,7 +9,9 @@ import (
 )
 
 // waitsForTurn does not name the other machine, so that a long rollout does not rewrite all waiting machines at each step.
-const waitsForTurn = "waits for its turn"
+func waitsForTurn() v1alpha1.Blocker {
+	return newBlocker(v1alpha1.ReasonWaitingForTurn, nil, "waits for its turn")
+}
 
 // begin starts an operation that waits, or stores what it waits for. Later machines can pass a machine that waits for a user.
 func (r run) begin(ctx context.Context, m *member) error {
@@ -21,9 +23,9 @@ func (r run) begin(ctx context.Context, m *member) error {
 		// Otherwise the next power cut would remove the machine.
 		return r.end(ctx, m, "The replacement was cancelled, because the machine answers again")
 	}
-	op.Impact = new(r.impactOf(m, op.Type, r.usageOf(m)))
-	if o := r.obstacleBeforeStart(m, op); o.message != "" {
-		return r.wait(ctx, m, op, o)
+	op.Assessment = r.assessStart(m, op.Type, op.Consent)
+	if len(op.Blockers) > 0 {
+		return r.showBlockers(ctx, m, op)
 	}
 	switch op.Type {
 	case v1alpha1.OperationReplace:
@@ -38,35 +40,49 @@ func (r run) begin(ctx context.Context, m *member) error {
 	}
 }
 
-func (r run) obstacleBeforeStart(m *member, op *v1alpha1.MachineOperation) obstacle {
-	if op.Type == v1alpha1.OperationUpgrade {
-		if failed := r.firstUpgrade(hasFailed); failed != nil {
-			return stoppedBy(failed.Name)
+// assessStart returns whether an operation may begin now. A machine in the queue shows only that, and the effects that need consent.
+func (s *survey) assessStart(m *member, kind v1alpha1.OperationType, consent *v1alpha1.Consent) v1alpha1.Assessment {
+	assessment := s.assess(m, kind, s.usageOf(m), consent)
+	if blocker := s.queueBlocker(kind); blocker != nil {
+		assessment.Blockers = append([]v1alpha1.Blocker{*blocker}, assessment.OverridableBlockers()...)
+	}
+	return assessment
+}
+
+// queueBlocker returns why an operation may not begin now, whatever the state of its machine is. Otherwise it returns nil.
+func (s *survey) queueBlocker(kind v1alpha1.OperationType) *v1alpha1.Blocker {
+	if paused := s.cluster.PauseBlocker(); paused != nil {
+		return paused
+	}
+	if kind == v1alpha1.OperationUpgrade {
+		if failed := s.firstUpgrade(hasFailed); failed != nil {
+			return s.stoppedBy(failed.Name)
 		}
-		if failure := unresumedFailure(r.cluster); failure != nil {
-			return stoppedBy(failure.MachineName)
+		if failure := unresumedFailure(s.cluster); failure != nil {
+			return s.stoppedBy(failure.MachineName)
 		}
-		if _, message := r.cluster.Spec.Upgrade.Obstacle(r.Clock.Now()); message != "" {
-			return obstacle{message: message}
+		if blocker := s.cluster.UpgradeBlocker(s.Clock.Now()); blocker != nil {
+			return blocker
 		}
 	}
 	// A replacement takes no turn. It stops nothing that runs, and the machine with the turn may wait for it.
-	otherHasTurn := slices.ContainsFunc(r.members, func(other *member) bool { return machines.HoldsTurn(other.TalosMachine) })
-	if otherHasTurn && op.Type != v1alpha1.OperationReplace {
-		return obstacle{message: waitsForTurn}
+	otherHasTurn := slices.ContainsFunc(s.members, func(other *member) bool { return machines.HoldsTurn(other.TalosMachine) })
+	if otherHasTurn && kind != v1alpha1.OperationReplace {
+		return new(waitsForTurn())
 	}
-	return r.obstacleOf(m, op)
+	return nil
 }
 
-func stoppedBy(machine string) obstacle {
-	return obstacle{message: "the upgrade has stopped, because TalosMachine " + machine + " has failed"}
+func (s *survey) stoppedBy(machine string) *v1alpha1.Blocker {
+	object := &v1alpha1.BlockerObject{Kind: "TalosMachine", Namespace: s.cluster.Namespace, Name: machine}
+	return new(newBlocker(v1alpha1.ReasonUpgradeFailed, object, "the upgrade has stopped, because TalosMachine "+machine+" has failed"))
 }
 
 func hasFailed(op *v1alpha1.MachineOperation) bool { return op.Step == v1alpha1.StepFailed }
 
 // firstUpgrade returns the first machine with an upgrade that matches, or nil.
-func (r run) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {
-	for _, m := range r.members {
+func (s *survey) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {
+	for _, m := range s.members {
 		if op := m.Status.Operation; op != nil && op.Type == v1alpha1.OperationUpgrade && matches(op) {
 			return m
 		}
@@ -85,7 +101,7 @@ func (r run) takeTurn(ctx context.Context, m *member, op *v1alpha1.MachineOperat
 	if err != nil || !slices.ContainsFunc(all, m.competesWith) {
 		return err
 	}
-	return r.wait(ctx, m, waiting, obstacle{message: waitsForTurn})
+	return r.wait(ctx, m, waiting, waitsForTurn())
 }
 
 // competesWith reports whether another operation or a change of a configuration has claimed the turn.

@@ -107,7 +107,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 func withoutReport(op *v1alpha1.MachineOperation) *v1alpha1.MachineOperation {
 	if op = op.DeepCopy(); op != nil {
 		op.Message = ""
-		op.Impact = nil
+		op.Assessment = v1alpha1.Assessment{}
 	}
 	return op
 }

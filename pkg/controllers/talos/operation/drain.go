@@ -36,21 +36,21 @@ func (r run) drain(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	if op.Type == v1alpha1.OperationUpgrade && m.observed.TalosVersion == op.Upgrade.TalosVersion {
 		return r.step(ctx, m, op, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 	}
-	if why := r.suspension(m, op); why != "" {
+	if blocker := r.suspension(m, op); blocker != nil {
 		if err := r.release(ctx, m); err != nil {
 			return err
 		}
-		return r.step(ctx, m, op, v1alpha1.StepWaiting, why)
+		return r.step(ctx, m, op, v1alpha1.StepWaiting, blocker.Message)
 	}
 	usage := r.usageOf(m)
-	op.Impact = new(r.impactOf(m, op.Type, usage))
-	if o := r.obstacleOf(m, op); o.message != "" {
-		return r.wait(ctx, m, op, o)
+	op.Assessment = r.assess(m, op.Type, usage, op.Consent)
+	if len(op.Blockers) > 0 {
+		return r.showBlockers(ctx, m, op)
 	}
 	pending, err := r.empty(ctx, m, op, usage)
 	switch {
 	case err != nil:
-		return r.wait(ctx, m, op, obstacle{message: err.Error()})
+		return r.wait(ctx, m, op, requestFailed(err.Error()))
 	case pending.message == "":
 		return r.leaveService(ctx, m, op)
 	case !r.stepLasts(op, drainTime):
@@ -61,25 +61,26 @@ func (r run) drain(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 		stop = "upgrade pause cluster " + r.cluster.Name
 	}
 	message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, r.command(stop))
-	return r.wait(ctx, m, op, obstacle{message, true})
+	return r.wait(ctx, m, op, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))
 }
 
-// suspension returns why a drain is undone and waits again, or "".
-func (r run) suspension(m *member, op *v1alpha1.MachineOperation) string {
+// suspension returns why a drain is undone and waits again, or nil.
+func (r run) suspension(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	// The last leader may have ended between its claim and the check.
 	if slices.ContainsFunc(r.members, func(other *member) bool { return m.competesWith(other.TalosMachine) }) {
-		return waitsForTurn
+		return new(waitsForTurn())
 	}
-	phase, message := r.cluster.Spec.Upgrade.Obstacle(r.Clock.Now())
 	lasts := op.StepStartedAt == nil || r.Clock.Since(op.StepStartedAt.Time) >= drainTime
-	switch {
-	case op.Type == v1alpha1.OperationUpgrade && (phase == v1alpha1.UpgradePaused || phase != "" && lasts):
-		return message
-	case lasts && !op.Removes():
-		// Another machine may need the turn for its repair.
-		return r.unhealthy(m, op.Type)
+	if blocker := r.cluster.UpgradeBlocker(r.Clock.Now()); blocker != nil && op.Type == v1alpha1.OperationUpgrade {
+		if lasts || blocker.Reason == v1alpha1.ReasonUpgradePaused {
+			return blocker
+		}
 	}
-	return ""
+	if lasts && !op.Removes() {
+		// Another machine may need the turn for its repair.
+		return r.healthBlocker(m, op.Type)
+	}
+	return nil
 }
 
 // empty does the next part of a drain. Units move first. Those that cannot move are held last, so that the process stops only when nothing
@@ -89,10 +90,11 @@ func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 		return remainder{}, err
 	}
 	var moving remainder
-	if units := op.Impact.MovingUnits; len(units) > 0 {
-		moving = remainder{"Units move to other nodes: " + shortlist.Join(units, maxNamed), "Check these Units, or bring them to rest"}
+	movable, pinned := splitUnits(usage)
+	if len(movable) > 0 {
+		moving = remainder{"Units move to other nodes: " + nameUnits(movable), "Check these Units, or bring them to rest"}
 		// A shared probe may move only after a Unit that needs it is held.
-		if len(op.Impact.BlockingUnits) == 0 || !r.stepLasts(op, moveTime) {
+		if len(pinned) == 0 || !r.stepLasts(op, moveTime) {
 			return moving, nil
 		}
 	}
@@ -107,19 +109,23 @@ func (r run) empty(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	if err != nil || len(pods) > 0 {
 		return remainder{"pods leave the Node: " + shortlist.Join(pods, maxNamed), "Delete these pods, or change their budgets"}, err
 	}
-	unsafe := slices.DeleteFunc(slices.Clone(usage.Units), func(unit evacuation.Unit) bool { return unit.Safe || unit.Obstacle == "" })
+	unsafe := slices.DeleteFunc(pinned, func(unit evacuation.Unit) bool { return unit.Safe })
 	if len(unsafe) == 0 {
 		return moving, nil
 	}
-	var names []string
-	for _, unit := range unsafe {
-		names = append(names, unit.String())
-	}
-	holding := remainder{"Units get their hold values: " + shortlist.Join(names, maxNamed), "Check their devices, or bring them to rest"}
+	holding := remainder{"Units get their hold values: " + nameUnits(unsafe), "Check their devices, or bring them to rest"}
 	return holding, r.hold(ctx, m, op, unsafe)
 }
 
-// hold holds Units that cannot move. The operation has no obstacle, so its consent covers them.
+func nameUnits(units []evacuation.Unit) string {
+	var names []string
+	for _, unit := range units {
+		names = append(names, unit.String())
+	}
+	return shortlist.Join(names, maxNamed)
+}
+
+// hold holds Units that cannot move. The operation has no blocker, so its consent covers them.
 func (r run) hold(ctx context.Context, m *member, op *v1alpha1.MachineOperation, units []evacuation.Unit) error {
 	if current, err := r.isCurrent(ctx, m); !current {
 		return err
@@ -146,10 +152,10 @@ func (r run) leaveService(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	}
 	r.handOverLeadership(ctx, m)
 	if op.Type == v1alpha1.OperationReboot {
-		return r.step(ctx, m, op, v1alpha1.StepRebooting, "the machine reboots into its new configuration")
+		return r.step(ctx, m, op, v1alpha1.StepRebooting, rebooting)
 	}
 	if op.BootID, err = r.bootID(ctx, m); err != nil {
-		return r.wait(ctx, m, m.Status.Operation.DeepCopy(), obstacle{message: err.Error()})
+		return r.wait(ctx, m, m.Status.Operation.DeepCopy(), requestFailed(err.Error()))
 	}
 	if op.Type == v1alpha1.OperationUpgrade {
 		return r.rebootForUpgrade(ctx, m, op)

@@ -109,7 +109,7 @@ type site struct {
 
 // unit is an active Unit.
 type unit struct {
-	name, node, obstacle string
+	name, node, blocker string
 	// since is the start of its move or its hold.
 	since time.Time
 	holds bool
@@ -250,8 +250,8 @@ func (s *site) addServer(n int) {
 	})
 }
 
-func (s *site) addUnit(name string, n int, obstacle string) {
-	s.locked(func() { s.units = append(s.units, &unit{name: name, node: nodeName(n), obstacle: obstacle}) })
+func (s *site) addUnit(name string, n int, blocker string) {
+	s.locked(func() { s.units = append(s.units, &unit{name: name, node: nodeName(n), blocker: blocker}) })
 }
 
 func (s *site) locked(do func()) {
@@ -372,7 +372,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, u := range s.units {
-		moves := u.node == node && marked && u.obstacle == "" && (u.waitsFor == nil || u.waitsFor.holds)
+		moves := u.node == node && marked && u.blocker == "" && (u.waitsFor == nil || u.waitsFor.holds)
 		if moves && u.since.IsZero() {
 			u.since = time.Now()
 		}
@@ -385,7 +385,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 		if u.node == node {
 			usage.Units = append(usage.Units, evacuation.Unit{
 				NamespacedName: types.NamespacedName{Namespace: namespace, Name: u.name},
-				Obstacle:       u.obstacle, Safe: u.holds && time.Since(u.since) >= handoverTime,
+				Blocker:        u.blocker, Safe: u.holds && time.Since(u.since) >= handoverTime,
 			})
 		}
 	}
@@ -569,10 +569,8 @@ func (s *site) editStatus(n int, change func(*v1alpha1.TalosMachineStatus)) {
 // consent accepts what the operation of a machine shows, like the plugin.
 func (s *site) consent(n int) {
 	s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) {
-		impact := status.Operation.Impact
-		status.Operation.Consent = &v1alpha1.Consent{
-			Namespaces: impact.Namespaces, AcceptQuorumLoss: impact.QuorumLoss, SkipDrain: impact.DrainProblem != "", User: "ada",
-		}
+		status.Operation.Consent = cmp.Or(status.Operation.RequiredConsent.DeepCopy(), &v1alpha1.Consent{})
+		status.Operation.Consent.User = "ada"
 	})
 }
 

@@ -53,6 +53,9 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 		progress.Step = string(op.Step)
 		progress.StepStartedAt = op.StepStartedAt
 		progress.Message = op.Message
+		if len(op.Blockers) > 0 && phase != v1alpha1.UpgradeFailed {
+			progress.Blocker = op.Blockers[0].DeepCopy()
+		}
 	}
 	failed := r.firstUpgrade(hasFailed)
 	active := r.firstUpgrade((*v1alpha1.MachineOperation).Underway)
@@ -83,6 +86,7 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 	case progress.Done < progress.Total:
 		progress.Phase = v1alpha1.UpgradeWaiting
 		progress.Message = "the remaining machines are being installed, rebooted or removed"
+		progress.Blocker = new(newBlocker(v1alpha1.ReasonWaitingForTurn, nil, progress.Message))
 	default:
 		progress.Phase = v1alpha1.UpgradeComplete
 		progress.Message = "all machines run Talos " + progress.Version
@@ -90,7 +94,9 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 }
 
 // reportStandstill stores why the server does not ask the machines of a cluster.
-func (o Options) reportStandstill(ctx context.Context, cluster *v1alpha1.TalosCluster, phase v1alpha1.UpgradePhase, why string) error {
+func (o Options) reportStandstill(
+	ctx context.Context, cluster *v1alpha1.TalosCluster, phase v1alpha1.UpgradePhase, blocker v1alpha1.Blocker,
+) error {
 	progress := v1alpha1.UpgradeProgress{Version: cluster.Spec.Upgrade.TalosVersion}
 	if former := progressOf(cluster); former != nil && former.Version == progress.Version {
 		if former.Phase == v1alpha1.UpgradeComplete || former.Phase == v1alpha1.UpgradeFailed {
@@ -99,7 +105,8 @@ func (o Options) reportStandstill(ctx context.Context, cluster *v1alpha1.TalosCl
 		progress = *former
 	}
 	progress.Phase = phase
-	progress.Message = why
+	progress.Message = blocker.Message
+	progress.Blocker = &blocker
 	return o.storeProgress(ctx, cluster, progress)
 }
 

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -11,11 +12,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
+const rebooting = "the machine reboots into its new configuration"
+
 // verifyReboot follows a requested reboot. In this step, package machinestate sends the configuration and reboots the machine.
 func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	request := m.Status.Reboot
 	completed := request != nil && request.CompletedAt != nil
 	switch {
+	case len(op.Blockers) > 0 && machines.SendsUpdate(m.TalosMachine):
+		return r.show(ctx, m, op, rebooting)
 	case m.RebootRequested() && !r.stepLasts(op, machines.ClearanceTime):
 		return nil
 	case m.RebootRequested() && !machines.SendsUpdate(m.TalosMachine):
@@ -39,7 +44,9 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 }
 
 func (s *survey) consentCovers(m *member, op *v1alpha1.MachineOperation) bool {
-	return unaccepted(s.impactOf(m, op.Type, s.usageOf(m)), op.Consent) == ""
+	effects := s.effectsOf(m, op.Type, s.usageOf(m))
+	effects.Accept(op.Consent)
+	return len(effects.Blockers) == 0
 }
 
 // postponeReboot handles a reboot that package machinestate has not begun in time.
@@ -51,7 +58,7 @@ func (r run) postponeReboot(ctx context.Context, m *member, op *v1alpha1.Machine
 		// Units may have started since the drain.
 		return r.step(ctx, m, op, v1alpha1.StepDraining, draining)
 	case !r.stepLasts(op, drainTime):
-		return r.wait(ctx, m, op, obstacle{message: message})
+		return r.wait(ctx, m, op, newBlocker(cmp.Or(cause.Reason, v1alpha1.ReasonNotObserved), m.BlockerObject(), message))
 	}
 	if err := r.storeStatus(ctx, m, func(status *v1alpha1.TalosMachineStatus) { status.Reboot = nil }); err != nil {
 		return err

@@ -35,12 +35,13 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if cluster == nil || cluster.DeletionTimestamp != nil {
 		return work.Again{}, err
 	}
-	if cluster.Spec.Paused {
-		return work.Again{}, c.reportStandstill(ctx, cluster, v1alpha1.UpgradePaused, "spec.paused is true")
+	if paused := cluster.PauseBlocker(); paused != nil {
+		return work.Again{}, c.reportPause(ctx, cluster, *paused)
 	}
 	s, err := c.survey(ctx, cluster)
 	if problem, ok := errors.AsType[bundleError](err); ok {
-		return work.After(waitingInterval), c.reportStandstill(ctx, cluster, v1alpha1.UpgradeWaiting, problem.message)
+		blocker := newBlocker(problem.reason, cluster.BlockerObject(), problem.message)
+		return work.After(waitingInterval), c.reportStandstill(ctx, cluster, v1alpha1.UpgradeWaiting, blocker)
 	}
 	if err != nil {
 		return work.Again{}, err
@@ -58,6 +59,18 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.After(activeInterval), errors.Join(failures...)
 	}
 	return work.After(waitingInterval), errors.Join(failures...)
+}
+
+// reportPause shows the pause of a cluster in its upgrade, and in the operations that have not begun. It asks no machine.
+func (c *Controller) reportPause(ctx context.Context, cluster *v1alpha1.TalosCluster, paused v1alpha1.Blocker) error {
+	r := run{survey: &survey{Options: c.Options, cluster: cluster}}
+	failures := []error{c.reportStandstill(ctx, cluster, v1alpha1.UpgradePaused, paused)}
+	for _, stored := range machines.Of(work.Key(cluster), c.Machines) {
+		if op := stored.Status.Operation; op != nil && op.Step == v1alpha1.StepWaiting {
+			failures = append(failures, r.wait(ctx, &member{TalosMachine: stored}, op.DeepCopy(), paused))
+		}
+	}
+	return errors.Join(failures...)
 }
 
 // needsWork reports whether a cluster has an operation, a Node with the label of one, or an upgrade that is not reported as complete.
@@ -115,7 +128,7 @@ func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	switch {
 	case !machines.Configured(m.TalosMachine) || op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt):
 		return true // The machine was installed again.
-	case op.Step == v1alpha1.StepRemoving:
+	case leavesCluster(op):
 		// The server withdraws the approval last. Before that, a user does it to stop the removal.
 		return !m.managed() && !r.hasLeft(m)
 	case !m.managed():
@@ -156,7 +169,7 @@ func (r run) advance(ctx context.Context, m *member) error {
 		return r.verifyReboot(ctx, m, op)
 	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationRestart:
 		return r.verifyRestart(ctx, m, op)
-	case op.Step == v1alpha1.StepRemoving && op.Removes():
+	case leavesCluster(op) && op.Removes():
 		return r.remove(ctx, m, op)
 	}
 	return r.fail(ctx, m, op, fmt.Sprintf("an operation %s has no step %s", op.Type, op.Step))
@@ -172,7 +185,7 @@ func (r run) end(ctx context.Context, m *member, result string) error {
 		// A failed operation frees the turn, so that a user can repair the Kubernetes API with another configuration.
 		return r.fail(ctx, m, op, "the server cannot uncordon the Node: "+m.nodeProblem)
 	default:
-		return r.wait(ctx, m, op, obstacle{message: "waits to uncordon the Node: " + m.nodeProblem})
+		return r.wait(ctx, m, op, requestFailed("waits to uncordon the Node: "+m.nodeProblem))
 	}
 	if err := r.release(ctx, m); err != nil {
 		return err
@@ -223,22 +236,33 @@ func (r run) fail(ctx context.Context, m *member, op *v1alpha1.MachineOperation,
 	return r.step(ctx, m, op, v1alpha1.StepFailed, problem)
 }
 
-// wait stores what an operation waits for.
-func (r run) wait(ctx context.Context, m *member, op *v1alpha1.MachineOperation, o obstacle) error {
+// wait stores what an operation waits for. Its overridable blockers stay, so that a user can give consent early.
+func (r run) wait(ctx context.Context, m *member, op *v1alpha1.MachineOperation, blockers ...v1alpha1.Blocker) error {
+	for i := range blockers {
+		blockers[i].Message = notice.Redacted(blockers[i].Message, r.bundle)
+	}
+	op.Blockers = slices.Concat(blockers, op.OverridableBlockers())
+	return r.showBlockers(ctx, m, op)
+}
+
+// showBlockers stores an operation that has blockers.
+func (r run) showBlockers(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	m.blocked = true
-	former := m.Status.Operation.Message
-	if err := r.show(ctx, m, op, o.message); err != nil {
+	changed := !slices.EqualFunc(m.Status.Operation.Blockers, op.Blockers, sameCause)
+	op.Message = notice.Redacted(r.summarize(m, op), r.bundle)
+	if err := r.store(ctx, m, op); err != nil {
 		return err
 	}
-	if o.needsUser && op.Message != former {
+	if changed && needsUser(op) {
 		r.event(m, corev1.EventTypeNormal, v1alpha1.ReasonOperationWaiting, fmt.Sprintf("%s: %s", op.Type, op.Message))
 	}
 	return nil
 }
 
-// show stores an operation with a message.
+// show stores an operation that nothing blocks, with a message.
 func (r run) show(ctx context.Context, m *member, op *v1alpha1.MachineOperation, message string) error {
-	op.Message = notice.Bounded(notice.Redacted(message, r.bundle))
+	op.Blockers = nil
+	op.Message = notice.Redacted(message, r.bundle)
 	return r.store(ctx, m, op)
 }
 

@@ -13,10 +13,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 )
 
-const (
-	removing = "the machine leaves the cluster"
-	erasing  = "the machine erases its data and reboots into maintenance mode"
-)
+const removing = "the machine leaves the cluster"
+
+// leavesCluster reports whether an operation has begun to take its machine out of the cluster.
+func leavesCluster(op *v1alpha1.MachineOperation) bool {
+	return op.Step == v1alpha1.StepRemoving || op.Step == v1alpha1.StepErasing
+}
 
 // remove takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
 func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
@@ -28,13 +30,15 @@ func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperatio
 		return r.fail(ctx, m, op, "the machine runs again. Switch it off and replace it again, or erase it: "+reset)
 	}
 	// A Unit may have started since the drain.
-	if impact := r.impactOf(m, op.Type, r.usageOf(m)); m.observed.IsUp() && len(impact.Namespaces) > 0 {
-		return r.wait(ctx, m, op, obstacle{refusalForUnits(impact), true})
+	effects := r.effectsOf(m, op.Type, r.usageOf(m))
+	if blockers := effects.FinalBlockers(); m.observed.IsUp() && len(blockers) > 0 {
+		return r.waitToErase(ctx, m, op, blockers...)
 	}
 	if m.controlPlane() && r.bootstrapped() {
 		peer := r.etcdPeer(m)
 		if peer == nil {
-			return r.wait(ctx, m, op, obstacle{"waits for the etcd of another control plane", true})
+			return r.waitToErase(ctx, m, op,
+				newBlocker(v1alpha1.ReasonEtcdNeedsMachine, m.BlockerObject(), "waits for the etcd of another control plane"))
 		}
 		if own, found := r.etcdMemberOf(m, peer.etcd.Members); found {
 			return r.leaveEtcd(ctx, m, op, peer, own.ID)
@@ -45,12 +49,20 @@ func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperatio
 		return r.erase(ctx, m, op)
 	}
 	if m.nodeProblem != "" && !skipsDrain(op) {
-		return r.wait(ctx, m, op, obstacle{message: "waits to delete the Node: " + m.nodeProblem})
+		return r.wait(ctx, m, op, requestFailed("waits to delete the Node: "+m.nodeProblem))
 	}
 	if err := r.deleteNode(ctx, m); err != nil {
-		return r.wait(ctx, m, op, obstacle{message: err.Error()})
+		return r.wait(ctx, m, op, requestFailed(err.Error()))
 	}
 	return r.forget(ctx, m, op)
+}
+
+// waitToErase keeps a running machine in the step Removing, because the time limit of Erasing does not include the wait for etcd and Units.
+func (r run) waitToErase(ctx context.Context, m *member, op *v1alpha1.MachineOperation, blockers ...v1alpha1.Blocker) error {
+	if m.observed.IsUp() {
+		op.Step = v1alpha1.StepRemoving
+	}
+	return r.wait(ctx, m, op, blockers...)
 }
 
 // hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
@@ -66,20 +78,21 @@ func (s *survey) hasLeft(m *member) bool {
 // leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.
 func (r run) leaveEtcd(ctx context.Context, m *member, op *v1alpha1.MachineOperation, peer *member, id uint64) error {
 	if problem := r.etcdRefusal(m); problem != "" {
-		return r.wait(ctx, m, op, obstacle{problem, true})
+		return r.waitToErase(ctx, m, op, newBlocker(v1alpha1.ReasonEtcdNeedsMachine, m.BlockerObject(), problem))
 	}
 	err := r.call(ctx, peer, machine.RoleAdmin, func(session machine.Client) error { return session.RemoveEtcdMember(ctx, id) })
 	if err != nil {
-		return r.wait(ctx, m, op, obstacle{message: "etcd has not removed the machine's member yet: " + machines.Explain(err, r.bundle)})
+		return r.waitToErase(ctx, m, op, requestFailed("etcd has not removed the machine's member yet: "+machines.Explain(err, r.bundle)))
 	}
 	return r.show(ctx, m, op, "the machine leaves etcd")
 }
 
 // erase requests the reset until the machine shows that it got the request.
 func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
-	if op.Message != erasing && m.observed.IsUp() {
-		// The time limit does not include the wait for etcd and Units.
-		op.StepStartedAt = new(r.now())
+	if op.Step != v1alpha1.StepErasing && m.observed.IsUp() {
+		if err := r.step(ctx, m, op, v1alpha1.StepErasing, "the machine erases its data and reboots into maintenance mode"); err != nil {
+			return err
+		}
 	}
 	if r.stepLasts(op, returnTime) {
 		return r.fail(ctx, m, op, fmt.Sprintf(
@@ -87,7 +100,7 @@ func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 			returnTime, r.command("replace machine "+m.Name)))
 	}
 	if !m.observed.IsUp() {
-		return nil
+		return r.show(ctx, m, op, "waits until the machine is in maintenance mode")
 	}
 	rebooted := false
 	err := r.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error {
@@ -103,7 +116,7 @@ func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	case isRefusal(err):
 		return r.fail(ctx, m, op, "the machine refuses the reset: "+machines.Explain(err, r.bundle))
 	}
-	return r.show(ctx, m, op, erasing)
+	return nil // The next survey shows the result.
 }
 
 // forget makes a machine like one that was just discovered. It withdraws the approval first, or the server would install it again.

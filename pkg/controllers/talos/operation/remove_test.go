@@ -67,7 +67,7 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 		members int
 		prepare func(*site)
 	}{
-		{"site-a/mixer: no other node", reset, 3, func(s *site) { s.addUnit("mixer", 1, "no other node") }},
+		{"site-a/mixer needs the machine: no other node", reset, 3, func(s *site) { s.addUnit("mixer", 1, "no other node") }},
 		{"its store", reset, 3, func(s *site) { s.addServer(1) }},
 		{"no other control plane", reset, 1, func(*site) {}},
 		{"no quorum", reset, 3, func(s *site) { s.switchOff(2) }},
@@ -96,13 +96,14 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 			s.start()
 			check, err := CheckRemoval(t.Context(), s.options, s.cluster(), name(1), c.kind)
 			require.NoError(t, err)
-			assert.Contains(t, strings.Join(check.Refusals, "\n"), c.refusal)
+			assert.Contains(t, strings.Join(v1alpha1.Messages(check.FinalBlockers()), "\n"), c.refusal)
 
 			// The state may change after the check of the request.
 			s.request(1, c.kind)
 			s.pass(time.Minute)
 			if c.refusal != "still answers" { // See TestReplacementEndsWhenMachineReturns.
 				assert.Contains(t, s.operation(1).Message, c.refusal)
+				assert.Equal(t, check.Assessment, s.operation(1).Assessment)
 			}
 			assert.Empty(t, s.reboots())
 			assert.Empty(t, s.removedMembers())
@@ -246,6 +247,22 @@ func TestTimeOfResetBeginsWithItsRequest(t *testing.T) {
 		s.pass(time.Minute)
 		require.Empty(t, s.events.WithReason(v1alpha1.ReasonOperationFailed))
 		s.untilRemoved(1)
+	})
+}
+
+// Req: A-12, L-06
+func TestTimeOfResetIgnoresItsMessage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, newTalos)
+		s.node(2).Fail(machine.OpReset, nodeerror.Busy)
+		s.start()
+		s.request(2, v1alpha1.OperationReset)
+		s.pass(returnTime - time.Minute)
+		require.Equal(t, v1alpha1.StepErasing, s.operation(2).Step)
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Operation.Message = "the wording of another version" })
+		s.pass(2 * time.Minute)
+		assert.Equal(t, v1alpha1.StepFailed, s.operation(2).Step)
 	})
 }
 

@@ -80,7 +80,7 @@ func TestLongDrainShowsWhatToDo(t *testing.T) {
 		"Delete these pods": func(s *site) { s.addPod("default", "protected", 2, nil) },
 		"Check these Units": func(s *site) { s.units = []*unit{{name: "mixer", node: nodeName(2), waitsFor: &unit{}}} },
 		"Check their devices": func(s *site) {
-			s.units = []*unit{{name: "mixer", node: nodeName(2), obstacle: "pinned", holds: true, since: time.Now().Add(time.Hour)}}
+			s.units = []*unit{{name: "mixer", node: nodeName(2), blocker: "pinned", holds: true, since: time.Now().Add(time.Hour)}}
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -243,8 +243,11 @@ func TestNamesOfNodesAreBounded(t *testing.T) {
 				require.NoError(t, s.kube.Tracker().Add(node))
 			}
 			s.upgradeOnly(1)
-			impact := s.operation(1).Impact
-			assert.LessOrEqual(t, len(impact.NodeName+impact.DrainProblem), notice.Max)
+			blockers := s.operation(1).Blockers
+			require.NotEmpty(t, blockers)
+			for _, blocker := range blockers {
+				assert.LessOrEqual(t, len(blocker.Message), notice.Max)
+			}
 		})
 	}
 }

@@ -113,7 +113,7 @@ func (s *survey) controlPlanes() []*member {
 }
 
 // bundleError means that the cluster has no usable bundle, so no machine can be asked.
-type bundleError struct{ message string }
+type bundleError struct{ reason, message string }
 
 func (e bundleError) Error() string { return e.message }
 
@@ -128,7 +128,7 @@ func (o Options) survey(ctx context.Context, cluster *v1alpha1.TalosCluster) (*s
 		return nil, err
 	}
 	if problem != nil {
-		return nil, bundleError{problem.Message}
+		return nil, bundleError{problem.Reason, problem.Message}
 	}
 	all, err := o.liveMachines(ctx, cluster)
 	if err != nil {

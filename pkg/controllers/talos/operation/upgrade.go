@@ -56,7 +56,7 @@ func (s *survey) imageFor(ctx context.Context, m *member, target string) (string
 func (r run) beginUpgrade(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	image, err := r.imageFor(ctx, m, op.Upgrade.TalosVersion)
 	if err != nil {
-		return r.wait(ctx, m, op, obstacle{"cannot be upgraded: " + err.Error(), true})
+		return r.wait(ctx, m, op, newBlocker(v1alpha1.ReasonCannotUpgrade, m.BlockerObject(), "cannot be upgraded: "+err.Error()))
 	}
 	if image != op.Upgrade.Image {
 		op.BootID = ""
@@ -104,7 +104,7 @@ func (r run) install(ctx context.Context, m *member, op *v1alpha1.MachineOperati
 			"the installation failed: %s. Check the version, the registry and the disk. Its next boot may start either version",
 			machines.Explain(err, r.bundle)))
 	}
-	return r.wait(ctx, m, op, obstacle{message: "the server repeats the installation: " + machines.Explain(err, r.bundle)})
+	return r.wait(ctx, m, op, requestFailed("the server repeats the installation: "+machines.Explain(err, r.bundle)))
 }
 
 func sameStep(a, b *v1alpha1.MachineOperation) bool {
@@ -133,7 +133,7 @@ func (r run) rebootForUpgrade(ctx context.Context, m *member, op *v1alpha1.Machi
 	_ = r.report(ctx)
 	err := r.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error {
 		if installsAtReboot(op.Upgrade.FormerVersion) {
-			return session.Upgrade(ctx, op.Upgrade.Image, op.Impact.QuorumLoss)
+			return session.Upgrade(ctx, op.Upgrade.Image, r.losesQuorum(m, op.Type))
 		}
 		return session.PowerCycle(ctx)
 	})

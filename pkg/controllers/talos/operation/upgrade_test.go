@@ -46,10 +46,12 @@ func TestUpgradeHoldsNoUnitAndSparesTheServer(t *testing.T) {
 			s.start()
 			plan, err := PlanUpgrade(t.Context(), s.options, s.cluster(), newTalos)
 			require.NoError(t, err)
-			require.Len(t, plan, 8)
-			assert.Equal(t, []string{"site-a/unit-0", "site-a/unit-5"}, plan[2].Impact.MovingUnits)
-			assert.Equal(t, "factory.talos.dev/metal-installer/"+schematic(2)+":"+newTalos, plan[7].Image)
-			assert.Equal(t, "fieldplane's server runs on this machine", plan[7].Impact.Outage)
+			require.Len(t, plan.Machines, 8)
+			assert.Empty(t, plan.Blockers)
+			assert.Equal(t, []string{v1alpha1.ReasonUnitMoves, v1alpha1.ReasonUnitMoves}, reasonsOf(plan.Machines[2].Warnings))
+			assert.Equal(t, "unit-5", plan.Machines[2].Warnings[1].Object.Name)
+			assert.Equal(t, "factory.talos.dev/metal-installer/"+schematic(2)+":"+newTalos, plan.Machines[7].Image)
+			assert.Equal(t, []string{v1alpha1.ReasonHoldUnavailable}, reasonsOf(plan.Machines[7].Blockers))
 			assert.Empty(t, s.api.Writes())
 
 			s.upgrade()
@@ -130,7 +132,7 @@ func TestUnitThatCannotMoveBlocksOnlyItsMachine(t *testing.T) {
 			status.Operation.Consent = &v1alpha1.Consent{Namespaces: []string{"site-b"}, AcceptQuorumLoss: true, SkipDrain: true}
 		})
 		s.pass(10 * time.Minute)
-		assert.Contains(t, s.progress().Message, "site-a/mixer: its probe is pinned")
+		assert.Contains(t, s.progress().Message, "site-a/mixer needs the machine: its probe is pinned")
 		assert.Empty(t, s.node(4).Calls(machine.OpInstall))
 
 		s.locked(func() { s.units = nil })
@@ -393,6 +395,9 @@ func TestInstallerWithoutTheSchematicIsRefused(t *testing.T) {
 		s.upgrade()
 		s.pass(time.Minute)
 		assert.Contains(t, s.progress().Message, "lacks the machine's schematic")
+		plan, err := PlanUpgrade(t.Context(), s.options, s.cluster(), newTalos)
+		require.NoError(t, err)
+		assert.Contains(t, reasonsOf(plan.Blockers), s.progress().Blocker.Reason)
 		assert.Empty(t, s.reboots())
 	})
 }
@@ -485,7 +490,8 @@ func TestOtherClusterCannotHoldUnitsOfHost(t *testing.T) {
 
 		plan, err := PlanUpgrade(t.Context(), options, s.cluster(), newTalos)
 		require.NoError(t, err)
-		assert.Equal(t, v1alpha1.RebootImpact{NodeName: nodeName(1), QuorumLoss: true}, plan[0].Impact)
+		assert.Equal(t, []string{v1alpha1.ReasonQuorumLoss}, reasonsOf(plan.Machines[0].Blockers))
+		assert.Equal(t, &v1alpha1.Consent{AcceptQuorumLoss: true}, plan.Machines[0].RequiredConsent)
 	})
 }
 

@@ -75,7 +75,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	case current == nil:
 		return conflict(machine, "the machine has no operation (status.operation)")
 	case !current.CreatedAt.Equal(&spec.OperationCreatedAt):
-		return conflict(machine, "the machine now has another operation, %s from %s: check its impact and give consent again",
+		return conflict(machine, "the machine now has another operation, %s from %s: check its blockers and give consent again",
 			current.Type, current.CreatedAt.UTC().Format(time.RFC3339))
 	case !slices.Contains([]talos.OperationStep{talos.StepWaiting, talos.StepInstalling, talos.StepDraining}, current.Step):
 		return conflict(machine, "the operation %s is in step %s, in which consent has no effect", current.Type, current.Step)
@@ -88,6 +88,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	if len(acceptedEffects(*consent)) == 0 {
 		current.Consent = nil
 	}
+	current.Accept(current.Consent)
 	return nil
 }
 

@@ -27,9 +27,16 @@ type statusStore interface {
 	ChangeStatus(ctx context.Context, name string, dryRun []string, change func(runtime.Object) error) (runtime.Object, error)
 }
 
+// Checker reports what an operation would wait for without consent, and its effects. It changes nothing.
+type Checker interface {
+	CheckReboot(ctx context.Context, namespace, machine string) (talos.Assessment, error)
+	CheckRemoval(ctx context.Context, namespace, machine string, kind talos.OperationType) (talos.RemovalRequestStatus, error)
+}
+
 // operations is the part that the subresources for status.operation share.
 type operations struct {
 	status      statusStore
+	checker     Checker
 	clock       clock.PassiveClock
 	events      corev1client.EventsGetter
 	eventSource string

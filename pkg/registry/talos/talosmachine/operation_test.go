@@ -52,7 +52,7 @@ func inStep(kind talos.OperationType, step talos.OperationStep) *talos.MachineOp
 // eachOperation calls check for each type in each step.
 func eachOperation(t *testing.T, check func(*testing.T, *talos.MachineOperation)) {
 	for _, kind := range []talos.OperationType{"Upgrade", "Reboot", "Reset", "Replace"} {
-		for _, step := range []talos.OperationStep{"Waiting", "Installing", "Draining", "Rebooting", "Removing", "Failed"} {
+		for _, step := range []talos.OperationStep{"Waiting", "Installing", "Draining", "Rebooting", "Removing", "Erasing", "Failed"} {
 			t.Run(fmt.Sprint(kind, " in ", step), func(t *testing.T) { check(t, inStep(kind, step)) })
 		}
 	}
@@ -85,6 +85,10 @@ func (w *world) CheckRemoval(ctx context.Context, _, _ string, _ talos.Operation
 	return w.effects, w.checkErr
 }
 
+func (w *world) CheckReboot(context.Context, string, string) (talos.Assessment, error) {
+	return *w.effects.Assessment.DeepCopy(), w.checkErr
+}
+
 func (w *world) Events(string) corev1client.EventInterface { return eventSink{messages: &w.events} }
 
 type eventSink struct {
@@ -97,7 +101,9 @@ func (s eventSink) Create(_ context.Context, event *corev1.Event, _ metav1.Creat
 	return event, nil
 }
 
-func (w *world) operations() operations { return operations{status: w, clock: noon, events: w} }
+func (w *world) operations() operations {
+	return operations{status: w, checker: w, clock: noon, events: w}
+}
 
 func (w *world) post(to rest.NamedCreater, body runtime.Object, dryRun []string) (runtime.Object, error) {
 	admit := func(context.Context, runtime.Object) error { return w.admission }
@@ -105,7 +111,7 @@ func (w *world) post(to rest.NamedCreater, body runtime.Object, dryRun []string)
 }
 
 func (w *world) remove(kind talos.OperationType, confirm string, dryRun ...string) (runtime.Object, error) {
-	removal := &Removal{operations: w.operations(), kind: kind, checker: w}
+	removal := &Removal{operations: w.operations(), kind: kind}
 	return w.post(removal, &talos.RemovalRequest{Spec: talos.RemovalRequestSpec{Confirm: confirm}}, dryRun)
 }
 
@@ -161,7 +167,8 @@ func TestRefusedRemovalChangesNothing(t *testing.T) {
 		"being deleted":   {func(w *world) { w.machine.DeletionTimestamp = &earlier }, uuid, apierrors.IsConflict, "being deleted"},
 		"failed check":    {func(w *world) { w.checkErr = forbidden }, uuid, apierrors.IsServiceUnavailable, "could not check"},
 		"refusals": {
-			func(w *world) { w.effects.Refusals = []string{"a Unit", "the quorum"} }, uuid, apierrors.IsConflict, "a Unit; the quorum",
+			func(w *world) { w.effects.Blockers = []talos.Blocker{{Message: "a Unit"}, {Message: "the quorum"}} },
+			uuid, apierrors.IsConflict, "a Unit; the quorum",
 		},
 		"approval withdrawn during the check": {
 			func(w *world) { w.duringCheck = func() { w.machine.Spec.Approved = nil } }, uuid, apierrors.IsConflict, "not approved",
@@ -181,12 +188,12 @@ func TestRefusedRemovalChangesNothing(t *testing.T) {
 
 // Req: L-06
 func TestDryRunOfRemovalOnlyShowsEffects(t *testing.T) {
-	for _, refusals := range [][]string{nil, {"the quorum"}} {
+	for _, blockers := range [][]talos.Blocker{nil, {{Message: "the quorum"}}} {
 		w := running(nil)
-		w.effects = talos.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}
+		w.effects = talos.RemovalRequestStatus{Erased: []string{"STATE"}, Assessment: talos.Assessment{Blockers: blockers}}
 		response, err := w.remove(talos.OperationReset, "", dryRun...)
 		require.NoError(t, err)
-		assert.Equal(t, talos.RemovalRequestStatus{Erased: []string{"STATE"}, Refusals: refusals}, response.(*talos.RemovalRequest).Status)
+		assert.Equal(t, w.effects, response.(*talos.RemovalRequest).Status)
 		assert.Nil(t, w.machine.Status.Operation)
 		assert.Empty(t, w.events)
 	}
@@ -195,9 +202,57 @@ func TestDryRunOfRemovalOnlyShowsEffects(t *testing.T) {
 // Req: L-06
 func TestRepeatedRemovalIsNotCheckedAgain(t *testing.T) {
 	w := running(inStep(talos.OperationReset, talos.StepRemoving))
-	w.effects.Refusals = []string{"the machine does not answer"}
+	w.effects.Blockers = []talos.Blocker{{Reason: talos.ReasonNotAnswering}}
 	_, err := w.remove(talos.OperationReset, uuid)
 	assert.NoError(t, err)
+}
+
+// needsConsent returns an assessment with one overridable blocker.
+func needsConsent(reason string) talos.Assessment {
+	return talos.Assessment{Blockers: []talos.Blocker{{Reason: reason, Overridable: true}}, RequiredConsent: &talos.Consent{}}
+}
+
+// Req: A-12, L-06
+func TestResetMayWaitForConsent(t *testing.T) {
+	w := running(nil)
+	w.effects.Assessment = needsConsent(talos.ReasonDrainImpossible)
+	_, err := w.remove(talos.OperationReset, uuid)
+	require.NoError(t, err)
+	assert.Equal(t, requestedNow(talos.OperationReset), w.machine.Status.Operation)
+}
+
+// Req: A-12, L-09
+func TestDryRunOfRebootReturnsItsBlockers(t *testing.T) {
+	w := running(nil)
+	w.effects.Assessment = needsConsent(talos.ReasonQuorumLoss)
+	preview := func(accept bool) talos.Assessment {
+		request := &talos.RebootRequest{Spec: talos.RebootRequestSpec{AcceptQuorumLoss: accept}}
+		response, err := w.post(&Reboot{w.operations()}, request, dryRun)
+		require.NoError(t, err)
+		assert.Nil(t, w.machine.Status.Operation)
+		return response.(*talos.RebootRequest).Status.Assessment
+	}
+	assert.Equal(t, w.effects.Assessment, preview(false))
+	assert.Equal(t, talos.Assessment{Warnings: w.effects.Blockers, RequiredConsent: &talos.Consent{}}, preview(true))
+	w.checkErr = errors.New("no bundle")
+	require.Len(t, preview(false).Warnings, 1)
+	assert.Equal(t, talos.ReasonRequestFailed, preview(false).Warnings[0].Reason)
+}
+
+// Otherwise a client would see the old blockers until the controller has asked all machines.
+//
+// Req: A-12, L-03
+func TestConsentChangesTheBlockersAtOnce(t *testing.T) {
+	w := running(nil)
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
+	w.machine.Status.Operation.Assessment = needsConsent(talos.ReasonQuorumLoss)
+	createdAt := w.machine.Status.Operation.CreatedAt
+	require.NoError(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: true}))
+	assert.Empty(t, w.machine.Status.Operation.Blockers)
+	require.NoError(t, w.consent(createdAt, talos.Consent{}))
+	assert.Len(t, w.machine.Status.Operation.Blockers, 1)
+	require.NoError(t, w.consent(createdAt, talos.Consent{AcceptQuorumLoss: true}))
+	assert.Empty(t, w.machine.Status.Operation.Blockers)
 }
 
 // Req: L-03

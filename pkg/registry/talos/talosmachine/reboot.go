@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/util/dryrun"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -47,14 +48,30 @@ func (r *Reboot) Create(
 		consent := talos.Consent{User: user, AcceptQuorumLoss: true}
 		r.record(ctx, machine, options, talos.ReasonConsentChanged, describeConsent(talos.OperationReboot, consent))
 	}
-	return &talos.RebootRequest{
+	response := &talos.RebootRequest{
 		ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: machine.Name},
 		Spec:       request.Spec,
 		Status: talos.RebootRequestStatus{
 			RequestedAt: machine.Status.Reboot.RequestedAt.DeepCopy(),
 			Hash:        machine.Status.Reboot.Hash,
 		},
-	}, nil
+	}
+	if dryrun.IsDryRun(options.DryRun) {
+		response.Status.Assessment = r.assess(ctx, machine)
+	}
+	return response, nil
+}
+
+// assess returns what the reboot of a machine would wait for. A failed check is a warning, because a request does not depend on it.
+func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.Assessment {
+	assessment, err := object.Inspect(ctx, "check the reboot", func(ctx context.Context) (talos.Assessment, error) {
+		return r.checker.CheckReboot(ctx, machine.Namespace, machine.Name)
+	})
+	if err != nil {
+		return talos.Assessment{Warnings: []talos.Blocker{{Reason: talos.ReasonRequestFailed, Message: err.Error()}}}
+	}
+	assessment.Accept(machine.Status.Operation.Consent)
+	return assessment
 }
 
 // requestReboot records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
@@ -65,7 +82,7 @@ func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, us
 	update := machine.Status.Update
 	switch {
 	case update == nil || !update.RebootRequired || update.Hash == "":
-		return conflict(machine, "no configuration waits for a reboot (status.update.rebootRequired)")
+		return conflict(machine, "no configuration waits for a reboot (status.update.rebootRequired): see the condition UpToDate")
 	case spec.Hash != "" && spec.Hash != update.Hash:
 		return conflict(machine, "the configuration that waits for a reboot now is %s, not %s: check it and request the reboot again",
 			update.Hash, spec.Hash)
@@ -97,6 +114,7 @@ func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
 	}
 	consent.AcceptQuorumLoss = true
 	operation.Consent = consent
+	operation.Accept(consent)
 	return nil
 }
 

@@ -17,16 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// RemovalChecker reports the effects of a reset or replacement, and the reasons against it. It changes nothing.
-type RemovalChecker interface {
-	CheckRemoval(ctx context.Context, namespace, machine string, kind talos.OperationType) (talos.RemovalRequestStatus, error)
-}
-
 // Removal serves talosmachines/reset or talosmachines/replace. POST requests that the machine leaves its cluster.
 type Removal struct {
 	operations
-	kind    talos.OperationType
-	checker RemovalChecker
+	kind talos.OperationType
 }
 
 var (
@@ -71,8 +65,8 @@ func (r *Removal) Create(
 	if response.Status, err = r.effects(ctx, machine); err != nil || dryRun {
 		return response, err
 	}
-	if refusals := response.Status.Refusals; len(refusals) > 0 {
-		return nil, conflict(machine, "%s is refused: %s", r.kind, strings.Join(refusals, "; "))
+	if refusals := response.Status.FinalBlockers(); len(refusals) > 0 {
+		return nil, conflict(machine, "%s is refused: %s", r.kind, strings.Join(talos.Messages(refusals), "; "))
 	}
 	user := userName(ctx)
 	changed, err := r.change(ctx, name, options, func(current *talos.TalosMachine) error {

@@ -14,7 +14,7 @@ import (
 // Dependencies serve the subresources. Nothing calls them before the server handles requests.
 type Dependencies struct {
 	Configurations Configurations
-	Removals       RemovalChecker
+	Operations     Checker
 	Events         corev1client.EventsGetter
 	// EventSource is the component that Events name.
 	EventSource string
@@ -36,7 +36,7 @@ func Install(group object.Group, deps Dependencies) error {
 		return err
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
-	requests := operations{status: status, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
+	requests := operations{status: status, checker: deps.Operations, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
 	maps.Copy(group.Served, map[string]rest.Storage{
 		"talosmachines":          store,
 		"talosmachines/status":   status,
@@ -45,8 +45,8 @@ func Install(group object.Group, deps Dependencies) error {
 		"talosmachines/config":   &Config{machines: store, configurations: deps.Configurations},
 		"talosmachines/reboot":   &Reboot{operations: requests},
 		"talosmachines/consent":  &Consent{operations: requests},
-		"talosmachines/reset":    &Removal{operations: requests, kind: talos.OperationReset, checker: deps.Removals},
-		"talosmachines/replace":  &Removal{operations: requests, kind: talos.OperationReplace, checker: deps.Removals},
+		"talosmachines/reset":    &Removal{operations: requests, kind: talos.OperationReset},
+		"talosmachines/replace":  &Removal{operations: requests, kind: talos.OperationReplace},
 	})
 	return nil
 }

@@ -1,0 +1,84 @@
+package v1alpha1
+
+import "slices"
+
+// Accept applies a consent, which may be nil. The overridable blockers that it covers become warnings, and all others block.
+func (a *Assessment) Accept(consent *Consent) {
+	var blockers, warnings []Blocker
+	for _, blocker := range a.Blockers {
+		if blocker.Overridable && consent.covers(blocker.Reason, a.RequiredConsent) {
+			warnings = append(warnings, blocker)
+		} else {
+			blockers = append(blockers, blocker)
+		}
+	}
+	for _, warning := range a.Warnings {
+		if warning.Overridable && !consent.covers(warning.Reason, a.RequiredConsent) {
+			blockers = append(blockers, warning)
+		} else {
+			warnings = append(warnings, warning)
+		}
+	}
+	a.Blockers = blockers
+	a.Warnings = warnings
+}
+
+// covers reports whether a consent overrides the blockers with a reason. For Units it must name all required namespaces, because the
+// blockers may not list every Unit.
+func (c *Consent) covers(reason string, required *Consent) bool {
+	if c == nil || required == nil {
+		return false
+	}
+	switch reason {
+	case ReasonDrainImpossible:
+		return c.SkipDrain
+	case ReasonQuorumLoss:
+		return c.AcceptQuorumLoss
+	case ReasonUnitNeedsMachine, ReasonHoldUnavailable:
+		missing := func(namespace string) bool { return !slices.Contains(c.Namespaces, namespace) }
+		return !slices.ContainsFunc(required.Namespaces, missing)
+	}
+	return false
+}
+
+// BlockedBy reports whether a blocker has a reason.
+func (a *Assessment) BlockedBy(reason string) bool {
+	return slices.ContainsFunc(a.Blockers, func(blocker Blocker) bool { return blocker.Reason == reason })
+}
+
+// OverridableBlockers returns the blockers that wait for consent.
+func (a *Assessment) OverridableBlockers() []Blocker {
+	return slices.DeleteFunc(slices.Clone(a.Blockers), func(blocker Blocker) bool { return !blocker.Overridable })
+}
+
+// FinalBlockers returns the blockers that no consent overrides.
+func (a *Assessment) FinalBlockers() []Blocker {
+	return slices.DeleteFunc(slices.Clone(a.Blockers), func(blocker Blocker) bool { return blocker.Overridable })
+}
+
+// Messages returns the messages of blockers or warnings.
+func Messages(blockers []Blocker) []string {
+	var messages []string
+	for _, blocker := range blockers {
+		messages = append(messages, blocker.Message)
+	}
+	return messages
+}
+
+// BlockerObject returns the machine as the cause of a blocker.
+func (m *TalosMachine) BlockerObject() *BlockerObject {
+	return &BlockerObject{Kind: "TalosMachine", Namespace: m.Namespace, Name: m.Name}
+}
+
+// BlockerObject returns the cluster as the cause of a blocker.
+func (c *TalosCluster) BlockerObject() *BlockerObject {
+	return &BlockerObject{Kind: "TalosCluster", Namespace: c.Namespace, Name: c.Name}
+}
+
+// PauseBlocker returns the blocker of all operations of a paused cluster, or nil.
+func (c *TalosCluster) PauseBlocker() *Blocker {
+	if !c.Spec.Paused {
+		return nil
+	}
+	return &Blocker{Reason: ReasonPaused, Object: c.BlockerObject(), Message: "spec.paused is true in TalosCluster " + c.Name}
+}

@@ -1,0 +1,65 @@
+package machine
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/siderolabs/talos/pkg/machinery/client"
+	"google.golang.org/grpc/codes"
+)
+
+// Talos has no codes for these responses, so only their texts identify them. No other file reads the errors of a node.
+var (
+	notInstallable = regexp.MustCompile(`is not (installed|supported)`)
+	// imageRefusal and etcdRefusal have the code of their cause, which can be that of a broken connection.
+	imageRefusal = regexp.MustCompile(`(?s)^error validating installer image "[^"]*": (.*)`)
+	etcdRefusal  = regexp.MustCompile(`^(failed to create etcd client|failed to acquire upgrade mutex|error validating etcd)`)
+	onlyMember   = regexp.MustCompile(`only one member$`)
+	// pullNoise matches the parts of a message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
+	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
+	// diffStart matches the beginning of a diff of configurations.
+	diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)
+)
+
+// cannotInstall reports whether a node refuses all installations. An installer that still runs has the same code.
+func cannotInstall(err error) bool {
+	return client.StatusCode(err) == codes.FailedPrecondition && notInstallable.MatchString(client.Status(err).Message())
+}
+
+// etcdRefusesUpgrade reports whether a node refuses an upgrade because of its etcd.
+func etcdRefusesUpgrade(err error) bool { return etcdRefusal.MatchString(client.Status(err).Message()) }
+
+// isOnlyMember reports whether etcd has no other member that could lead.
+func isOnlyMember(err error) bool { return onlyMember.MatchString(client.Status(err).Message()) }
+
+// installerProblem is why a node could not pull or start an installer image.
+type installerProblem struct {
+	missing, invalid bool
+	// cause is not scrubbed.
+	cause string
+}
+
+// installerProblemOf returns why a node refuses the installer image of an upgrade, or nil.
+func installerProblemOf(err error) *installerProblem {
+	match := imageRefusal.FindStringSubmatch(client.Status(err).Message())
+	if match == nil {
+		return nil
+	}
+	cause := match[1]
+	return &installerProblem{
+		missing: strings.Contains(cause, ": not found"),
+		invalid: strings.Contains(cause, "invalid installer") || strings.Contains(cause, "/bin/installer"),
+		cause:   withoutPullNoise(cause),
+	}
+}
+
+// withoutPullNoise returns the cause in a node's message about a failed pull.
+func withoutPullNoise(message string) string { return pullNoise.ReplaceAllString(message, "") }
+
+// beforeDiff removes the diff of configurations from a node's message. It is too long for a message and contains secrets.
+func beforeDiff(message string) string {
+	if at := diffStart.FindStringIndex(message); at != nil {
+		return message[:at[0]]
+	}
+	return message
+}

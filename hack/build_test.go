@@ -1,4 +1,4 @@
-// Package hack has the test of build.sh.
+// Package hack has the tests of build.sh and of rules for all code.
 package hack
 
 import (

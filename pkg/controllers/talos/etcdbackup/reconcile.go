@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// reconcile takes a backup of a cluster, if one is due.
+// reconcile takes a backup of a cluster, if one is due. It ignores spec.paused, because a backup changes no machine.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	cluster, err := c.LiveCluster(ctx, key.Namespace, key.Name)
 	if cluster == nil {
@@ -40,8 +40,6 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.Again{}, c.record(ctx, cluster, waiting)
 	case due.After(now):
 		return work.After(min(due.Sub(now), schedule.CheckPeriod)), nil
-	case cluster.Spec.Paused:
-		return work.Again{}, c.record(ctx, cluster, failed(v1alpha1.ReasonPaused, "a backup is due, but spec.paused is true"))
 	}
 
 	if err := c.begin(ctx, cluster, now); err != nil {

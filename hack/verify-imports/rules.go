@@ -18,7 +18,7 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/panics", "pkg/ranges", "pkg/shortlist", "pkg/wildcard"}
-		types      = append([]string{"apis", "pkg/field/protocol"}, foundation...)
+		types      = append([]string{"apis", "pkg/difference", "pkg/field/protocol"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		server     = append([]string{"pkg/pki", "pkg/backup"}, field...)
@@ -39,6 +39,7 @@ func rules() []rule {
 		{path: "artifacts/profiles"},
 
 		{path: "apis", imports: foundation, kubernetes: true},
+		{path: "pkg/difference", kubernetes: true},
 		{path: "pkg/field/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
 		{path: "apis/physical/validation", imports: types, kubernetes: true},
 		{path: "apis/talos/validation", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},

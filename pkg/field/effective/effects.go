@@ -14,6 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -133,7 +134,7 @@ func objectChanges(before, after metav1.Object, harmless ...string) []string {
 		return []string{"deleted"}
 	}
 	spec := func(object metav1.Object) any { return reflect.ValueOf(object).Elem().FieldByName("Spec").Interface() }
-	return append(differences(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
+	return append(difference.Describe(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
 }
 
 // lifetimeChanges returns the new finalizers and owners of an object. They delay its deletion, or cause one later.
@@ -179,8 +180,8 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	former := &before.(*v1alpha1.Unit).Spec
 	updated := &after.(*v1alpha1.Unit).Spec
 	e.onLogic = slices.Concat(
-		describe("spec", differences(safeStateOf(former), safeStateOf(updated)), "when the equipment counts as safe"),
-		describe("spec.sequences", differences(sequencesOf(former), sequencesOf(updated)), "what commands write"))
+		describe("spec", difference.Describe(safeStateOf(former), safeStateOf(updated)), "when the equipment counts as safe"),
+		describe("spec.sequences", difference.Describe(sequencesOf(former), sequencesOf(updated)), "what commands write"))
 	if len(usedAtRest(updated)) > 0 {
 		e.onLogic = append(e.onLogic, atRest...)
 	}
@@ -234,8 +235,8 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			former := before.Spec.Tags[i]
-			changes = differences(former, tag)
-			atRest = differences(former, tag, harmlessInTagAtRest...)
+			changes = difference.Describe(former, tag)
+			atRest = difference.Describe(former, tag, harmlessInTagAtRest...)
 			if former.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
 					changes = append(changes, "another order in tags")

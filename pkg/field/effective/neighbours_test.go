@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -90,7 +91,7 @@ func TestWriteSettingsChangePlanButKeepState(t *testing.T) {
 		after := modbusAt("tcp://plc", withWriteQuirks, edit)
 		assert.NotEqual(t, digest(&before), digest(&after), name)
 		assert.NotEqual(t, target(&before), target(&after), name)
-		assert.NotEmpty(t, differences(before, after), name)
+		assert.NotEmpty(t, difference.Describe(before, after), name)
 		assert.True(t, SameDevice(&before, &after), name)
 	}
 }

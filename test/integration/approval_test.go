@@ -486,11 +486,11 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 	now := m.read(t, refused.Name)
 	assert.Equal(t, refused.Generation, now.Generation, "it has changed all the same")
 	assert.Equal(t, toJSON(refused.Spec), toJSON(now.Spec), "it has changed all the same")
-	// Fields that approval does not cover can still be changed.
-	assert.NoError(t, m.patch(t, refused.Name, `{"spec":{"nodeLabels":{"a":"b"}},"metadata":{"labels":{"a":"b"}}}`), "labels")
+	m.checkForbidden(t, "labels of the Node", m.patch(t, refused.Name, `{"spec":{"nodeLabels":{"a":"b"}}}`), "spec.nodeLabels")
+	assert.NoError(t, m.patch(t, refused.Name, `{"metadata":{"labels":{"a":"b"},"annotations":{"a":"b"}}}`), "harmless changes")
 	// While a machine is pending, users with update rights can change all fields except those reserved for approvers.
 	pending := m.pending(t)
-	for _, change := range append(slices.Clone(changes[2:6]), struct{ name, patch, message string }{
+	for _, change := range append(slices.Clone(changes[2:5]), struct{ name, patch, message string }{
 		"role", `{"spec":{"role":"controlplane"}}`, "",
 	}) {
 		assert.NoError(t, m.patch(t, pending.Name, change.patch), "%s of a pending machine", change.name)

@@ -397,8 +397,8 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 	changes := map[string]string{
 		"spec.controlPlaneEndpoint": `{"spec":{"controlPlaneEndpoint":"https://192.0.2.2:6443"}}`,
 		"spec.kubernetesVersion":    `{"spec":{"kubernetesVersion":"v1.36.2"}}`,
-		"spec.installImage":         `{"spec":{"installImage":"ghcr.io/siderolabs/installer:v1.13.9"}}`,
-		"spec.configPatches":        `{"spec":{"configPatches":[{"inline":"machine:\n  sysctls:\n    a.b: \"2\"\n"}]}}`,
+		"spec.discovery":            `{"spec":{"discovery":{"addresses":["192.0.2.9"]}}}`,
+		"spec.upgrade.paused":       `{"spec":{"upgrade":{"paused":true}}}`,
 	}
 	for field, change := range changes {
 		assert.NoError(t, patch(change, metav1.DryRunAll), "%s before anybody is approved", field)
@@ -411,7 +411,7 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 			m.checkForbidden(t, field, patch(change, dryRun...), field, machine.Name)
 		}
 	}
-	assert.NoError(t, patch(`{"spec":{"discovery":{"addresses":["192.0.2.9"]}},"metadata":{"labels":{"a":"b"}}}`), "ranges and labels")
+	assert.NoError(t, patch(`{"metadata":{"labels":{"a":"b"}}}`), "labels")
 	// Creating a cluster that approved machines refer to needs the same right.
 	m.made++
 	waiting := m.kind.object(m.namespace, m.kind.name(m.made), fields{
@@ -433,7 +433,6 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 	assert.NoError(t, err, "creating another cluster")
 	now := get(t, k, m.namespace, "cluster")
 	assert.Equal(t, k.first, valueAt(now, k.path...), "it has changed all the same")
-	assert.Nil(t, valueAt(now, "spec", "configPatches"), "it has changed all the same")
 
 	m.grant(t, "approve", "talosmachines/approval")
 	for field, change := range changes {

@@ -3,7 +3,6 @@ package v1alpha1
 import (
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 )
 
@@ -35,35 +34,4 @@ func (m *TalosMachine) AwaitsApproval() bool {
 // IsApproved reports whether the server may configure a machine.
 func IsApproved(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved
-}
-
-// ChangedAcceptance returns the paths of the changed fields in which an approver accepts a risk: fingerprint, shared hardware and drift.
-func ChangedAcceptance(stored, spec *TalosMachineSpec) []string {
-	return slices.Concat(
-		ifChanged("spec.acceptedFingerprint", stored.AcceptedFingerprint, spec.AcceptedFingerprint),
-		ifChanged("spec.acceptUnverifiedFingerprint", stored.AcceptUnverifiedFingerprint, spec.AcceptUnverifiedFingerprint),
-		ifChanged("spec.acceptSharedHardware", stored.AcceptSharedHardware, spec.AcceptSharedHardware),
-		ifChanged("spec.acceptedDrift", stored.AcceptedDrift, spec.AcceptedDrift),
-	)
-}
-
-// ChangedApproval returns the paths of the changed fields that an approval covers. Changing them needs the verb approve.
-// They include the accepted fingerprint, because it proves to which machine the cluster's keys are sent. They do not
-// include labels and taints.
-func ChangedApproval(stored, spec *TalosMachineSpec) []string {
-	return slices.Concat(
-		ifChanged("spec.role", stored.Role, spec.Role),
-		ifChanged("spec.install", stored.Install, spec.Install),
-		ifChanged("spec.diskRoles", stored.DiskRoles, spec.DiskRoles),
-		ifChanged("spec.network", stored.Network, spec.Network),
-		ifChanged("spec.configPatches", stored.ConfigPatches, spec.ConfigPatches),
-		ChangedAcceptance(stored, spec),
-	)
-}
-
-func ifChanged(path string, stored, updated any) []string {
-	if equality.Semantic.DeepEqual(stored, updated) {
-		return nil
-	}
-	return []string{path}
 }

@@ -1,15 +1,14 @@
-// Package machineapproval requires the verb approve for writes that approve or reject a TalosMachine, withdraw an approval,
-// or change a field that the approval covers. It also requires it for changes of a TalosCluster that affect the configuration,
-// the upgrades or the backups of approved machines.
+// Package machineapproval requires the verb approve for writes that approve or reject a TalosMachine, or withdraw an approval. It also
+// requires it for patches and installers, and for all but harmless changes of an approved machine and of its TalosCluster (I-13).
 package machineapproval
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,6 +18,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/admission/machineendpoint"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 )
@@ -77,19 +77,19 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosMachine, have %T", PluginName, a.GetObject()))
 	}
-	var stored *talos.TalosMachine
+	stored := &talos.TalosMachine{}
 	if a.GetOperation() == admission.Update {
 		if stored, ok = a.GetOldObject().(*talos.TalosMachine); !ok {
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", PluginName, a.GetOldObject()))
 		}
 	}
 
-	otherPatches, err := p.selectsOtherPatches(ctx, stored, machine)
+	labels, err := p.selectingLabels(ctx, stored, machine)
 	if err != nil {
 		return err
 	}
-	action := classify(stored, machine, a.GetSubresource(), otherPatches)
-	if action.kind == nothing {
+	action := classify(stored, machine, a.GetSubresource(), labels)
+	if action.kind == nothing || action.kind == moving && p.mayMove(ctx, a) {
 		return nil
 	}
 
@@ -97,7 +97,7 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		return apierrors.NewForbidden(a.GetResource().GroupResource(), machine.Name, errors.New(reason))
 	}
 	switch {
-	case action.kind == approving && (machine.DeletionTimestamp != nil || stored != nil && stored.DeletionTimestamp != nil):
+	case action.kind == approving && (machine.DeletionTimestamp != nil || stored.DeletionTimestamp != nil):
 		return refuse("a machine that is being deleted cannot be approved")
 	case action.kind == approving && machine.Spec.Rejected != nil:
 		return refuse("a machine with spec.rejected cannot be approved; clear spec.rejected through the approval subresource")
@@ -134,6 +134,12 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	return nil
 }
 
+// mayMove reports whether the user has the right to set the endpoint of a machine.
+func (p *Approval) mayMove(ctx context.Context, a admission.Attributes) bool {
+	right := permission.Permission{Verb: machineendpoint.Verb, Subresource: machineendpoint.Subresource, Name: a.GetName()}
+	return a.GetSubresource() == right.Subresource || permission.Require(ctx, p.authorizer, a, right) == nil
+}
+
 // warnOfOperation warns if the end of an approval interrupts an operation. It is no error: users must be able to stop the server.
 func warnOfOperation(ctx context.Context, machine *talos.TalosMachine) {
 	if operation := machine.Status.Operation; operation.Underway() {
@@ -144,9 +150,6 @@ func warnOfOperation(ctx context.Context, machine *talos.TalosMachine) {
 
 // sharedHardware returns the message of the condition SharesHardware, or "" if the machine does not share hardware.
 func sharedHardware(stored *talos.TalosMachine) string {
-	if stored == nil {
-		return ""
-	}
 	condition := meta.FindStatusCondition(stored.Status.Conditions, talos.ConditionSharesHardware)
 	switch {
 	case condition == nil || condition.Status != "True":
@@ -164,8 +167,8 @@ const (
 	approving
 	unapproving
 	altering
-	accepting
-	rejecting
+	moving
+	preparing
 	writing
 )
 
@@ -184,10 +187,10 @@ func (a specChange) String() string {
 		return "withdraw the approval of a machine"
 	case altering:
 		return "change " + strings.Join(a.fields, ", ") + " of an approved machine"
-	case accepting:
-		return "set or change " + strings.Join(a.fields, ", ") + ", which an approver accepts"
-	case rejecting:
-		return "reject a machine or clear its rejection (spec.rejected)"
+	case moving:
+		return "change spec.endpoint of an approved machine without the verb update on talosmachines/endpoint"
+	case preparing:
+		return "set or change " + strings.Join(a.fields, ", ") + ", also before the approval"
 	case writing:
 		return "write the approval subresource"
 	default:
@@ -195,43 +198,30 @@ func (a specChange) String() string {
 	}
 }
 
-// classify returns the kind of a write. stored is nil for a new machine. otherPatches is the result of selectsOtherPatches.
-func classify(stored, machine *talos.TalosMachine, subresource string, otherPatches bool) specChange {
-	if stored == nil {
-		stored = &talos.TalosMachine{}
-	}
+// classify returns the kind of a write. stored is empty for a new machine. labels is the result of selectingLabels.
+func classify(stored, machine *talos.TalosMachine, subresource string, labels []string) specChange {
 	wasApproved := talos.IsApproved(stored)
 	isApproved := talos.IsApproved(machine)
+	fields := guardedChanges(stored, machine, openInPendingMachine)
+	if wasApproved {
+		fields = harmfulChanges(stored, machine)
+	}
+	fields = append(fields, labels...)
 
 	switch {
 	case isApproved && !wasApproved:
 		return specChange{kind: approving}
 	case wasApproved && !isApproved:
 		return specChange{kind: unapproving}
-	}
-	if wasApproved {
-		fields := talos.ChangedApproval(&stored.Spec, &machine.Spec)
-		// A false machine can report the right identity. So the endpoint decides which machine receives the configuration.
-		if stored.Spec.Endpoint != machine.Spec.Endpoint && !configured(stored) {
-			fields = append(fields, "spec.endpoint")
-		}
-		if otherPatches {
-			fields = append(fields, "labels that select patches")
-		}
-		fields = append(fields, guardedNodeChanges(&stored.Spec, &machine.Spec)...)
-		if len(fields) > 0 {
-			return specChange{kind: altering, fields: fields}
-		}
-	}
-	// If another user could set these fields before the approval, they would look like the approver's decision.
-	if fields := talos.ChangedAcceptance(&stored.Spec, &machine.Spec); len(fields) > 0 {
-		return specChange{kind: accepting, fields: fields}
-	}
-	if !equality.Semantic.DeepEqual(stored.Spec.Rejected, machine.Spec.Rejected) {
-		return specChange{kind: rejecting}
-	}
+	// A false machine can report the right identity. So before the transfer, the endpoint decides which machine gets the configuration.
+	case configured(stored) && slices.Equal(fields, []string{"spec.endpoint"}) && subresource != Subresource:
+		return specChange{kind: moving}
+	case len(fields) > 0 && wasApproved:
+		return specChange{kind: altering, fields: fields}
+	case len(fields) > 0:
+		return specChange{kind: preparing, fields: fields}
 	// Each write to the subresource needs both update and approve, even if it changes nothing.
-	if subresource == Subresource {
+	case subresource == Subresource:
 		return specChange{kind: writing}
 	}
 	return specChange{}

@@ -61,7 +61,6 @@ func approved() *talos.TalosMachine {
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
 	machine.Spec.DiskRoles = []talos.DiskRole{{Role: "data", MinSize: "10GiB"}}
 	machine.Spec.Network = &talos.MachineNetwork{Hostname: "w1", Links: []talos.MachineLinkConfig{{PermanentMAC: "b4:45:06:aa:00:02"}}}
-	machine.Spec.ConfigPatches = []talos.ConfigPatch{{Inline: "machine: {}"}}
 	machine.Spec.NodeLabels = map[string]string{"zone": "a"}
 	return machine
 }
@@ -75,6 +74,13 @@ func with(machine *talos.TalosMachine, change func(*talos.TalosMachineSpec)) *ta
 func newPlugin(authz authorizer.UnconditionalAuthorizer) *Approval {
 	server := setup.NewServerIdentity(serviceAccount, loopback)
 	return New(setup.Dependencies{Authorizer: authz, Client: fake.NewSimpleClientset(), Server: server})
+}
+
+// pluginWith returns the plugin with stored objects.
+func pluginWith(authz authorizer.UnconditionalAuthorizer, objects ...runtime.Object) *Approval {
+	plugin := newPlugin(authz)
+	plugin.client = fake.NewSimpleClientset(objects...)
+	return plugin
 }
 
 func validate(plugin *Approval, stored, machine *talos.TalosMachine, subresource string, dryRun bool, who string) error {
@@ -131,8 +137,8 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		return with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = fingerprint })
 	}
 	const (
-		rejecting = "reject a machine or clear its rejection"
-		accepted  = "set or change spec.acceptedFingerprint, which an approver accepts"
+		rejecting = "set or change spec.rejected"
+		accepted  = "set or change spec.acceptedFingerprint, also before the approval"
 	)
 
 	updates := []change{
@@ -153,13 +159,13 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"role of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }),
 			altering("spec.role")},
 		{"install disk of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Disk = "/dev/sdb" }),
-			altering("spec.install")},
+			altering("spec.install.disk")},
 		{"wipe of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Wipe = true }),
-			altering("spec.install")},
+			altering("spec.install.wipe")},
 		{"disk roles of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.DiskRoles[0].MinSize = "20GiB" }),
-			altering("spec.diskRoles")},
+			altering("spec.diskRoles.minSize")},
 		{"network of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), altering("spec.network")},
+			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), altering("spec.network.links.gateway")},
 		{"network taken from an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Network = nil }),
 			altering("spec.network")},
 		{"patches of an approved machine", approved(),
@@ -172,7 +178,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			}),
 			spec(func(s *talos.TalosMachineSpec) {
 				s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
-			}), altering("spec.configPatches"),
+			}), altering("spec.configPatches.inline"),
 		},
 		{"fingerprint of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "x" }),
 			altering("spec.acceptedFingerprint")},
@@ -188,19 +194,11 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"labels and taints of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
 			s.NodeLabels = map[string]string{"zone": "b"}
 			s.NodeTaints = []talos.NodeTaint{{Key: "k"}}
-		}), ""},
-		{"NoExecute taint on an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
-			s.NodeTaints = []talos.NodeTaint{{Key: "k", Effect: talos.TaintNoExecute}}
-		}), altering("spec.nodeTaints (k:NoExecute)")},
-		{"out-of-service taint on an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
-			s.NodeTaints = []talos.NodeTaint{{Key: "node.kubernetes.io/out-of-service", Effect: talos.TaintNoSchedule}}
-		}), altering("spec.nodeTaints (node.kubernetes.io/out-of-service:NoSchedule)")},
+		}), altering("spec.nodeLabels, spec.nodeTaints")},
 		{"endpoint of an approved machine before configuration", approved(),
 			spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), altering("spec.endpoint")},
 		{"endpoint of a machine while it is configured", sent(approved(), false),
 			sent(spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false), altering("spec.endpoint")},
-		{"endpoint of a configured machine", sent(approved(), true),
-			sent(spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), true), ""},
 		{"endpoint of a pending machine", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
 		{"empty lists instead of none", with(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
 			spec(func(s *talos.TalosMachineSpec) { s.DiskRoles = []talos.DiskRole{} }), ""},
@@ -212,7 +210,8 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"endpoint of a rejected machine", rejected("spare"),
 			with(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
 		{"patches of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), ""},
+			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
+			"set or change spec.configPatches"},
 
 		{"fingerprint of a pending machine", pending(), accepting("a"), accepted},
 		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), accepted},
@@ -220,12 +219,12 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{
 			"unverified fingerprint of a pending machine", pending(),
 			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptUnverifiedFingerprint = true }),
-			"set or change spec.acceptUnverifiedFingerprint, which an approver accepts",
+			"set or change spec.acceptUnverifiedFingerprint",
 		},
 		{
 			"shared hardware of a pending machine", pending(),
 			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
-			"set or change spec.acceptSharedHardware, which an approver accepts",
+			"set or change spec.acceptSharedHardware",
 		},
 		{"all acceptances on a pending machine", pending(), with(accepting("a"), func(s *talos.TalosMachineSpec) {
 			s.AcceptUnverifiedFingerprint = true
@@ -327,6 +326,25 @@ func TestUpdateOnSubresourceIsNotEnough(t *testing.T) {
 				assert.ErrorContains(t, err, `user "alice" needs the verb "approve"`, "%s, path %q", step.name, subresource)
 			}
 		}
+	}
+}
+
+// Req: I-13, T-14
+func TestEndpointOfConfiguredMachineNeedsEitherVerb(t *testing.T) {
+	stored := sent(approved(), true)
+	moved := with(stored.DeepCopy(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" })
+	movedAndLabelled := with(moved.DeepCopy(), func(s *talos.TalosMachineSpec) { s.NodeLabels = nil })
+	for _, right := range []string{"none", "update endpoint", "approve approval"} {
+		authorize := func(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+			if a.GetVerb()+" "+a.GetSubresource() == right {
+				return authorizer.DecisionAllow, "", nil
+			}
+			return authorizer.DecisionNoOpinion, "", nil
+		}
+		plugin := newPlugin(authorizer.AuthorizerFunc(authorize))
+		assert.Equal(t, right != "none", validate(plugin, stored, moved, "", false, "alice") == nil, right)
+		assert.Equal(t, right == "approve approval", validate(plugin, stored, movedAndLabelled, "", false, "alice") == nil, right)
+		assert.NoError(t, validate(plugin, stored, moved, "endpoint", false, "alice"), "RBAC guards the subresource")
 	}
 }
 

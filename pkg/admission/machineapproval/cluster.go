@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apiserver/pkg/admission"
 
@@ -15,24 +15,30 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 )
 
-// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster affects the configuration,
-// the upgrades or the backups of approved machines. Otherwise users who may edit clusters could approve machines indirectly.
+// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster changes its patches or its installer,
+// or if it is not harmless to approved machines. Otherwise users who may edit clusters could approve machines indirectly.
 func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) error {
 	cluster, ok := a.GetObject().(*talos.TalosCluster)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosCluster, have %T", PluginName, a.GetObject()))
 	}
 	action := "create "
-	var stored *talos.TalosCluster
+	stored := &talos.TalosCluster{}
 	if a.GetOperation() == admission.Update {
 		if stored, ok = a.GetOldObject().(*talos.TalosCluster); !ok {
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", PluginName, a.GetOldObject()))
 		}
-		fields := changedFields(stored, &cluster.Spec)
-		if len(fields) == 0 {
+		fields := harmfulChanges(stored, cluster)
+		// The server pauses upgrades after a restore of its store.
+		pausesUpgrades := cluster.Spec.Upgrade.Paused && slices.Equal(fields, []string{"spec.upgrade.paused"})
+		if len(fields) == 0 || pausesUpgrades && p.server.Is(a.GetUserInfo()) {
 			return nil
 		}
 		action = "change " + strings.Join(fields, ", ") + " of "
+	}
+	if fields := guardedChanges(stored, cluster, openInEmptyCluster); len(fields) > 0 {
+		action = fmt.Sprintf("set or change %s of TalosCluster %q", strings.Join(fields, ", "), cluster.Name)
+		return p.requireForCluster(ctx, a, cluster, action)
 	}
 
 	// Record the edit before listing the approved machines, so that a simultaneous approval sees it.
@@ -61,13 +67,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		reason = "is getting its first approved machine now"
 	}
 	action += fmt.Sprintf("TalosCluster %q, which %s", cluster.Name, reason)
-	if p.server.Is(a.GetUserInfo()) {
-		return apierrors.NewForbidden(a.GetResource().GroupResource(), cluster.Name,
-			errors.New("only users can approve, not the fieldplane server: it cannot "+action))
-	}
-	refusal := permission.Require(ctx, p.authorizer, a, permission.Permission{
-		Verb: Verb, Resource: Resource, Subresource: Subresource, To: action,
-	})
+	refusal := p.requireForCluster(ctx, a, cluster, action)
 	if refusal != nil && len(approved) == 0 && !p.approvals.exist(key) {
 		// The cluster has no approved machines. Keep the edit on record until it is stored, so that no machine is approved before.
 		keep = true
@@ -76,30 +76,13 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 	return refusal
 }
 
-// changedFields returns the changed fields that need the verb. secretsRef and talosVersion are immutable. A pause only stops work, so
-// only its end needs the verb.
-func changedFields(cluster *talos.TalosCluster, spec *talos.TalosClusterSpec) []string {
-	stored := &cluster.Spec
-	resumesUpgrade := stored.Paused && !spec.Paused && cluster.UpgradeUnfinished()
-	var fields []string
-	for _, member := range []struct {
-		name string
-		same bool
-	}{
-		{"spec.controlPlaneEndpoint", stored.ControlPlaneEndpoint == spec.ControlPlaneEndpoint},
-		{"spec.kubernetesVersion", stored.KubernetesVersion == spec.KubernetesVersion},
-		{"spec.installImage", stored.InstallImage == spec.InstallImage},
-		{"spec.configPatches", equality.Semantic.DeepEqual(stored.ConfigPatches, spec.ConfigPatches)},
-		{"spec.upgrade.talosVersion", stored.Upgrade.TalosVersion == spec.Upgrade.TalosVersion},
-		{"spec.upgrade.paused", !stored.Upgrade.Paused || spec.Upgrade.Paused},
-		{"spec.upgrade.windows", equality.Semantic.DeepEqual(stored.Upgrade.Windows, spec.Upgrade.Windows)},
-		{"spec.upgrade.attempt", stored.Upgrade.Attempt == spec.Upgrade.Attempt},
-		{"spec.paused (it resumes an upgrade)", !resumesUpgrade},
-		{"spec.backup", equality.Semantic.DeepEqual(stored.Backup, spec.Backup)},
-	} {
-		if !member.same {
-			fields = append(fields, member.name)
-		}
+// requireForCluster requires the verb for all machines of the namespace. action is the end of the error message.
+func (p *Approval) requireForCluster(ctx context.Context, a admission.Attributes, cluster *talos.TalosCluster, action string) error {
+	if p.server.Is(a.GetUserInfo()) {
+		return apierrors.NewForbidden(a.GetResource().GroupResource(), cluster.Name,
+			errors.New("only users can approve, not the fieldplane server: it cannot "+action))
 	}
-	return fields
+	return permission.Require(ctx, p.authorizer, a, permission.Permission{
+		Verb: Verb, Resource: Resource, Subresource: Subresource, Object: cluster.Name, To: action,
+	})
 }

@@ -35,8 +35,6 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 			ControlPlaneEndpoint: "https://192.0.2.1:6443",
 			TalosVersion:         "v1.13",
 			KubernetesVersion:    "v1.36.1",
-			InstallImage:         "installer:v1",
-			ConfigPatches:        []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}},
 		}}
 		change(&cluster.Spec)
 		return cluster
@@ -58,21 +56,11 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 			"change spec.controlPlaneEndpoint of"},
 		{"Kubernetes version", same, cluster(func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36.2" }),
 			"change spec.kubernetesVersion of"},
-		{"installer image", same, cluster(func(s *talos.TalosClusterSpec) { s.InstallImage = "" }), "change spec.installImage of"},
-		{"order of the patches", same, cluster(func(s *talos.TalosClusterSpec) {
-			s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
-		}),
-			"change spec.configPatches of"},
-		{"patches removed", same, cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = nil }), "change spec.configPatches of"},
-		{"two fields", same, cluster(func(s *talos.TalosClusterSpec) {
-			s.ConfigPatches = nil
-			s.InstallImage = ""
-		}), "change spec.installImage, spec.configPatches of"},
 		{"nothing", same, same, ""},
 		{"discovery and pause", same, cluster(func(s *talos.TalosClusterSpec) {
 			s.Discovery.Addresses = []string{"192.0.2.9"}
 			s.Paused = true
-		}), ""},
+		}), "change spec.discovery.addresses, spec.paused of"},
 	}
 	plants := []struct {
 		name     string
@@ -163,7 +151,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 	plugin := newPlugin(&recorder{decision: authorizer.DecisionAllow})
 	plugin.client = fake.NewSimpleClientset(machine("site-a", "m1", "c1", yes))
 	assert.NoError(t, validateCluster(plugin, same, same, "status", false, loopback), "the server's write of status")
-	changed := cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = nil })
+	changed := cluster(func(s *talos.TalosClusterSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}} })
 	err := validateCluster(plugin, same, changed, "", false, loopback)
 	assert.EqualValues(t, http.StatusForbidden, code(err), "the server's write of patches")
 	assert.ErrorContains(t, err, "only users can approve", "the server's write of patches")
@@ -175,7 +163,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 func TestSimultaneousClusterChangeAndApprovalConflict(t *testing.T) {
 	before := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: "site-a"}}
 	after := before.DeepCopy()
-	after.Spec.ConfigPatches = []talos.ConfigPatch{{Inline: "machine: {}"}}
+	after.Spec.ControlPlaneEndpoint = "https://192.0.2.66"
 
 	for _, tc := range []struct {
 		name string

@@ -9,10 +9,9 @@ import (
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 )
 
-// Req: L-09
+// Req: L-09, I-13
 func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 	selector := func(key string, operator metav1.LabelSelectorOperator) *metav1.LabelSelector {
 		return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: operator}}}
@@ -25,45 +24,20 @@ func TestLabelsThatSelectPatchesNeedVerbApprove(t *testing.T) {
 			{Inline: "c", MachineSelector: selector("etcd", metav1.LabelSelectorOpExists), Role: talos.RoleControlPlane},
 		}},
 	}
-	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})
-	plugin.client = fake.NewSimpleClientset(cluster)
+	plugin := pluginWith(&recorder{}, cluster)
 	for key, want := range map[string]int32{
-		"gpu": http.StatusForbidden, "open": http.StatusForbidden, "etcd": http.StatusOK, "other": http.StatusOK,
+		"gpu": http.StatusForbidden, "open": http.StatusForbidden, "etcd": http.StatusForbidden, "other": http.StatusOK,
 	} {
-		labelled := approved()
-		labelled.Labels = map[string]string{key: "x"}
-		for _, subresource := range []string{"", "status", "endpoint"} {
-			assert.Equal(t, want, code(validate(plugin, approved(), labelled, subresource, false, "mallory")), "add %s", key)
-			assert.Equal(t, want, code(validate(plugin, labelled, approved(), subresource, false, "mallory")), "remove %s", key)
-		}
-		waiting := pending()
-		waiting.Labels = labelled.Labels
-		assert.NoError(t, validate(plugin, pending(), waiting, "", false, "mallory"))
-	}
-}
-
-// Req: L-09
-func TestReservedLabelsAndTaintsNeedVerbApprove(t *testing.T) {
-	plugin := newPlugin(&recorder{decision: authorizer.DecisionNoOpinion})
-	for key, want := range map[string]int32{
-		"node-role.kubernetes.io/control-plane":       http.StatusForbidden,
-		"node-restriction.kubernetes.io/trusted":      http.StatusForbidden,
-		"plant.node-restriction.kubernetes.io/safety": http.StatusForbidden,
-		"node.kubernetes.io/out-of-service":           http.StatusForbidden,
-		"kubernetes.io/hostname":                      http.StatusForbidden,
-		"a.k8s.io/b":                                  http.StatusForbidden,
-		"topology.kubernetes.io/zone":                 http.StatusOK,
-		"notkubernetes.io/a":                          http.StatusOK,
-		"line":                                        http.StatusOK,
-	} {
-		for _, changed := range []*talos.TalosMachine{
-			with(approved(), func(s *talos.TalosMachineSpec) { s.NodeLabels[key] = "" }),
-			with(approved(), func(s *talos.TalosMachineSpec) {
-				s.NodeTaints = []talos.NodeTaint{{Key: key, Effect: talos.TaintNoSchedule}}
-			}),
-		} {
-			assert.Equal(t, want, code(validate(plugin, approved(), changed, "", false, "mallory")), "add %s", key)
-			assert.Equal(t, want, code(validate(plugin, changed, approved(), "", false, "mallory")), "remove %s", key)
+		for _, plain := range []*talos.TalosMachine{approved(), pending()} {
+			labelled := plain.DeepCopy()
+			labelled.Labels = map[string]string{key: ""}
+			for _, subresource := range []string{"", "status", "endpoint"} {
+				assert.Equal(t, want, code(validate(plugin, plain, labelled, subresource, false, "mallory")), "add %s", key)
+				assert.Equal(t, want, code(validate(plugin, labelled, plain, subresource, false, "mallory")), "remove %s", key)
+			}
+			if !talos.IsApproved(plain) {
+				assert.Equal(t, want, code(validate(plugin, nil, labelled, "", false, "mallory")), "create with %s", key)
+			}
 		}
 	}
 }

@@ -153,6 +153,16 @@ func expect(t *testing.T, err error, refused string) {
 	assert.NotContains(t, err.Error(), "hunter2")
 }
 
+// Req: I-13
+func TestNewSelectorNamesItsMachines(t *testing.T) {
+	p := newPlant()
+	p.worker.Labels = map[string]string{"line": "a"}
+	patches := inline("machine: {env: {A: b}}")
+	patches[0].MachineSelector = &metav1.LabelSelector{MatchLabels: p.worker.Labels}
+	require.NoError(t, p.patchCluster(t, patches))
+	assert.Equal(t, []string{"spec.configPatches[0] selects 1 of 2 approved machines: [worker]"}, p.warnings)
+}
+
 // The same mistake is refused wherever it is written.
 //
 // Req: L-09, A-04, T-15

@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/approvedmachines"
@@ -42,6 +43,8 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 		}
 	}
 
+	warnOfSelectedMachines(ctx, before.ConfigPatches, cluster, machines)
+
 	examples := []*v1alpha1.TalosMachine{
 		example(cluster, v1alpha1.RoleControlPlane, machines), example(cluster, v1alpha1.RoleWorker, machines),
 	}
@@ -52,7 +55,7 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 	}
 	former := render.Input{Cluster: stored}
 	if len(machines) == 0 {
-		after.Secrets = nil // The write needs no approver.
+		after.Secrets = nil // The write may come from an editor.
 	} else if stored != nil {
 		if former.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
 			return nil, err
@@ -75,6 +78,27 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 		}
 	}
 	return nil, nil
+}
+
+// warnOfSelectedMachines names the approved machines that each new patch with a selector reaches. An editor may have set their labels
+// while no selector used them.
+func warnOfSelectedMachines(
+	ctx context.Context, stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
+) {
+	for i, patch := range cluster.Spec.ConfigPatches {
+		known := slices.ContainsFunc(stored, func(p v1alpha1.ConfigPatch) bool { return equality.Semantic.DeepEqual(p, patch) })
+		if known || patch.MachineSelector == nil || len(machines) == 0 {
+			continue
+		}
+		var names []string
+		for _, machine := range machines {
+			if render.Selects(patch, machine) {
+				names = append(names, machine.Name)
+			}
+		}
+		warning.AddWarning(ctx, "", fmt.Sprintf("spec.configPatches[%d] selects %d of %d approved machines: %v",
+			i, len(names), len(machines), names))
+	}
 }
 
 // renderedPart returns a spec without the fields that have no effect on configurations.

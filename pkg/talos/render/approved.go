@@ -13,7 +13,7 @@ import (
 )
 
 // approvedSettings contains the parts of a configuration that the approval decided, by document. The patches of the cluster and the
-// machine are applied later and must not change them, because users who write them may not be approvers.
+// machine are applied later and must not change them, so that the spec shows what the machine has.
 type approvedSettings map[string]document
 
 // approvedIn extracts the values that the approval decided from a configuration, in the encoding of the

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -48,7 +49,7 @@ type SecretPatch struct {
 func PatchesOf(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) []Patch {
 	var out []Patch
 	for i, patch := range cluster.Spec.ConfigPatches {
-		if selects(patch, machine) {
+		if Selects(patch, machine) {
 			out = append(out, Patch{ConfigPatch: patch, Field: fmt.Sprintf("cluster spec.configPatches[%d]", i)})
 		}
 	}
@@ -58,7 +59,8 @@ func PatchesOf(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) [
 	return out
 }
 
-func selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
+// Selects reports whether a patch of a cluster is for a machine.
+func Selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
 	if patch.Role != "" && patch.Role != machine.Spec.Role {
 		return false
 	}
@@ -67,6 +69,22 @@ func selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
 	}
 	selector, err := metav1.LabelSelectorAsSelector(patch.MachineSelector)
 	return err == nil && selector.Matches(labels.Set(machine.Labels))
+}
+
+// SelectorKeys returns the keys of the labels by which a cluster's patches select machines, sorted.
+func SelectorKeys(cluster *v1alpha1.TalosCluster) []string {
+	var keys []string
+	for _, patch := range cluster.Spec.ConfigPatches {
+		if patch.MachineSelector == nil {
+			continue
+		}
+		keys = slices.AppendSeq(keys, maps.Keys(patch.MachineSelector.MatchLabels))
+		for _, expression := range patch.MachineSelector.MatchExpressions {
+			keys = append(keys, expression.Key)
+		}
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 func (p Patch) fromSecret() bool { return p.SecretRef != nil }

@@ -68,7 +68,7 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	editor := env.Editor(t, f.namespace).TalosV1alpha1().TalosMachines(f.namespace)
 	_, err := editor.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.True(t, apierrors.IsForbidden(err), err)
-	assert.ErrorContains(t, err, "labels that select patches")
+	assert.ErrorContains(t, err, "it selects patches")
 	_, err = f.machines.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.NoError(t, err)
 	f.waitForChange(t, "worker", password)

@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
@@ -26,7 +27,7 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	wasApproved := v1alpha1.IsApproved(stored)
 	isApproved := v1alpha1.IsApproved(machine)
 	switch {
-	case isApproved && (!wasApproved || len(v1alpha1.ChangedApproval(&stored.Spec, &machine.Spec)) > 0):
+	case isApproved && (!wasApproved || changesApproval(stored, machine)):
 		machine.Status.Approval = approvalOf(ctx, clock, machine)
 	case !isApproved:
 		machine.Status.Approval = nil
@@ -58,6 +59,11 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	case !isApproved && (wasApproved || stored.Spec.Rejected != nil || machine.Status.Phase == ""):
 		machine.Status.Phase = v1alpha1.MachinePending
 	}
+}
+
+// changesApproval reports whether a write replaces status.approval. A new endpoint, label or taint keeps the approved disk and user.
+func changesApproval(stored, machine *v1alpha1.TalosMachine) bool {
+	return len(difference.Fields(stored.Spec, machine.Spec, "endpoint", "nodeLabels", "nodeTaints")) > 0
 }
 
 func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {

@@ -64,9 +64,10 @@ func newStatusOnly(scheme *runtime.Scheme) statusOnly {
 	return statusOnly{
 		Strategy: object.NewStrategy(scheme),
 		Parts:    parts(),
-		// Only the request that approves a machine may write status.approval.
+		// Only the request that approves a machine may write status.approval. A review is never stored.
 		Prepare: func(_ context.Context, machine, stored *talos.TalosMachine) {
 			machine.Status.Approval = stored.Status.Approval
+			machine.Status.Review = nil
 		},
 	}
 }
@@ -140,11 +141,16 @@ func copyApproval(to, from *talos.TalosMachineSpec) {
 
 // keepAbsentApproval keeps the stored approval if a write to the main resource omits
 // it, so that a manifest without an approval does not withdraw it.
-// Labels and taints always follow the manifest. Disk roles and network are kept only
-// if the manifest has no role. A manifest with a role describes the whole machine, so
-// omitted fields are removed.
+// Labels, taints, disk roles and network are kept only if the manifest has no role.
+// A manifest with a role describes the whole machine, so omitted fields are removed.
 func keepAbsentApproval(spec *talos.TalosMachineSpec, stored talos.TalosMachineSpec) {
 	if spec.Role == "" && ptr.Deref(stored.Approved, false) {
+		if spec.NodeLabels == nil {
+			spec.NodeLabels = stored.NodeLabels
+		}
+		if spec.NodeTaints == nil {
+			spec.NodeTaints = stored.NodeTaints
+		}
 		if spec.DiskRoles == nil {
 			spec.DiskRoles = stored.DiskRoles
 		}

@@ -373,8 +373,7 @@ func TestApprovalFieldsAgree(t *testing.T) {
 		belongs := !slices.Contains(ownMembers, name)
 		value := reflect.ValueOf(from).Field(i).Interface()
 		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(copied).Field(i).Interface(), value), "copyApproval takes over %s", name)
-		kept := belongs && name != "NodeLabels" && name != "NodeTaints" // these follow the manifest
-		assert.Equal(t, kept, reflect.DeepEqual(reflect.ValueOf(silent).Field(i).Interface(), value), "keepAbsentApproval keeps %s", name)
+		assert.Equal(t, belongs, reflect.DeepEqual(reflect.ValueOf(silent).Field(i).Interface(), value), "an absent %s is kept", name)
 		tag, _, _ := strings.Cut(reflect.TypeOf(from).Field(i).Tag.Get("json"), ",")
 		assert.Equal(t, belongs, known[tag], "approvalFields has %s", tag)
 		if belongs {
@@ -405,7 +404,7 @@ func TestManifestKeepsOmittedApproval(t *testing.T) {
 	}
 }
 
-// Req: T-13. A manifest without a role does not describe the approval, but its labels and taints are written.
+// Req: T-13. A manifest without a role does not describe the approval.
 func TestManifestWithoutRoleKeepsNetworkAndDiskRoles(t *testing.T) {
 	for _, approved := range []bool{true, false} {
 		stored := full(t, "a")
@@ -415,8 +414,7 @@ func TestManifestWithoutRoleKeepsNetworkAndDiskRoles(t *testing.T) {
 		assert.Equal(t, approved, spec.Network != nil && spec.DiskRoles != nil)
 		assert.EqualValues(t, "a", spec.Role, "approved %v", approved)
 		assert.NotNil(t, spec.Install, "approved %v", approved)
-		assert.Nil(t, spec.NodeLabels, "approved %v", approved)
-		assert.Nil(t, spec.NodeTaints, "approved %v", approved)
+		assert.Equal(t, approved, spec.NodeLabels != nil && spec.NodeTaints != nil)
 	}
 }
 

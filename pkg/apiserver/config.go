@@ -172,13 +172,15 @@ func New(settings Settings) (*Server, error) {
 func (s *Server) subresources(settings Settings) Subresources {
 	talos := s.Client.TalosV1alpha1()
 	host := s.HostClient.CoreV1()
+	configurations := configuration.NewReader(talos, s.bundles, settings.DialMachine)
 	return Subresources{
 		Catalogue: channels.NewReader(host, s.Client.PhysicalV1alpha1(), settings.Probes),
 		Runtimes:  tags.NewRuntimes(host, settings.Runtimes),
 		Issuer:    &access.Issuer{Client: talos, Bundles: s.bundles, Events: host, EventSource: EventSource, Clock: settings.Clock},
 		Planner:   &s.inspector,
 		Machines: talosmachine.Dependencies{
-			Configurations: configuration.NewReader(talos, s.bundles, settings.DialMachine),
+			Configurations: configurations,
+			Reviewer:       configurations,
 			Operations:     &s.inspector,
 			Events:         host,
 			EventSource:    EventSource,

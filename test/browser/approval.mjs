@@ -10,6 +10,8 @@ await run(async page => {
   await page.getByLabel('/dev/', { exact: false }).first().check()
   await page.getByLabel('Host name').fill('control-1')
   await page.getByLabel('Fingerprint').fill(FINGERPRINT.slice(0, 8))
+  await page.getByRole('button', { name: 'Review' }).click()
+  await page.getByText('spec.network.hostname').waitFor()
   await picture(page, 'approval')
   await page.getByRole('button', { name: 'Approve' }).click()
   await page.locator('.steps').waitFor()

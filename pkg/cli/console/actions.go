@@ -86,7 +86,7 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 		}
 		return nil, units.Write(ctx, env, t, a.Write.Unit, writes, a.Write.Reason)
 	case a.Approve != nil:
-		return nil, machines.Approve(ctx, env, t, *a.Approve)
+		return machines.Approve(ctx, env, t, *a.Approve)
 	case a.Reject != nil:
 		return nil, machines.Reject(ctx, env, t, a.Reject.Machine, a.Reject.Reason)
 	case a.Reboot != nil:

@@ -47,7 +47,6 @@ type MachineRow struct {
 	MayAct bool `json:"mayAct,omitempty"`
 
 	// The rest is only for a machine that waits for approval.
-	Version  string `json:"version,omitempty"`
 	Hostname string `json:"hostname,omitempty"`
 	Disks    []Disk `json:"disks,omitempty"`
 	Disk     string `json:"disk,omitempty"`
@@ -139,7 +138,6 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.Problem = sentence(summary.Problem)
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval
-		row.Version = machines.Version(machine)
 		row.Shared = sentence(machines.SharedWith(machine))
 		row.Renewal = machines.NeedsRenewal(machine)
 		if row.Renewal {

@@ -39,7 +39,7 @@ func acceptDrift(ctx context.Context, env connection.Environment, t connection.T
 	if err != nil {
 		return err
 	}
-	review{machine: shown, now: env.Clock.Now()}.printIdentity(env.Out)
+	printIdentity(env.Out, shown, env.Clock.Now())
 	switch shown.Status.Drift {
 	case "":
 		fmt.Fprintf(env.Out, "\nThe server has seen no drift on %s. Nothing to do.\n", resourceName(name))

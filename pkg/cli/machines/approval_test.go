@@ -14,28 +14,36 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// Req: U-03, T-18
+// Req: U-03, T-18, I-13
 func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 	shown := plugintest.PendingMachine()
 	approval := Approval{
 		Machine:     shown.Name,
-		Version:     Version(shown),
 		Role:        v1alpha1.RoleControlPlane,
 		Disk:        "/dev/sda",
 		Hostname:    "control-1",
 		Fingerprint: plugintest.Fingerprint[:8],
 	}
+	env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
+	before := plugintest.NewSession(nil, shown, plugintest.PlantCluster())
+	review, err := Approve(t.Context(), env, connection.Target{Client: before.Client, Namespace: "site-a"}, approval)
+	require.NoError(t, err)
+	assert.Empty(t, before.Writes(), "approved without a review")
+	assert.Equal(t, []v1alpha1.ReviewedSetting{{Path: "machine.sysctls.a", Value: "b"}}, review.Patches[0].Settings)
+	approval.Review = review.Hash
+
 	for name, test := range map[string]struct {
 		edit    func(*Approval)
 		stored  func(*v1alpha1.TalosMachine)
 		problem string
 	}{
-		"approved":              {},
-		"without a fingerprint": {edit: func(a *Approval) { a.Fingerprint = "" }, problem: "first 8 characters"},
-		"with a short one":      {edit: func(a *Approval) { a.Fingerprint = a.Fingerprint[:7] }, problem: "first 8 characters"},
-		"with that of another":  {edit: func(a *Approval) { a.Fingerprint = plugintest.OtherFingerprint }, problem: "DO NOT APPROVE"},
-		"without a role":        {edit: func(a *Approval) { a.Role = "" }, problem: "the role is missing"},
-		"with another disk":     {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "has no disk /dev/sdz"},
+		"approved":               {},
+		"without a fingerprint":  {edit: func(a *Approval) { a.Fingerprint = "" }, problem: "first 8 characters"},
+		"with a short one":       {edit: func(a *Approval) { a.Fingerprint = a.Fingerprint[:7] }, problem: "first 8 characters"},
+		"with that of another":   {edit: func(a *Approval) { a.Fingerprint = plugintest.OtherFingerprint }, problem: "DO NOT APPROVE"},
+		"without a role":         {edit: func(a *Approval) { a.Role = "" }, problem: "the role is missing"},
+		"with another disk":      {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "has no disk /dev/sdz"},
+		"with another host name": {edit: func(a *Approval) { a.Hostname = "other" }, problem: "changed after it was shown"},
 		"after another one came": {
 			stored: func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = "OTHER" }, problem: "changed after it was shown",
 		},
@@ -56,9 +64,8 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 			if test.edit != nil {
 				test.edit(&asked)
 			}
-			s := plugintest.NewSession(nil, stored)
-			env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
-			err := Approve(t.Context(), env, connection.Target{Client: s.Client, Namespace: "site-a"}, asked)
+			s := plugintest.NewSession(nil, stored, plugintest.PlantCluster())
+			_, err := Approve(t.Context(), env, connection.Target{Client: s.Client, Namespace: "site-a"}, asked)
 			if test.problem != "" {
 				assert.ErrorContains(t, err, test.problem)
 				assert.Empty(t, s.Writes())

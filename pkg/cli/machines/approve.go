@@ -20,7 +20,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
-const approveLong = `Show a machine's hardware and, after confirmation, approve it. The server then sends the machine its configuration.
+const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
+
+The command shows the server's review: everything that the machine gets, with the values of each patch. Values from Secrets
+are hidden. Manifests, pods, files and images are marked.
 
 Choose the role and the install disk. The disk must be one that the machine reports. It will be erased.
 
@@ -32,13 +35,13 @@ A machine that shares its serial number or a MAC address with another needs --ac
 maintenance mode, or has another disk than the approved one, needs a renewed approval. This erases the install disk again, so
 the command asks a separate question. --renew answers it.
 
-If the machine changes after it was shown, nothing is written. Values without a flag stay as they are. Labels and taints are
-added by key.`
+If the machine or its cluster changes after the review, nothing is written. Values without a flag stay as they are. Labels and
+taints are added by key.`
 
 const approveExample = `  # Show a machine and approve it as a worker
   kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda
 
-  # Check the approval on the server without storing it
+  # See the review without approving
   kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda --dry-run
 
   # Install on the only NVMe disk; set a host name, a label and a taint
@@ -64,15 +67,17 @@ type approveCommand struct {
 	dryRun  bool
 	yes     bool
 	renew   bool
-	// version is that of the machine that the user has seen, if another program showed it.
-	version string
+	// reviewHash identifies a review that the user has seen before, if any.
+	reviewHash string
+	// expected, if set, is the machine for which the values were chosen.
+	expected *v1alpha1.TalosMachine
 }
 
 // approveFlags are the unparsed flags.
 type approveFlags struct {
-	role, hostname, disk, diskSelector, fingerprint, dryRun string
-	labels, taints                                          []string
-	acceptUnverified, acceptShared, yes, renew              bool
+	role, hostname, disk, diskSelector, fingerprint, dryRun, review string
+	labels, taints                                                  []string
+	acceptUnverified, acceptShared, yes, renew                      bool
 }
 
 func newApproveCommand(env connection.Environment) *cobra.Command {
@@ -86,7 +91,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeMachines(env, (*v1alpha1.TalosMachine).AwaitsApproval),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			command := approveCommand{Environment: env, yes: flags.yes, renew: flags.renew}
+			command := approveCommand{Environment: env, yes: flags.yes, renew: flags.renew, reviewHash: flags.review}
 			var err error
 			if command.machine, err = parseMachine("approve", args); err != nil {
 				return err
@@ -110,6 +115,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	set.StringVar(&flags.dryRun, "dry-run", "none",
 		"none or server. With server, or without a value, the server checks the request and stores nothing")
 	set.Lookup("dry-run").NoOptDefVal = "server"
+	set.StringVar(&flags.review, "review", "", "Hash of the review that --dry-run has shown. Nothing else is approved")
 	set.BoolVar(&flags.renew, "renew", false,
 		"Renew the approval of a machine that is back in maintenance mode or has another disk. The install disk is erased again")
 	set.BoolVarP(&flags.yes, "yes", "y", false, "Do not ask for confirmation")
@@ -214,14 +220,59 @@ func (f approveFlags) parse() (approvalValues, error) {
 	return w, nil
 }
 
-// run shows the machine before it asks and writes, so that users approve only what they have seen.
+// reviewedApproval is an approval that the server has checked.
+type reviewedApproval struct {
+	// shown is the stored machine. wanted has the approval and the hash of its review.
+	shown, wanted *v1alpha1.TalosMachine
+	review        *v1alpha1.MachineReview
+	// renewal is why the approval needs a renewal, or "".
+	renewal   string
+	unchanged bool
+}
+
+// run shows the machine and its review before it asks and writes, so that users approve only what they have seen.
 func (a approveCommand) run(ctx context.Context) error {
-	shown, err := getMachine(ctx, a.Target, a.machine)
+	approval, err := a.requestReview(ctx)
 	if err != nil {
 		return err
 	}
-	if a.version != "" && a.version != Version(shown) {
-		return terminal.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
+	printReview(a.Out, approval.review)
+	if approved(approval.shown) && !equality.Semantic.DeepEqual(approval.shown.Spec, approval.wanted.Spec) {
+		fmt.Fprint(a.Out, "\nChanges:\n")
+		printChanges(a.Out, &approval.shown.Spec, &approval.wanted.Spec)
+	}
+	role := approval.wanted.Spec.Role
+	switch {
+	case approval.unchanged:
+		fmt.Fprintf(a.Out, "\n%s is already approved with these values. Nothing to do.\n", resourceName(a.machine))
+		return nil
+	case a.dryRun:
+		if approval.renewal != "" {
+			fmt.Fprintf(a.Out, "\n%s\n", approval.renewal)
+		}
+		fmt.Fprintf(a.Out, "\n%s approved as %s (server dry run: nothing was stored)\n", resourceName(a.machine), role)
+		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", terminal.Clean(approval.review.Hash))
+		return nil
+	}
+	if err := a.confirm(approval); err != nil {
+		return err
+	}
+	if err := a.write(ctx, approval); err != nil {
+		return err
+	}
+	fmt.Fprintf(a.Out, "%s approved as %s\n", resourceName(a.machine), role)
+	fmt.Fprintf(a.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", a.Namespace, a.machine)
+	return nil
+}
+
+// requestReview shows the hardware of the machine, checks the user's choices for it, and sends the approval as a dry run.
+func (a approveCommand) requestReview(ctx context.Context) (*reviewedApproval, error) {
+	shown, err := getMachine(ctx, a.Target, a.machine)
+	if err != nil {
+		return nil, err
+	}
+	if a.expected != nil && !sameSpecAndHardware(a.expected, shown) {
+		return nil, terminal.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
 	}
 	renewal := a.renewalReason(shown)
 	// A renewed approval counts as a first one. The approver must accept all risks again.
@@ -230,79 +281,52 @@ func (a approveCommand) run(ctx context.Context) error {
 		base = withoutApproval(shown)
 	}
 	wanted := a.values.applyTo(base)
-
-	r := review{machine: shown, wanted: wanted, now: a.Clock.Now()}
-	if shown.Spec.ClusterRef.Name != "" {
-		r.cluster, r.clusterErr = a.Client.TalosV1alpha1().TalosClusters(a.Namespace).Get(ctx, shown.Spec.ClusterRef.Name,
-			metav1.GetOptions{})
-	}
-	r.print(a.Out)
-
-	changes, err := differences(shown, wanted)
-	if err != nil {
-		return fmt.Errorf("cannot compare the machine with what it is to become: %w", err)
-	}
-	unchanged := len(changes) == 0 && renewal == ""
+	printHardware(a.Out, shown, wanted.Spec.Install, a.Clock.Now())
+	unchanged := renewal == "" && equality.Semantic.DeepEqual(shown.Spec, wanted.Spec)
 	if err := a.validate(base, wanted, unchanged, renewal); err != nil {
-		return err
+		return nil, err
 	}
-	if unchanged {
-		fmt.Fprintf(a.Out, "\n%s is already approved with these values. Nothing to do.\n", resourceName(a.machine))
-		return nil
-	}
-	kept, err := unchangedValues(shown, wanted)
+
+	wanted.Status.Review = &v1alpha1.MachineReview{Hash: a.reviewHash}
+	review, err := a.sendDryRun(ctx, wanted)
 	if err != nil {
-		return fmt.Errorf("cannot tell what the approval would keep: %w", err)
+		return nil, err
 	}
-	if len(kept) > 0 {
-		fmt.Fprint(a.Out, "\nUnchanged values that you approve too:\n")
-		printUnchanged(a.Out, kept)
-	}
-	if a.dryRun {
-		return a.checkOnServer(ctx, shown, wanted, renewal)
-	}
-	if len(changes) > 0 {
-		fmt.Fprint(a.Out, "\nChanges:\n")
-		printChanges(a.Out, changes)
-	}
-	if err := a.confirm(wanted, renewal); err != nil {
-		return err
-	}
-	if err := sameCluster(ctx, a.Target, r.cluster); err != nil {
-		return err
-	}
-	if err := a.write(ctx, shown, wanted, renewal != "" && approved(shown)); err != nil {
-		return err
-	}
-	fmt.Fprintf(a.Out, "%s approved as %s\n", resourceName(a.machine), wanted.Spec.Role)
-	fmt.Fprintf(a.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", a.Namespace, a.machine)
-	return nil
+	wanted.Status.Review.Hash = review.Hash
+	return &reviewedApproval{shown: shown, wanted: wanted, review: review, renewal: renewal, unchanged: unchanged}, nil
 }
 
-// sameCluster returns an error if the cluster changed after it was shown. Its patches and installer are part of what is
-// approved.
-func sameCluster(ctx context.Context, t connection.Target, shown *v1alpha1.TalosCluster) error {
-	if shown == nil || shown.Name == "" {
-		return nil // A warning already reports that the cluster is unknown.
-	}
-	now, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, shown.Name, metav1.GetOptions{})
+const toApprove = "approve the machine"
+
+func (a approveCommand) sendDryRun(ctx context.Context, wanted *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error) {
+	checked, err := updateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
-		return request{operation: "look at the cluster again", namespace: t.Namespace, cluster: shown.Name}.explain(err)
+		return nil, err
 	}
-	if now.UID != shown.UID || !equality.Semantic.DeepEqual(now.Spec, shown.Spec) {
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
-			"Run the command again to see the cluster as it is now.")
+	if checked.Status.Review == nil {
+		return nil, terminal.NewError("the server sent no review; nothing was written",
+			"Compare the versions: kubectl fieldplane --version")
 	}
-	return nil
+	return checked.Status.Review, nil
 }
 
-// write stores the approval. To renew an approval, it withdraws the old one first. The server then configures the machine
-// again.
-func (a approveCommand) write(ctx context.Context, shown, wanted *v1alpha1.TalosMachine, renew bool) error {
-	const to = "approve the machine"
-	// The resourceVersion is that of the machine that was shown.
-	if !renew {
-		_, err := updateApproval(ctx, a.Target, to, wanted, metav1.UpdateOptions{})
+func sameSpecAndHardware(a, b *v1alpha1.TalosMachine) bool {
+	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Status.Hardware, b.Status.Hardware)
+}
+
+// write stores the approval, against the resourceVersion and the review that were shown.
+func (a approveCommand) write(ctx context.Context, approval *reviewedApproval) error {
+	if approval.renewal != "" && approved(approval.shown) {
+		return a.writeRenewal(ctx, approval.shown, approval.wanted)
+	}
+	_, err := updateApproval(ctx, a.Target, toApprove, approval.wanted, metav1.UpdateOptions{})
+	return err
+}
+
+// writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
+func (a approveCommand) writeRenewal(ctx context.Context, shown, wanted *v1alpha1.TalosMachine) error {
+	// Keep the old approval if the review is out of date.
+	if _, err := a.sendDryRun(ctx, wanted); err != nil {
 		return err
 	}
 	withdrawn, err := updateApproval(ctx, a.Target, "withdraw the old approval", withoutApproval(shown), metav1.UpdateOptions{})
@@ -312,17 +336,12 @@ func (a approveCommand) write(ctx context.Context, shown, wanted *v1alpha1.Talos
 	const attempts = 5
 	for range attempts {
 		wanted.ResourceVersion = withdrawn.ResourceVersion
-		if _, err = updateApproval(ctx, a.Target, to, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+		if _, err = updateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
 			break
 		}
 		// Controllers update the status after the withdrawal. Only a change of spec or hardware matters.
-		var now *v1alpha1.TalosMachine
-		if now, err = getMachine(ctx, a.Target, a.machine); err != nil {
-			break
-		}
-		if !equality.Semantic.DeepEqual(now.Spec, withdrawn.Spec) ||
-			!equality.Semantic.DeepEqual(now.Status.Hardware, shown.Status.Hardware) {
-			err = terminal.NewError("the machine changed after it was shown", "")
+		now, readErr := getMachine(ctx, a.Target, a.machine)
+		if readErr != nil || !sameSpecAndHardware(now, withdrawn) {
 			break
 		}
 		withdrawn = now
@@ -363,40 +382,6 @@ func (a approveCommand) renewalReason(shown *v1alpha1.TalosMachine) string {
 		return ""
 	}
 	return fmt.Sprintf("The approved install disk was %s. It would now be %s.", describeDisk(given.InstallDisk), describeDisk(meant))
-}
-
-// checkOnServer shows what the server would store.
-func (a approveCommand) checkOnServer(ctx context.Context, shown, wanted *v1alpha1.TalosMachine, renewal string) error {
-	stored, err := updateApproval(ctx, a.Target, "approve the machine", wanted, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-	if err != nil {
-		return err
-	}
-	changes, err := differences(shown, stored)
-	if err != nil {
-		return fmt.Errorf("cannot compare the machine with what would be stored: %w", err)
-	}
-	if renewal != "" {
-		fmt.Fprintf(a.Out, "\n%s\n", renewal)
-		if approved(shown) {
-			fmt.Fprint(a.Out, "The approval would be withdrawn and given again.\n")
-		}
-	}
-	if len(changes) > 0 {
-		fmt.Fprint(a.Out, "\nThe server would store:\n")
-		printChanges(a.Out, changes)
-	}
-	disk := describeInstall(stored.Spec.Install, hardwareOf(stored).Disks)
-	switch given := stored.Status.Approval; {
-	case renewal != "":
-		// The stored disk is that of the old approval.
-	case configured(shown):
-		disk = "none, the machine is already installed"
-	case given != nil && given.InstallDisk != nil:
-		disk = describeDisk(given.InstallDisk)
-	}
-	fmt.Fprintf(a.Out, "\nDisk that would be erased: %s\n", disk)
-	fmt.Fprintf(a.Out, "%s approved as %s (server dry run: nothing was stored)\n", resourceName(a.machine), stored.Spec.Role)
-	return nil
 }
 
 // validate returns an error with advice if the server would refuse the approval or does not know the risk.
@@ -506,26 +491,28 @@ func (a approveCommand) validateFingerprint(shown, wanted *v1alpha1.TalosMachine
 }
 
 // confirm asks before anything is written. --yes does not confirm that a disk is erased a second time.
-func (a approveCommand) confirm(wanted *v1alpha1.TalosMachine, renewal string) error {
+func (a approveCommand) confirm(approval *reviewedApproval) error {
+	wanted := approval.wanted
+	renewal := approval.renewal
 	disk := describeInstall(wanted.Spec.Install, hardwareOf(wanted).Disks)
 	switch {
 	case renewal != "" && !a.renew:
 		return a.Confirm(terminal.Question{
 			Text: fmt.Sprintf("%s This erases %s AGAIN. Renew the approval as %s?", renewal, disk, wanted.Spec.Role),
-			Done: "approved", Flag: "--renew --yes; --dry-run shows what the server would store",
+			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:
 		return nil
-	case configured(wanted) && renewal == "":
+	case !approval.review.ErasesDisk:
 		return a.Confirm(terminal.Question{
 			Text: fmt.Sprintf("The machine is already installed. It gets the changes, and no disk is erased. Approve it as %s?",
 				wanted.Spec.Role),
-			Done: "approved", Flag: "--yes; --dry-run shows what the server would store",
+			Done: "approved", Flag: "--yes; --dry-run shows the review",
 		})
 	default:
 		return a.Confirm(terminal.Question{
 			Text: fmt.Sprintf("Approve it as %s? This erases %s.", wanted.Spec.Role, disk),
-			Done: "approved", Flag: "--yes; --dry-run shows what the server would store",
+			Done: "approved", Flag: "--yes; --dry-run shows the review",
 		})
 	}
 }

@@ -2,6 +2,7 @@ package machines
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 func machinesResource() (r metav1.GroupVersionResource) {
@@ -51,29 +53,28 @@ Disks (* is where Talos would be installed):
   * /dev/sda       4.0 TB   hdd    ST4000NM   ZC1A
     /dev/sdb       4.0 TB   hdd    ST4000NM   ZC1B
 
-Install disk: /dev/sda (4.0 TB ST4000NM, serial ZC1A, wwid naa.1)
+The machine gets:
+  Sent to:      192.0.2.10
+  Disk:         /dev/sda (4.0 TB ST4000NM, serial ZC1A, wwid naa.1) is erased
+  Installer:    `+render.DefaultInstaller("v1.13")+`
+  Kubernetes:   v1.36.2
+  Joins:        https://192.0.2.5:6443
 
-TalosCluster plant decides the rest of the configuration:
-  Endpoint:        https://192.0.2.5:6443
-  Kubernetes:      v1.36.2
-  Talos:           v1.13
-  Install image:   default of the Talos version
-  Last change:     8m ago
+Settings:
+  spec.install.disk: /dev/sda
+  spec.network.hostname: mixer-1
+  spec.nodeLabels[example.com/hall]: 3
+  spec.nodeLabels[line]: mixing
+  spec.nodeTaints[0].effect: NoSchedule
+  spec.nodeTaints[0].key: plant
+  spec.nodeTaints[0].value: mixing
+  spec.role: worker
+  cluster spec.discovery.cidrs[0]: 192.0.2.0/24
+  cluster spec.secretsRef.name: plant-secrets
+  cluster spec.talosVersion: v1.13
 
-The machine gets these patches:
-  cluster spec.configPatches[0] sets
-    machine.sysctls.a
-
-Changes:
-  spec.approved                       false -> true
-  spec.install.disk                   (unset) -> /dev/sda
-  spec.network.hostname               (unset) -> mixer-1
-  spec.nodeLabels[example.com/hall]   (unset) -> 3
-  spec.nodeLabels[line]               (unset) -> mixing
-  spec.nodeTaints[0].effect           (unset) -> NoSchedule
-  spec.nodeTaints[0].key              (unset) -> plant
-  spec.nodeTaints[0].value            (unset) -> mixing
-  spec.role                           (unset) -> worker
+Patch cluster spec.configPatches[0]:
+  machine.sysctls.a: b
 
 Approve it as worker? This erases /dev/sda (4.0 TB ST4000NM, serial ZC1A, wwid naa.1). [y/N]: `+
 		`talosmachine.talos.fieldplane.dev/4c4c4544-004d-4b10-8056-b4c04f4a3133 approved as worker
@@ -91,14 +92,8 @@ Follow it with: kubectl -n site-a get talosmachine 4c4c4544-004d-4b10-8056-b4c04
 	want.Network = &v1alpha1.MachineNetwork{Hostname: "mixer-1"}
 	want.NodeLabels = map[string]string{"line": "mixing", "example.com/hall": "3"}
 	want.NodeTaints = []v1alpha1.NodeTaint{{Key: "plant", Value: "mixing", Effect: v1alpha1.TaintNoSchedule}}
-	assert.Nil(t, differenceOfSpecs(t, want, sent.Spec), "stored machine differs")
-}
-
-func differenceOfSpecs(t *testing.T, a, b v1alpha1.TalosMachineSpec) []change {
-	t.Helper()
-	changes, err := differences(&v1alpha1.TalosMachine{Spec: a}, &v1alpha1.TalosMachine{Spec: b})
-	require.NoError(t, err)
-	return changes
+	assert.Equal(t, want, sent.Spec)
+	assert.NotEmpty(t, sent.Status.Review.Hash, "the approval is not bound to its review")
 }
 
 // Req: T-11, T-13, T-18
@@ -440,7 +435,7 @@ func TestApproveAccepts(t *testing.T) {
 		{name: "stored install disk, other stored values are shown",
 			edit: func(m *v1alpha1.TalosMachine) {
 				m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sdb", Wipe: true}
-				m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  sysctls: {secret: hunter2}\n"}}
+				m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  sysctls: {a: c}\n"}}
 			},
 			args: []string{"approve", "machine", plugintest.UUID, "--role", "worker", "-y"},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
@@ -448,8 +443,7 @@ func TestApproveAccepts(t *testing.T) {
 				assert.True(t, spec.Install.Wipe)
 				assert.Len(t, spec.ConfigPatches, 1)
 			},
-			out: "Unchanged values that you approve too:\n  spec.configPatches   1, shown by kubectl get -o yaml\n" +
-				"  spec.install.disk    /dev/sdb\n  spec.install.wipe    true\n"},
+			out: "  spec.install.disk: /dev/sdb\n  spec.install.wipe: true\n"},
 		{name: "new disk does not keep the wipe of the stored disk", edit: func(m *v1alpha1.TalosMachine) {
 			m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sdb", Wipe: true}
 		}, args: plugintest.ApprovalArgs("-y"),
@@ -494,7 +488,6 @@ func TestApproveAccepts(t *testing.T) {
 				test.check(t, sent.Spec)
 			}
 			plugintest.WantContains(t, s.Out, test.out, "approved as")
-			assert.NotContains(t, s.Out+s.ErrOut, "hunter2", "prints the content of a patch")
 		})
 	}
 }
@@ -541,36 +534,38 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 	}
 }
 
-// Req: T-13
-func TestApproveDryRunShowsWhatServerWouldStore(t *testing.T) {
+// Req: T-13, I-13
+func TestApproveWithHashNeedsTheSameReview(t *testing.T) {
 	for _, flag := range []string{"--dry-run", "--dry-run=server"} {
-		t.Run(flag, func(t *testing.T) {
-			s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster())
-			s.NoTerminal = true
-			s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
-				stored := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
-				stored.Status.Phase = v1alpha1.MachineApproved
-				stored.Status.Approval = &v1alpha1.MachineApproval{User: "alice", Time: metav1.NewTime(plugintest.Now())}
-				return true, stored, nil
-			})
-			s.Run(t, plugintest.ApprovalArgs(flag)...).WantOK(t)
-			update := s.Approval(t)
-			have := update.UpdateOptions.DryRun
-			require.Len(t, have, 1)
-			assert.Equal(t, metav1.DryRunAll, have[0])
-			assert.Equal(t, "4711", update.GetObject().(*v1alpha1.TalosMachine).ResourceVersion)
-			_, stored, _ := strings.Cut(s.Out, "\nThe server would store:\n")
-			plugintest.WantText(t, stored, `  spec.approved          false -> true
-  spec.install.disk      (unset) -> /dev/sda
-  spec.role              (unset) -> worker
-  status.approval.user   (unset) -> alice
-  status.phase           Pending -> Approved
+		s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster()).Run(t, plugintest.ApprovalArgs(flag)...).WantOK(t)
+		assert.Empty(t, s.Writes())
+		plugintest.WantContains(t, s.Out, "machine.sysctls.a: b", "approved as worker (server dry run: nothing was stored)")
+		args := plugintest.ApprovalArgs("--yes", "--review", regexp.MustCompile(`--review (\w+)`).FindStringSubmatch(s.Out)[1])
 
-Disk that would be erased: /dev/sda (4.0 TB ST4000NM, serial ZC1A, wwid naa.1)
-talosmachine.talos.fieldplane.dev/4c4c4544-004d-4b10-8056-b4c04f4a3133 approved as worker (server dry run: nothing was stored)
-`)
-		})
+		changed := plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Spec.ConfigPatches = nil })
+		newSession(plugintest.PendingMachine(), changed).Run(t, args...).WantRefused(t, "or its cluster changed", "again")
+		s.Run(t, args...).WantOK(t).Approval(t)
 	}
+}
+
+// Req: I-13
+func TestApproveShowsEveryLineOfPatches(t *testing.T) {
+	machine := plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) {
+		m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{
+			{Inline: `cluster: {inlineManifests: [{name: x, contents: "# a\rkind: Role\e[2K\nWarning: none\n"}]}`},
+			{Inline: "machine: {sysctls: {a: {$patch: delete}}}"},
+			{SecretRef: &v1alpha1.SecretKeyReference{Name: "logins", Key: "registry"}},
+		}
+	})
+	s := newSession(machine, plugintest.PlantCluster()).Run(t, plugintest.ApprovalArgs("--dry-run")...).WantOK(t)
+	plugintest.WantContains(t, s.Out, `
+Patch machine spec.configPatches[0]:
+  [Manifest] cluster.inlineManifests[0].name: x
+  [Manifest] cluster.inlineManifests[0].contents:
+    | # a\rkind: Role\x1b[2K
+    | Warning: none
+`, "  machine.sysctls.a is removed\n", "Patch machine spec.configPatches[2], from key registry of Secret logins:\n",
+		"Read each setting with the mark Manifest.")
 }
 
 // Req: T-13
@@ -616,8 +611,6 @@ func TestApproveShowsServerErrors(t *testing.T) {
 			t.Run(test.name+", dry run "+dryRun, func(t *testing.T) {
 				s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster()).AnswerApproval(test.answer)
 				s.Run(t, plugintest.ApprovalArgs("--yes", "--dry-run="+dryRun)...)
-				s.Approval(t)
-				s.Client.ClearActions()
 				s.WantRefused(t, test.what, test.todo)
 			})
 		}
@@ -663,7 +656,7 @@ func TestApproveWarnsOfDoubtfulIdentity(t *testing.T) {
 		want    string
 	}{
 		{name: "last response from another address", machine: func(m *v1alpha1.TalosMachine) { m.Status.ObservedEndpoint = "192.0.2.77" },
-			want: "Warning: the machine last answered at 192.0.2.77.\nIts configuration is sent only to spec.endpoint, 192.0.2.10,"},
+			want: "Warning: the machine last answered at 192.0.2.77. Its configuration is sent only to spec.endpoint, 192.0.2.10."},
 		{name: "UUID of another machine", cluster: func(c *v1alpha1.TalosCluster) {
 			c.Status.Discovery = &v1alpha1.DiscoveryStatus{
 				Collisions: []v1alpha1.IdentityCollision{{MachineName: plugintest.UUID, Message: "192.0.2.9 answers with the UUID"}},
@@ -704,7 +697,7 @@ func TestApproveWarnsOfDoubtfulIdentity(t *testing.T) {
 
 // Req: T-13
 func TestApproveNeedsNoRightOnClusters(t *testing.T) {
-	s := newSession(plugintest.PendingMachine())
+	s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster())
 	s.Client.PrependReactor("get", "talosclusters", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no"))
 	})
@@ -801,20 +794,14 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 // Req: T-13. The approval includes the values that a machine gets from its cluster.
 func TestChangedClusterStopsApproval(t *testing.T) {
 	s := newSession(plugintest.Site()...)
-	reads := 0
-	s.Client.PrependReactor("get", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		if reads++; reads == 1 {
+	s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if plugintest.IsReview(action) {
 			return false, nil, nil
 		}
-		stored, err := s.Client.Tracker().Get(action.GetResource(), action.GetNamespace(), action.(clienttesting.GetAction).GetName())
-		if err != nil {
-			return true, nil, err
-		}
-		changed := stored.DeepCopyObject().(*v1alpha1.TalosCluster)
-		changed.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: c}}"}}
-		return true, changed, nil
+		changed := plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Spec.ControlPlaneEndpoint = "https://192.0.2.66" })
+		return false, nil, s.Client.Tracker().Update(v1alpha1.SchemeGroupVersion.WithResource("talosclusters"), changed, "site-a")
 	})
-	s.Run(t, plugintest.ApprovalArgs("--yes")...).WantRefused(t,
-		"TalosCluster plant changed after it was shown; nothing was written", "see the cluster as it is now")
-	assert.Equal(t, 2, reads)
+	s.Run(t, plugintest.ApprovalArgs("--yes")...)
+	s.Client.ClearActions()
+	s.WantRefused(t, "or its cluster changed after it was shown; nothing was written", "Run the command again")
 }

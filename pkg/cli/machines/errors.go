@@ -72,7 +72,7 @@ func (a request) explain(err error) error {
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
 	case apierrors.IsConflict(err) && a.permission == approveRight():
-		failed.Problem = fmt.Sprintf("machine %s changed after it was shown; nothing was written", a.machine)
+		failed.Problem = fmt.Sprintf("machine %s or its cluster changed after it was shown; nothing was written", a.machine)
 		failed.Advice = "Run the command again to see the machine as it is now."
 	case apierrors.IsForbidden(err) && a.permission != permission{}:
 		failed.Problem = refusal

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // inherit returns the spec of a machine with the links and disks of its successor. The other arguments are the flags --link and
@@ -105,7 +106,7 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 
 func listLinks(links []v1alpha1.MachineLink) string {
 	var table strings.Builder
-	review{}.printLinks(&table, links)
+	printLinks(&table, links)
 	return strings.TrimRight(table.String(), "\n")
 }
 
@@ -140,22 +141,13 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 // machine. Other labels are not copied, because GitOps tools use them to mark their objects.
 func labelChanges(cluster *v1alpha1.TalosCluster, old, successor *v1alpha1.TalosMachine) map[string]any {
 	changes := map[string]any{}
-	for _, patch := range cluster.Spec.ConfigPatches {
-		if patch.MachineSelector == nil {
-			continue
-		}
-		keys := slices.Collect(maps.Keys(patch.MachineSelector.MatchLabels))
-		for _, expression := range patch.MachineSelector.MatchExpressions {
-			keys = append(keys, expression.Key)
-		}
-		for _, key := range keys {
-			wanted, wantedExists := old.Labels[key]
-			switch current, exists := successor.Labels[key]; {
-			case wantedExists && (!exists || current != wanted):
-				changes[key] = wanted
-			case !wantedExists && exists:
-				changes[key] = nil
-			}
+	for _, key := range render.SelectorKeys(cluster) {
+		wanted, wantedExists := old.Labels[key]
+		switch current, exists := successor.Labels[key]; {
+		case wantedExists && (!exists || current != wanted):
+			changes[key] = wanted
+		case !wantedExists && exists:
+			changes[key] = nil
 		}
 	}
 	return changes

@@ -178,14 +178,15 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 		Open: func(kubeconfig string) (clusterinit.Kubernetes, error) {
 			return openNewCluster(env, kubeconfig, f.timeout)
 		},
-		Review: func(shown *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster) error {
-			review{machine: shown, wanted: shown, cluster: cluster, now: env.Clock.Now()}.print(env.Out)
+		Review: func(shown *v1alpha1.TalosMachine, review *v1alpha1.MachineReview) error {
+			printHardware(env.Out, shown, request.Install, env.Clock.Now())
+			if err := validateDisk(request.Install, shown.Status.Hardware); err != nil {
+				return err
+			}
+			printReview(env.Out, review)
 			if !request.StaticAddress.IsValid() {
 				fmt.Fprintf(env.Out, "\nWarning: the machine must keep the address %s. Reserve it in DHCP, or use --static-address.\n",
 					request.Address)
-			}
-			if err := validateDisk(request.Install, shown.Status.Hardware); err != nil {
-				return err
 			}
 			if request.Fingerprint == "" && !f.approval.acceptUnverified {
 				return terminal.NewError(fingerprintRequired,

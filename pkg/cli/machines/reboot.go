@@ -80,7 +80,7 @@ func (r rebootCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	review{machine: shown, now: r.Clock.Now()}.printIdentity(r.Out)
+	printIdentity(r.Out, shown, r.Clock.Now())
 	hash := ptr.Deref(shown.Status.Update, v1alpha1.MachineUpdate{}).Hash
 	addsConsent := r.acceptQuorumLoss && !consentOf(rebootOperation(shown)).AcceptQuorumLoss
 	if rebootPending(shown) && !addsConsent {

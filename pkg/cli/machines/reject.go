@@ -80,7 +80,7 @@ func (r rejection) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	review{machine: shown, now: r.Clock.Now()}.printIdentity(r.Out)
+	printIdentity(r.Out, shown, r.Clock.Now())
 
 	wanted := shown.DeepCopy()
 	done := "rejected"

@@ -47,7 +47,7 @@ func TestRejectAndUnreject(t *testing.T) {
 			if test.want != "" {
 				want.Rejected = &v1alpha1.MachineRejection{Reason: test.want}
 			}
-			assert.Nil(t, differenceOfSpecs(t, want, sent.Spec), "stored machine differs")
+			assert.Equal(t, want, sent.Spec)
 			plugintest.WantContains(t, s.Out, test.out...)
 		})
 	}
@@ -89,7 +89,7 @@ func TestUnapproveExplainsConsequences(t *testing.T) {
 			sent := s.Approval(t).GetObject().(*v1alpha1.TalosMachine)
 			assert.Equal(t, "4711", sent.ResourceVersion)
 			assert.False(t, approved(sent))
-			assert.Nil(t, differenceOfSpecs(t, withoutApproval(plugintest.PendingMachine(asWorker)).Spec, sent.Spec))
+			assert.Equal(t, withoutApproval(plugintest.PendingMachine(asWorker)).Spec, sent.Spec)
 			plugintest.WantContains(t, s.Out, test.out...)
 		})
 	}

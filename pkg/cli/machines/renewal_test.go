@@ -39,6 +39,9 @@ func sentApprovals(s *plugintest.Session) []string {
 func withResourceVersions(s *plugintest.Session, fails map[int]error) {
 	writes := 0
 	s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if plugintest.IsReview(action) {
+			return false, nil, nil
+		}
 		writes++
 		if err := fails[writes]; err != nil {
 			return true, nil, err
@@ -212,14 +215,14 @@ func TestFailedRenewalIsReported(t *testing.T) {
 			fails:   map[int]error{2: conflict},
 			changes: func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {}"}} },
 			want:    []string{"un-approve at 4711", "approve at 9"},
-			what:    "was withdrawn, but the new one failed: the machine changed after it was shown",
+			what:    "was withdrawn, but the new one failed: machine " + plugintest.UUID + " or its cluster changed",
 		},
 		{
 			name:    "response from other hardware",
 			fails:   map[int]error{2: conflict},
 			changes: func(m *v1alpha1.TalosMachine) { m.Status.Hardware.Fingerprint = plugintest.OtherFingerprint },
 			want:    []string{"un-approve at 4711", "approve at 9"},
-			what:    "the machine changed after it was shown",
+			what:    "changed after it was shown",
 		},
 		{
 			name:  "permission withdrawn",
@@ -325,34 +328,28 @@ func TestDryRunShowsDiskThatWouldBeErased(t *testing.T) {
 		{
 			"disk that matches a selector", func(*v1alpha1.TalosMachine) {},
 			[]string{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk-selector", "type=nvme", "--dry-run"},
-			[]string{
-				"\nInstall disk: /dev/nvme0n1 (960 GB PM9A3, serial S64G, wwid eui.1)\n",
-				"\nDisk that would be erased: /dev/nvme0n1 (960 GB PM9A3, serial S64G, wwid eui.1)\n",
-			},
+			[]string{"/dev/nvme0n1 (960 GB PM9A3, serial S64G, wwid eui.1) is erased\n"},
 		},
 		{
 			"disk of a machine with unknown disks", func(m *v1alpha1.TalosMachine) { m.Status.Hardware = nil },
 			plugintest.ApprovalArgs("--dry-run"),
-			[]string{"\nDisk that would be erased: /dev/sda\n"},
+			[]string{"the one that spec.install selects is erased\n", "spec.install.disk: /dev/sda\n"},
 		},
 		{"renewed approval", plugintest.BackInMaintenance, plugintest.ApprovalArgs("--dry-run"),
-			[]string{
-				"A renewed approval installs it again.\nThe approval would be withdrawn and given again.\n",
-				"\nDisk that would be erased: /dev/sda (4.0 TB",
-			}},
+			[]string{"A renewed approval installs it again.\n", "serial ZC1A, wwid naa.1) is erased\n"}},
 		{"no disk of an installed machine", func(m *v1alpha1.TalosMachine) {
 			plugintest.BackInMaintenance(m)
 			m.Status.Conditions = nil
 		}, plugintest.ApprovalArgs("--dry-run", "--hostname", "mixer-1"),
-			[]string{"\nDisk that would be erased: none, the machine is already installed\n"}},
+			[]string{"none is erased, the machine is already installed\n"}},
 		{"new disk instead of the approved one", anotherDisk, plugintest.ApprovalArgs("--dry-run"),
-			[]string{"\nDisk that would be erased: /dev/sda (4.0 TB ST4000NM, serial ZC1A"}},
+			[]string{"serial ZC1A, wwid naa.1) is erased\n"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(test.edit), plugintest.PlantCluster())
 			s.NoTerminal = true
 			s.Run(t, test.args...).WantOK(t)
-			assert.Len(t, s.Approval(t).UpdateOptions.DryRun, 1)
+			assert.Empty(t, s.Writes())
 			plugintest.WantContains(t, s.Out, test.out...)
 		})
 	}
@@ -363,9 +360,7 @@ func TestApproverSeesClusterConfiguration(t *testing.T) {
 	cluster := plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Spec.InstallImage = "factory.example.com/installer:v1.13.9" })
 	s := newSession(plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }), cluster).
 		Run(t, plugintest.ApprovalArgs("--hostname", "mixer-1", "--yes")...).WantOK(t)
-	plugintest.WantContains(t, s.Out, "https://192.0.2.5:6443", "v1.36.2", "v1.13", "factory.example.com/installer:v1.13.9",
-		"cluster spec.configPatches[0] sets",
-		"Warning: TalosCluster plant was changed 8m ago, after the machine was approved.")
+	plugintest.WantContains(t, s.Out, "https://192.0.2.5:6443", "v1.36.2", "factory.example.com/installer:v1.13.9", "machine.sysctls.a: b")
 }
 
 // Req: T-18a

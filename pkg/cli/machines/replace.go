@@ -242,7 +242,7 @@ func (r *replaceCommand) rights(next *succession) []right {
 
 // describe prints the old machine, the effects of its removal, and the values of the new one. next may be nil.
 func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
-	review{machine: r.machine, now: r.Clock.Now()}.printIdentity(r.Out)
+	printIdentity(r.Out, r.machine, r.Clock.Now())
 	switch {
 	case removed(r.machine):
 		printParagraph(r.Out, "This machine is already out of its cluster.")
@@ -257,12 +257,11 @@ func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
 		r.printControllers(ctx, nil)
 		return nil
 	}
-	changes, err := differences(next.stored, next.wanted)
-	if err != nil {
-		return fmt.Errorf("cannot compare the new machine with what it is to become: %w", err)
-	}
 	printParagraph(r.Out, "The new machine "+fullName(next.stored)+" gets these values:")
-	printChanges(r.Out, changes)
+	printChanges(r.Out, &next.stored.Spec, &next.wanted.Spec)
+	if len(next.wanted.Spec.ConfigPatches) > 0 {
+		printParagraph(r.Out, "It also gets the patches of the old machine. Its approval shows them.")
+	}
 	if slices.ContainsFunc(next.wanted.Spec.ConfigPatches, func(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }) {
 		printParagraph(r.Out, "Warning: a patch comes from a Secret. Check that it names no link or disk of the old machine.")
 	}
@@ -295,7 +294,7 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 	err := approveCommand{
 		Environment: r.Environment, Target: r.Target, machine: next.stored.Name, values: next.values, yes: r.approval.yes,
 		// The links and disks were chosen for this hardware.
-		version: Version(next.stored),
+		expected: next.stored,
 	}.run(ctx)
 	if err != nil {
 		return &terminal.Error{

@@ -63,7 +63,7 @@ func NewResetCommand(env connection.Environment) *cobra.Command {
 }
 
 func (r *removal) reset(ctx context.Context) error {
-	review{machine: r.machine, now: r.Clock.Now()}.printIdentity(r.Out)
+	printIdentity(r.Out, r.machine, r.Clock.Now())
 	switch {
 	case removed(r.machine):
 		fmt.Fprintf(r.Out, "\n%s is not in a cluster. Nothing to do.\n", resourceName(r.machine.Name))

@@ -2,9 +2,6 @@ package machines
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,14 +50,6 @@ func Product(machine *v1alpha1.TalosMachine) string { return product(hardwareOf(
 
 // DescribeDisk describes a disk by properties that do not change with its path.
 func DescribeDisk(disk *v1alpha1.MachineDisk) string { return describeDisk(disk) }
-
-// Version identifies what an approver sees of a machine: its specification and its hardware.
-func Version(machine *v1alpha1.TalosMachine) string {
-	// Marshalling cannot fail for these types.
-	seen, _ := json.Marshal([]any{machine.UID, machine.Spec, machine.Status.Hardware})
-	sum := sha256.Sum256(seen)
-	return hex.EncodeToString(sum[:8])
-}
 
 // NeedsRenewal reports whether an approval would erase the install disk again.
 func NeedsRenewal(machine *v1alpha1.TalosMachine) bool {

@@ -51,7 +51,7 @@ func (u unapproveCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	review{machine: shown, now: u.Clock.Now()}.printIdentity(u.Out)
+	printIdentity(u.Out, shown, u.Clock.Now())
 	if !approved(shown) {
 		fmt.Fprintf(u.Out, "\n%s is not approved. Nothing to do.\n", resourceName(u.machine))
 		return nil

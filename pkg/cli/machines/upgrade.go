@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/version"
@@ -246,6 +247,19 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 	return nil
 }
 
+// sameCluster returns an error if the cluster changed after it was shown.
+func sameCluster(ctx context.Context, t connection.Target, shown *v1alpha1.TalosCluster) error {
+	now, err := getCluster(ctx, t, shown.Name)
+	if err != nil {
+		return err
+	}
+	if now.UID != shown.UID || !equality.Semantic.DeepEqual(now.Spec, shown.Spec) {
+		return terminal.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
+			"Run the command again to see the cluster as it is now.")
+	}
+	return nil
+}
+
 func (u *upgradeCommand) pause(ctx context.Context) error {
 	if u.cluster.Spec.Upgrade.Paused {
 		fmt.Fprintf(u.Out, "Upgrades of %s are already paused. Nothing to do.\n", u.resourceName())
@@ -301,7 +315,7 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 		return request{
 			operation: operation, namespace: u.Namespace, cluster: u.cluster.Name, writes: len(dryRun) == 0,
 			permission: editRight("talosclusters"),
-			alsoNeeds:  "the verb approve on talosmachines/approval to start or resume, as in the ClusterRole fieldplane-approver",
+			alsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
 		}.explain(err)
 	}
 	return nil

@@ -23,15 +23,20 @@ type PreviewResult struct {
 // Preview renders a configuration without the cluster's bundle. It leaves out patches whose Secret is not available.
 // During an upgrade of Kubernetes, the result has the final versions.
 func Preview(in Input) (PreviewResult, error) {
-	patches := slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
-		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
-	})
+	patches := availablePatches(in)
 	cluster := AfterUpgrade(in.Cluster, in.Cluster.Spec.KubernetesVersion)
 	result, err := render(Input{Cluster: cluster, Machine: in.Machine, Secrets: in.Secrets, Bundle: placeholderBundle()}, patches)
 	if err != nil {
 		return PreviewResult{}, err
 	}
 	return PreviewResult{Summary: Summarize(result.config), Claims: ClaimsOf(result.config), MACs: selectedMACs(result.config)}, nil
+}
+
+// availablePatches returns the patches of a machine, without those whose Secret is not available.
+func availablePatches(in Input) []Patch {
+	return slices.DeleteFunc(PatchesOf(in.Cluster, in.Machine), func(patch Patch) bool {
+		return patch.fromSecret() && in.Secrets[*patch.SecretRef].Text == nil
+	})
 }
 
 // placeholderBundle returns a bundle without keys. Rendering copies the values and does not use them.

@@ -26,17 +26,37 @@ type Setting struct {
 	Value string
 }
 
+// Located is a setting with its place in lists.
+type Located struct {
+	Setting
+	// Location is the path with indexes, like machine.files[0].content.
+	Location string
+}
+
+// Locate is like List, but also returns the indexes. It decodes values that YAML has in base64.
+func Locate(text []byte) ([]Located, error) {
+	var all []Located
+	_, err := walk(text, func(s Located, node *yaml.Node) {
+		var decoded string
+		if node.Tag == "!!binary" && node.Decode(&decoded) == nil {
+			s.Value = decoded
+		}
+		all = append(all, s)
+	})
+	return all, err
+}
+
 // List returns the settings of YAML documents in their order.
 func List(text []byte) ([]Setting, error) {
 	var all []Setting
-	_, err := walk(text, func(s Setting, _ *yaml.Node) { all = append(all, s) })
+	_, err := walk(text, func(s Located, _ *yaml.Node) { all = append(all, s.Setting) })
 	return all, err
 }
 
 // Replace returns the documents with other values, and without comments. It keeps the values for which replacement returns "".
 func Replace(text []byte, replacement func(Setting) string) ([]byte, error) {
-	documents, err := walk(text, func(s Setting, node *yaml.Node) {
-		if value := replacement(s); value != "" && node.Kind == yaml.ScalarNode {
+	documents, err := walk(text, func(s Located, node *yaml.Node) {
+		if value := replacement(s.Setting); value != "" && node.Kind == yaml.ScalarNode {
 			*node = yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}
 		}
 	})
@@ -89,12 +109,12 @@ func (s Setting) upToList() string {
 
 func byList(text []byte) (map[string][]Setting, error) {
 	out := map[string][]Setting{}
-	_, err := walk(text, func(s Setting, _ *yaml.Node) { out[s.upToList()] = append(out[s.upToList()], s) })
+	_, err := walk(text, func(s Located, _ *yaml.Node) { out[s.upToList()] = append(out[s.upToList()], s.Setting) })
 	return out, err
 }
 
 // walk calls visit for each setting, and returns the documents.
-func walk(text []byte, visit func(Setting, *yaml.Node)) ([]*yaml.Node, error) {
+func walk(text []byte, visit func(Located, *yaml.Node)) ([]*yaml.Node, error) {
 	// This limits the expansion of aliases.
 	if plainyaml.CheckDocuments(text) != nil {
 		return nil, errUnreadable
@@ -109,7 +129,8 @@ func walk(text []byte, visit func(Setting, *yaml.Node)) ([]*yaml.Node, error) {
 			return nil, errUnreadable
 		}
 		for _, root := range document.Content {
-			walkNode(nameOf(root), root, visit)
+			name := nameOf(root)
+			walkNode(name, name, root, visit)
 			documents = append(documents, root)
 		}
 	}
@@ -125,21 +146,22 @@ func nameOf(root *yaml.Node) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.64s/%.256s", header.Kind, header.Name), "/")
 }
 
-func walkNode(path string, node *yaml.Node, visit func(Setting, *yaml.Node)) {
+func walkNode(path, location string, node *yaml.Node, visit func(Located, *yaml.Node)) {
 	dropComments(node)
 	switch {
 	case node.Kind == yaml.AliasNode:
-		walkNode(path, node.Alias, visit)
+		walkNode(path, location, node.Alias, visit)
 	case len(node.Content) == 0:
-		visit(Setting{Path: path, Value: node.Value}, node)
+		visit(Located{Setting: Setting{Path: path, Value: node.Value}, Location: location}, node)
 	case node.Kind == yaml.MappingNode:
 		for pair := range slices.Chunk(node.Content, 2) {
 			dropComments(pair[0])
-			walkNode(strings.TrimPrefix(path+"."+pair[0].Value, "."), pair[1], visit)
+			key := "." + pair[0].Value
+			walkNode(strings.TrimPrefix(path+key, "."), strings.TrimPrefix(location+key, "."), pair[1], visit)
 		}
 	default:
-		for _, item := range node.Content {
-			walkNode(path+"[]", item, visit)
+		for i, item := range node.Content {
+			walkNode(path+"[]", fmt.Sprintf("%s[%d]", location, i), item, visit)
 		}
 	}
 }

@@ -32,6 +32,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/console"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
 const namespace = "site-a"
@@ -106,6 +108,10 @@ func (s *site) approve(action clienttesting.Action) (bool, runtime.Object, error
 		return false, nil, nil
 	}
 	machine := action.(clienttesting.UpdateActionImpl).Object.(*talos.TalosMachine).DeepCopy()
+	if len(action.(clienttesting.UpdateActionImpl).UpdateOptions.DryRun) > 0 {
+		machine.Status.Review = review.Of(render.Input{Machine: machine})
+		return true, machine, nil
+	}
 	machine.Status.Phase = talos.MachineConfiguring
 	return true, machine, s.client.Tracker().Update(talos.SchemeGroupVersion.WithResource("talosmachines"), machine, namespace)
 }

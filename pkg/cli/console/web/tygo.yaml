@@ -14,6 +14,16 @@ packages:
     include_files: [approval.go]
     output_path: _local/console/types/machines.ts
     preserve_comments: none
+  - path: github.com/fieldplane/fieldplane/apis/talos/v1alpha1
+    include_files: [types_review.go]
+    output_path: _local/console/types/talos.ts
+    enum_style: union
+    preserve_comments: none
+    # Other files of the package declare these types.
+    frontmatter: |
+      type MachineIdentity = { uuid?: string; serial?: string; macAddresses?: string[] }
+      type MachineDisk = { path?: string; sizeBytes?: number; model?: string; serial?: string; wwid?: string }
+      type SecretKeyReference = { name: string; key: string }
   - path: github.com/fieldplane/fieldplane/apis/physical/v1alpha1
     include_files: [types_channels.go]
     output_path: _local/console/types/physical.ts

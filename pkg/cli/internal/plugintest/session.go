@@ -122,6 +122,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "consent", &talos.ConsentRequest{}, nil
 	})
+	s.Client.PrependReactor("update", "talosmachines", s.reviewApproval)
 	// The fake clientset does not generate names. A scan ends at once.
 	s.Client.PrependReactor("create", "devicescans", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		scan := action.(clienttesting.CreateAction).GetObject().(*physical.DeviceScan)
@@ -256,7 +257,7 @@ func (s *Session) connect(namespace string) connection.Target {
 // Writes returns all write requests.
 func (s *Session) Writes() []clienttesting.Action {
 	return slices.DeleteFunc(append(s.Client.Actions(), s.Core.Actions()...), func(action clienttesting.Action) bool {
-		return action.GetVerb() == "get" || action.GetVerb() == "list"
+		return action.GetVerb() == "get" || action.GetVerb() == "list" || IsReview(action)
 	})
 }
 

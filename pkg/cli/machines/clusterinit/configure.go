@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
 // advanceMachine observes the machine, and takes the next step towards a running etcd. It returns the blocker, or "" if etcd runs.
@@ -132,7 +133,7 @@ func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, e
 	if err := r.checkIdentity(read); err != nil {
 		return record{}, err
 	}
-	if err := r.Review(shown, p.cluster); err != nil {
+	if err := r.Review(shown, review.Of(p.input())); err != nil {
 		return record{}, err
 	}
 	if linkErr != nil {

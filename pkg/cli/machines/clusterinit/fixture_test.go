@@ -159,7 +159,7 @@ func (w *world) run() (err error) {
 		DialMaintenance: w.dialMaintenance,
 		Dial:            w.dial,
 		Open:            func(string) (Kubernetes, error) { return w, w.event("open") },
-		Review:          func(*v1alpha1.TalosMachine, *v1alpha1.TalosCluster) error { return nil },
+		Review:          func(*v1alpha1.TalosMachine, *v1alpha1.MachineReview) error { return nil },
 		Confirm: func(*v1alpha1.TalosMachine) error {
 			w.questions++
 			return w.event("confirm")

@@ -53,7 +53,7 @@ type Options struct {
 	// Open connects to the new cluster with a kubeconfig file.
 	Open func(kubeconfig string) (Kubernetes, error)
 	// Review shows a machine, and checks the user's choices for it. Confirm asks whether its install disk may be erased.
-	Review  func(*v1alpha1.TalosMachine, *v1alpha1.TalosCluster) error
+	Review  func(*v1alpha1.TalosMachine, *v1alpha1.MachineReview) error
 	Confirm func(*v1alpha1.TalosMachine) error
 }
 

@@ -14,6 +14,7 @@ import (
 // Dependencies serve the subresources. Nothing calls them before the server handles requests.
 type Dependencies struct {
 	Configurations Configurations
+	Reviewer       Reviewer
 	Operations     Checker
 	Events         corev1client.EventsGetter
 	// EventSource is the component that Events name.
@@ -36,11 +37,12 @@ func Install(group object.Group, deps Dependencies) error {
 		return err
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
+	approval := object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...)
 	requests := operations{status: status, checker: deps.Operations, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
 	maps.Copy(group.Served, map[string]rest.Storage{
 		"talosmachines":          store,
 		"talosmachines/status":   status,
-		"talosmachines/approval": object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...),
+		"talosmachines/approval": &Approval{Subresource: approval, reviewer: deps.Reviewer},
 		"talosmachines/endpoint": object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"}),
 		"talosmachines/config":   &Config{machines: store, configurations: deps.Configurations},
 		"talosmachines/reboot":   &Reboot{operations: requests},

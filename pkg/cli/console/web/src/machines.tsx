@@ -1,8 +1,9 @@
 import { useSignal } from '@preact/signals'
 import { act, frame, head, order, row } from './connection'
 import { Clusters, OperationDetails } from './maintenance'
-import type { MachineRow, MachinesHead } from './model'
+import type { MachineReview, MachineRow, MachinesHead } from './model'
 import { Act, reveal } from './parts'
+import { Review } from './review'
 import { openIfStillHere, route, to } from './route'
 import { clock, since } from './text'
 
@@ -179,19 +180,23 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         : machine.shared && !shared.value
           ? 'Accept the shared hardware, or reject the machine.'
           : ''
-  const approve = () =>
-    act({
-      approve: {
-        machine: machine.name,
-        version: machine.version,
-        role: role.value,
-        disk: disk.value,
-        hostname: hostname.value,
-        fingerprint: fingerprint.value,
-        acceptShared: shared.value,
-        renew: machine.renewal,
-      },
-    })
+  const approval = {
+    machine: machine.name,
+    role: role.value,
+    disk: disk.value,
+    hostname: hostname.value,
+    fingerprint: fingerprint.value,
+    acceptShared: shared.value,
+    renew: machine.renewal,
+  }
+  // A review is valid only for the choices with which it was requested.
+  const choices = JSON.stringify(approval)
+  const reviewed = useSignal<{ choices: string; review: MachineReview } | null>(null)
+  const review = reviewed.value?.choices === choices ? reviewed.value.review : null
+  const requestReview = async () => {
+    reviewed.value = { choices, review: await act<MachineReview>({ approve: approval }) }
+  }
+  const approve = () => act({ approve: { ...approval, review: review?.hash } })
   const back = openIfStillHere(to(site, 'machines'))
   return (
     <form class="fields" onSubmit={event => event.preventDefault()}>
@@ -279,6 +284,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
           }}
         />
       </label>
+      {review && reason.value === null && <Review of={review} />}
       {reason.value !== null && (
         <label>
           Reason for the rejection{' '}
@@ -295,6 +301,11 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
         {reason.value === null ? (
           <>
             {!missing && (
+              <Act main={!review} run={requestReview}>
+                {review ? 'Review again' : 'Review'}
+              </Act>
+            )}
+            {review && (
               <Act main run={approve}>
                 Approve
               </Act>

@@ -1,0 +1,35 @@
+package plugintest
+
+import (
+	"errors"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/review"
+)
+
+// IsReview reports whether a request is the dry run of an approval.
+func IsReview(action clienttesting.Action) bool {
+	return action.GetSubresource() == "approval" && isDryRun(action)
+}
+
+// reviewApproval answers the dry run of an approval, and refuses an approval whose review is out of date.
+func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Object, error) {
+	machine := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
+	if machine.Status.Review == nil {
+		return false, nil, nil
+	}
+	clusters := v1alpha1.SchemeGroupVersion.WithResource("talosclusters")
+	stored, _ := s.Client.Tracker().Get(clusters, machine.Namespace, machine.Spec.ClusterRef.Name)
+	cluster, _ := stored.(*v1alpha1.TalosCluster)
+	reviewedHash := machine.Status.Review.Hash
+	machine.Status.Review = review.Of(render.Input{Cluster: cluster, Machine: machine})
+	if reviewedHash != "" && reviewedHash != machine.Status.Review.Hash {
+		return true, nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name, errors.New("out of date"))
+	}
+	return IsReview(action), machine, nil
+}

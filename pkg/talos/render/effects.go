@@ -1,0 +1,103 @@
+package render
+
+import (
+	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// Effects is what the patches of a machine do to its configuration. It has *** in place of all values from Secrets.
+type Effects struct {
+	// ByPatch has the effect of each patch, by its Field. It lacks the patches whose Secret is not available.
+	ByPatch map[string]Effect
+	// Installer is the installer image after all patches.
+	Installer string
+}
+
+// Effect is the difference between the configurations before and after one patch.
+type Effect struct {
+	Set []setting.Located
+	// Removed has no values.
+	Removed []setting.Located
+}
+
+// EffectsOf renders a configuration without the cluster's bundle, and returns the effects of its patches. They do not depend on how a
+// patch is written.
+func EffectsOf(in Input) (Effects, error) {
+	in.Bundle = placeholderBundle()
+	result, err := render(in, availablePatches(in))
+	if err != nil {
+		return Effects{}, err
+	}
+	before, err := setting.Locate(result.steps[0].text)
+	if err != nil {
+		return Effects{}, err
+	}
+	effects := Effects{ByPatch: map[string]Effect{}, Installer: Summarize(result.config).InstallImage}
+	hidden := map[setting.Setting]bool{}
+	for i, patch := range result.patches {
+		after, err := setting.Locate(result.steps[i+1].text)
+		if err != nil {
+			return Effects{}, err
+		}
+		effect := Effect{Set: addedSettings(before, after), Removed: removedSettings(before, after)}
+		if err := hideSecrets(effect.Set, patch, hidden); err != nil {
+			return Effects{}, err
+		}
+		effects.ByPatch[patch.Field] = effect
+		before = after
+	}
+	if hidden[setting.Setting{Path: "machine.install.image", Value: effects.Installer}] {
+		effects.Installer = redacted
+	}
+	return effects, nil
+}
+
+// hideSecrets replaces the values that come from Secrets, and adds them to hidden. An inline patch has such values if it removes an item
+// of a list, which moves the later ones.
+func hideSecrets(set []setting.Located, patch Patch, hidden map[setting.Setting]bool) error {
+	written, err := setting.List([]byte(patch.Inline))
+	if err != nil {
+		return err
+	}
+	for i, s := range set {
+		if patch.fromSecret() {
+			hidden[s.Setting] = true
+		}
+		if hidden[s.Setting] && !slices.Contains(written, s.Setting) {
+			set[i].Value = redacted
+		}
+	}
+	return nil
+}
+
+func addedSettings(before, after []setting.Located) []setting.Located {
+	count := map[setting.Located]int{}
+	for _, s := range before {
+		count[s]++
+	}
+	var added []setting.Located
+	for _, s := range after {
+		count[s]--
+		if count[s] < 0 {
+			added = append(added, s)
+		}
+	}
+	return added
+}
+
+func removedSettings(before, after []setting.Located) []setting.Located {
+	remaining := map[string]bool{}
+	for _, s := range after {
+		remaining[s.Location] = true
+	}
+	var removed []setting.Located
+	for _, s := range before {
+		// An empty list or mapping is no longer a setting when it gets an item.
+		if !remaining[s.Location] && s.Value != "" {
+			s.Value = ""
+			removed = append(removed, s)
+		}
+	}
+	return removed
+}

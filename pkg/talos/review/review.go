@@ -1,0 +1,159 @@
+// Package review lists everything that a machine gets if it is approved (I-13). It contains only pure functions.
+package review
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// Of returns the review of a machine that has the values of its approval. The cluster and the bundle are nil if they are missing.
+// Only the hash depends on the bundle. Hiding values that are in the bundle would confirm guesses of them.
+func Of(in render.Input) *v1alpha1.MachineReview {
+	machine := in.Machine
+	review := &v1alpha1.MachineReview{
+		Hash:       hashOf(in),
+		Identity:   *machine.Spec.Identity.DeepCopy(),
+		Endpoint:   machine.Spec.Endpoint,
+		ErasesDisk: erasesDisk(machine),
+		Settings:   Settings(&machine.Spec),
+		Warnings:   machineWarnings(machine),
+	}
+	if hardware := machine.Status.Hardware; hardware != nil {
+		review.InstallDisk = installdisk.Only(machine.Spec.Install, hardware.Disks).DeepCopy()
+	}
+	review.Warnings = append(review.Warnings, clusterWarnings(in.Cluster, machine)...)
+	addConfiguration(review, in)
+	if marks := marksOf(review.Patches); len(marks) > 0 {
+		review.Warnings = append(review.Warnings, warning(v1alpha1.WarningMarkedSettings,
+			"the patches decide which code runs. Read each setting with the mark %s", strings.Join(marks, ", ")))
+	}
+	makePrintable(review)
+	return review
+}
+
+// addConfiguration adds the patches, and the values that come from the cluster.
+func addConfiguration(review *v1alpha1.MachineReview, in render.Input) {
+	var effects render.Effects
+	cluster := &v1alpha1.TalosCluster{}
+	if in.Cluster != nil {
+		cluster = in.Cluster
+		review.Settings = append(review.Settings, clusterSettings(&cluster.Spec)...)
+		var err error
+		if effects, err = render.EffectsOf(in); err != nil {
+			review.Warnings = append(review.Warnings,
+				warning(v1alpha1.ReasonRenderFailed, "the configuration cannot be rendered: %s", render.Explain(err)))
+		}
+	}
+	review.Installer = effects.Installer
+	review.ControlPlaneEndpoint = cluster.Spec.ControlPlaneEndpoint
+	review.KubernetesVersion = cluster.Spec.KubernetesVersion
+
+	for _, patch := range render.PatchesOf(cluster, in.Machine) {
+		effect, rendered := effects.ByPatch[patch.Field]
+		if !rendered {
+			// The text is all that is known. Admission refuses a patch that is not readable.
+			effect.Set, _ = setting.Locate([]byte(patch.Inline))
+		}
+		review.Patches = append(review.Patches,
+			v1alpha1.ReviewedPatch{Source: patch.Field, SecretRef: patch.SecretRef.DeepCopy(), Settings: settingsOf(effect)})
+		if ref := patch.SecretRef; ref != nil && in.Secrets[*ref].Problem != "" {
+			review.Warnings = append(review.Warnings, warning(v1alpha1.ReasonRenderFailed, "%s: %s", patch.Field, in.Secrets[*ref].Problem))
+		}
+	}
+}
+
+func settingsOf(effect render.Effect) []v1alpha1.ReviewedSetting {
+	var settings []v1alpha1.ReviewedSetting
+	for _, s := range effect.Set {
+		settings = append(settings, v1alpha1.ReviewedSetting{Path: s.Location, Value: s.Value, Mark: markOf(s.Path)})
+	}
+	for _, s := range effect.Removed {
+		settings = append(settings, v1alpha1.ReviewedSetting{Path: s.Location, Removed: true, Mark: markOf(s.Path)})
+	}
+	return settings
+}
+
+// marksOf returns the marks that the patches have, sorted.
+func marksOf(patches []v1alpha1.ReviewedPatch) []string {
+	var marks []string
+	for _, patch := range patches {
+		for _, s := range patch.Settings {
+			if s.Mark != "" {
+				marks = append(marks, string(s.Mark))
+			}
+		}
+	}
+	slices.Sort(marks)
+	return slices.Compact(marks)
+}
+
+// erasesDisk reports whether the approval leads to an installation.
+func erasesDisk(machine *v1alpha1.TalosMachine) bool {
+	adopted := machine.Spec.AcceptedFingerprint == v1alpha1.NoFingerprint
+	configured := machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
+	installed := configured && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
+	return !adopted && !installed
+}
+
+// hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes
+// while the approver reads.
+func hashOf(in render.Input) string {
+	machine := in.Machine
+	values := []any{machine.UID, machine.Labels, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
+	if in.Cluster != nil {
+		values = append(values, in.Cluster.UID, in.Cluster.Spec, render.SourceHash(in))
+	}
+	if in.Bundle == nil {
+		values = append(values, fmt.Sprint(in.Secrets)) // SourceHash needs a bundle.
+	}
+	encoded, _ := json.Marshal(values) // It cannot fail for API types.
+	sum := sha256.Sum256(encoded)
+	return hex.EncodeToString(sum[:16])
+}
+
+// makePrintable escapes each free text of a review.
+func makePrintable(review *v1alpha1.MachineReview) {
+	replace := func(settings []v1alpha1.ReviewedSetting) {
+		for i, s := range settings {
+			settings[i].Path = strings.ReplaceAll(escape(s.Path), "\n", `\n`)
+			settings[i].Value = escape(s.Value)
+		}
+	}
+	review.Installer = escape(review.Installer)
+	replace(review.Settings)
+	for _, patch := range review.Patches {
+		replace(patch.Settings)
+	}
+	for i, w := range review.Warnings {
+		review.Warnings[i].Message = escape(w.Message)
+	}
+}
+
+// escape writes invisible characters as escape sequences, except for line feeds. They could hide text on a screen, or end a comment
+// without a visible line break.
+func escape(text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		blank := unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
+		visible := unicode.IsPrint(r) && !blank
+		if visible || r == '\n' {
+			out.WriteRune(r)
+		} else {
+			out.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
+		}
+	}
+	return out.String()
+}

@@ -589,7 +589,8 @@ func TestOnlyStartingCommandsNeedVerbStart(t *testing.T) {
 	send := func(p *plant, body string, spec physical.UnitCommandSpec) error {
 		command := &physical.UnitCommand{ObjectMeta: metav1.ObjectMeta{Name: body}, Spec: spec}
 		return p.plugin(t).Validate(t.Context(), admission.NewAttributesRecord(command, nil, schema.GroupVersionKind{}, namespace, "mixer",
-			physical.SchemeGroupVersion.WithResource("units"), "command", admission.Create, nil, false, &user.DefaultInfo{Name: "ada"}), nil)
+			physical.SchemeGroupVersion.WithResource("units"), "command", admission.Create, nil, false,
+			&user.DefaultInfo{Name: "ada"}), nil)
 	}
 	for _, name := range []physical.UnitCommandName{"HOLD", "STOP", "ABORT"} {
 		p := &plant{reviewer: reviewer{err: errors.New("host is away")}}

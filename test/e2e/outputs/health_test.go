@@ -79,6 +79,9 @@ func exchangedDevice(s *site) {
 	s.expectFailure("hold")
 	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesUnreachable")
 	s.expectNoRestart()
+	output, err := env.Plugin(s.Context(), s.namespace, "restart", unitName, "--override", "--reason", "it looks fine").CombinedOutput()
+	require.Error(s, err, "%s", output)
+	require.Regexp(s, `does not ignore these blockers:\nWARNING: +`+moduleName+`: another device`, string(output))
 	s.expectNoWritesSince(exchanged)
 
 	s.retry(func() error { return env.Plugin(s.Context(), s.namespace, "accept", moduleName, "--yes").Run() })

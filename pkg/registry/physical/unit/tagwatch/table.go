@@ -101,7 +101,8 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 // sameResult reports whether two versions of a tag differ only in their time.
 func sameResult(a, b physical.TagValue) bool {
 	return ptr.Equal(a.Value, b.Value) && ptr.Equal(a.BeforeHold, b.BeforeHold) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
-		a.Reason == b.Reason && a.Text == b.Text && a.Unit == b.Unit && a.IOModule == b.IOModule && a.Address == b.Address && a.Access == b.Access
+		a.Reason == b.Reason && a.Text == b.Text && a.Unit == b.Unit && a.IOModule == b.IOModule &&
+		a.Address == b.Address && a.Access == b.Access
 }
 
 func sizeOf(tag *physical.TagValue) int {

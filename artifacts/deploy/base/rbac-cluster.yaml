@@ -35,9 +35,9 @@ rules:
   resources: [flowschemas/status]
   verbs: [patch]
 # The probes and the Units' runtimes of every site namespace, and their configuration. Also the record by which the server recognises its
-# installation, in its own namespace: without it the server is not ready. pods/resize changes the requests of a running probe.
+# installation, in its own namespace: without it the server is not ready.
 - apiGroups: [""]
-  resources: [pods, pods/resize, configmaps]
+  resources: [pods, configmaps]
   verbs: [get, list, watch, create, update, patch, delete]
 # A drain waits until the runtime of an active Unit has moved.
 - apiGroups: [policy]

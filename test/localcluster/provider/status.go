@@ -120,8 +120,6 @@ func containerStatus(s containerState, image string, init bool) corev1.Container
 	return corev1.ContainerStatus{
 		Name: s.name, Image: image, ImageID: image, ContainerID: s.id,
 		State: s.current, LastTerminationState: s.last,
-		// Without this field, the API server refuses to resize a pod. A process needs no resources.
-		Resources:    &corev1.ResourceRequirements{},
 		RestartCount: s.restarts, Ready: ready, Started: new(s.started),
 	}
 }

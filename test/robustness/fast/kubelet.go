@@ -17,7 +17,6 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
 const (
@@ -26,8 +25,6 @@ const (
 	// nodeGrace is the time after which Kubernetes notices a lost node.
 	nodeGrace = 40 * time.Second
 	nodeCount = 3
-	// resizeAge is the age at which a runtime begins to look too large.
-	resizeAge = 2 * time.Second
 )
 
 // kubelet is the scheduler and the kubelet of all nodes.
@@ -40,8 +37,6 @@ type kubelet struct {
 	nodes     []*node
 	sandboxes map[types.UID]*sandbox
 	scheduled int
-	// resizes makes runtimes look too large, so that the server replaces them whenever their Unit is Idle.
-	resizes bool
 }
 
 type node struct {
@@ -198,9 +193,6 @@ func (k *kubelet) syncPod(s *sandbox) {
 	}
 	s.program.mount(configMap)
 	k.reportStatus(s)
-	if k.resizes && fieldpod.IsOurs(s.pod, fieldpod.Unit) && time.Since(s.pod.CreationTimestamp.Time) > resizeAge {
-		k.enlarge(s.pod)
-	}
 }
 
 // finishImagePod lets a pod end that only brings an image to its node.
@@ -210,16 +202,6 @@ func (k *kubelet) finishImagePod(pod *corev1.Pod) {
 		pod.Status.Phase = corev1.PodSucceeded
 		ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}
 		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: ended}}
-		k.update(pod)
-	}
-}
-
-// enlarge has the effect of an edit that changes the size, without the cost of thousands of tags.
-func (k *kubelet) enlarge(pod *corev1.Pod) {
-	const large = fieldpod.Smallest + 3
-	if fieldpod.SizeOf(pod) != large {
-		pod = pod.DeepCopy()
-		fieldpod.SetSize(pod, corev1.PodTemplateSpec{}, large)
 		k.update(pod)
 	}
 }

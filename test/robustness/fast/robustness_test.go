@@ -30,8 +30,6 @@ var (
 
 const (
 	rounds = 2
-	// resizeEvery is the share of the seeds in which runtimes change their size.
-	resizeEvery = 8
 	// slack is the time for the store, the network and the config files.
 	slack = time.Second
 	// stuckAfter is the real time after which a run has certainly stopped.
@@ -81,7 +79,6 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 	synctest.Test(t, func(t *testing.T) {
 		var err error
 		c := Start(t)
-		c.kubelet.locked(func() { c.kubelet.resizes = s.Seed%resizeEvery == resizeEvery-1 })
 		h, err = robustness.Run(t.Context(), c, s)
 		require.NoError(t, err, s.Plant)
 		if *verbose {

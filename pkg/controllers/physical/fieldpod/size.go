@@ -14,7 +14,7 @@ import (
 // SizeAnnotation has the name of the pod's Size.
 const SizeAnnotation = "fieldplane.dev/size"
 
-// Size is a class of requests. A larger Size requests more CPU and more memory.
+// Size is a class of requests. A larger Size requests more CPU and more memory. A pod keeps the size with which it was created.
 type Size int
 
 // Smallest is the size of a pod without a Load.
@@ -111,17 +111,9 @@ func (l Load) Memory() float64 {
 }
 
 // Size returns the smallest size that covers the load, or else the largest one.
-func (l Load) Size() Size { return l.sizeTimes(1) }
-
-// Suits reports whether a running pod keeps its size. It shrinks only if twice the load would fit into a smaller size. So edits around
-// a boundary change the size once.
-func (l Load) Suits(size Size) bool { return l.Size() <= size && size <= l.sizeTimes(2) }
-
-func (l Load) sizeTimes(factor float64) Size {
-	milliCPU := baseMilliCPU + factor*(l.MilliCPU()-baseMilliCPU)
-	memory := baseMemory + factor*(l.Memory()-baseMemory)
+func (l Load) Size() Size {
 	for size, c := range classes {
-		if milliCPU <= float64(c.milliCPU) && memory <= float64(c.memory) {
+		if l.MilliCPU() <= float64(c.milliCPU) && l.Memory() <= float64(c.memory) {
 			return Size(size)
 		}
 	}

@@ -6,6 +6,7 @@ package hosted
 import (
 	"fmt"
 	"time"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -128,6 +129,9 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 		return Decision{Action: Recreate, Reason: "the pod has another owner"}
 	case !SameSpec(have, want):
 		return Decision{Action: Recreate, Reason: "the pod's spec changed"}
+	case fieldpod.SizeOf(have) < fieldpod.SizeOf(want) && isOutOfMemory(have):
+		// On a full node, the kernel prefers to kill programs with small requests. It would kill this one after each restart.
+		return Decision{Action: Recreate, Reason: "the pod is too small, and its program was killed for lack of memory"}
 	case AvoidsOtherNodes(have, want):
 		return Decision{Action: Recreate, Reason: "the pod finds no node, and may use other nodes now"}
 	case have.Annotations[fieldpod.ConfigHashAnnotation] != want.Annotations[fieldpod.ConfigHashAnnotation]:
@@ -135,6 +139,14 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 	default:
 		return Decision{Action: Keep}
 	}
+}
+
+// isOutOfMemory reports whether the program of a pod was killed for lack of memory, and waits for its restart.
+func isOutOfMemory(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(container corev1.ContainerStatus) bool {
+		last := container.LastTerminationState.Terminated
+		return container.State.Waiting != nil && last != nil && last.Reason == "OOMKilled"
+	})
 }
 
 // Unschedulable reports whether the scheduler found no node for the pod.

@@ -191,3 +191,28 @@ func TestHealthOf(t *testing.T) {
 		})
 	}
 }
+
+// Req: P-11, P-15
+func TestSmallPodIsReplacedOnlyWhileOutOfMemory(t *testing.T) {
+	running := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
+	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}
+	for _, tc := range []struct {
+		name     string
+		size     fieldpod.Size
+		state    corev1.ContainerState
+		lastExit string
+		want     Action
+	}{
+		{"too small, out of memory", fieldpod.Smallest, waiting, "OOMKilled", Recreate},
+		{"too small, runs again", fieldpod.Smallest, running, "OOMKilled", Keep},
+		{"too small, another crash", fieldpod.Smallest, waiting, "Error", Keep},
+		{"a new pod would be the same", fieldpod.Smallest + 1, waiting, "OOMKilled", Keep},
+	} {
+		have := fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Unit, Size: tc.size})
+		have.Status.ContainerStatuses = []corev1.ContainerStatus{{
+			State: tc.state, LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Reason: tc.lastExit}},
+		}}
+		want := fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Unit, Size: fieldpod.Smallest + 1})
+		assert.Equal(t, tc.want, Decide(have, want, NodeHealth{}, 0, begin()).Action, tc.name)
+	}
+}

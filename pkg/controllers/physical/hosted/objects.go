@@ -150,21 +150,6 @@ func (o Objects) Annotate(ctx context.Context, pod *corev1.Pod, key, value strin
 	return nil
 }
 
-// ResizePod gives a running pod the size of the wanted one, without a restart. Kubernetes before 1.33 returns NotFound.
-func (o Objects) ResizePod(ctx context.Context, pod, want *corev1.Pod) error {
-	if _, err := o.Installation(ctx); err != nil {
-		return err
-	}
-	container := want.Spec.Containers[0]
-	resize := fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"containers":[{"name":%q,"resources":{"requests":{"cpu":%q,"memory":%q}}}]}}`,
-		pod.UID, container.Name, container.Resources.Requests.Cpu(), container.Resources.Requests.Memory())
-	client := o.Host.CoreV1().Pods(pod.Namespace)
-	if _, err := client.Patch(ctx, pod.Name, types.StrategicMergePatchType, []byte(resize), metav1.PatchOptions{}, "resize"); err != nil {
-		return fmt.Errorf("resize pod %s/%s: %w", pod.Namespace, pod.Name, err)
-	}
-	return o.Annotate(ctx, pod, fieldpod.SizeAnnotation, fieldpod.SizeOf(want).String())
-}
-
 // RetirePod deletes a pod that is no longer needed. If its node is lost, it does not wait for the kubelet.
 func (o Objects) RetirePod(ctx context.Context, nodes caches.Nodes, pod *corev1.Pod, reason string) error {
 	node, err := NodeOf(ctx, o.Host, nodes, pod)

@@ -76,6 +76,16 @@ func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have,
 	return r.objects.DeletePod(ctx, have, false, NoRoom(have))
 }
 
+// TooSmall returns a warning if a running pod requests less than the wanted one, or "".
+func (r *Room) TooSmall(have, want *corev1.Pod) string {
+	size := fieldpod.SizeOf(have)
+	if have.Status.Phase != corev1.PodRunning || !r.shrinks(want, size) {
+		return ""
+	}
+	return fmt.Sprintf("Pod %s has size %s, but needs %s. If a node has room, delete the pod while its Units are Idle",
+		have.Name, size, fieldpod.DescribeSize(want))
+}
+
 func (r *Room) shrinks(pod *corev1.Pod, fallback fieldpod.Size) bool {
 	return fallback < fieldpod.SizeOf(pod) && !fieldpod.SameRequests(pod, r.template, fallback)
 }

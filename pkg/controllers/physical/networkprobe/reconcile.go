@@ -296,7 +296,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	d := hosted.Decide(have, want, node, silent, c.Clock.Now())
 	switch d.Action {
 	case hosted.Create:
-		// If the pod is too small, resize reports that when it runs.
+		// A pod that is too small is reported when it runs.
 		foreign, _, err := c.room.Create(ctx, work.Key(want), want, fieldpod.Smallest)
 		if foreign != nil {
 			problem = nameConflict("Pod", want.Name)
@@ -331,7 +331,10 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
 		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, fieldpod.Smallest)
 	}
-	return "", d.After, c.resize(ctx, have, want, s.load)
+	if warning := c.room.TooSmall(have, want); warning != "" {
+		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeTooSmall, warning)
+	}
+	return "", d.After, nil
 }
 
 func nameConflict(kind, name string) string {

@@ -95,17 +95,7 @@ func (c *Controller) ensureRuntime(
 	if err != nil {
 		return 0, nil, err
 	}
-	load := loadOf(unit, config, configMap)
-	fieldpod.SetSize(want, c.Template, load.Size())
-	second := s.second
-	if s, err = c.planResize(ctx, unit, s, want, load); err != nil {
-		return 0, nil, err
-	}
-	if s.second != second {
-		if config, err = c.configOf(ctx, unit, configMap, s.second); err != nil {
-			return 0, nil, err
-		}
-	}
+	fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	p := config.problem
 	if config.tooLarge() {
 		p = tooLarge(config, configMap != nil)
@@ -164,9 +154,6 @@ func (c *Controller) ensurePods(
 		s.avoidSilentNodes(want)
 	}
 	hosted.AvoidMaintenance(c.Nodes, want, s.leaves)
-	if s.resized != nil {
-		metav1.SetMetaDataAnnotation(&want.ObjectMeta, resizesAnnotation, string(s.resized.UID))
-	}
 	var errs []error
 	for _, pod := range pods {
 		if !s.keeps(pod) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
@@ -196,7 +183,7 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		if s.former != nil && !s.moves {
 			p = s.replaced()
 		}
-		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s, want))
+		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s))
 		switch {
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
@@ -224,7 +211,10 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 	if hosted.LacksRoom(have) {
 		p.message = hosted.NoRoom(have)
 	}
-	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.fallbackSize(s, want))
+	if warning := c.room.TooSmall(have, want); warning != "" {
+		c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, warning)
+	}
+	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.fallbackSize(s))
 }
 
 func unitReference(unit *v1alpha1.Unit) *corev1.ObjectReference {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -47,6 +48,12 @@ func (c *cluster) become(state v1alpha1.UnitState) {
 	c.edit(func(u *v1alpha1.Unit) { u.Status.State = state })
 }
 
+// upgrade moves the runtime to a pod with another image.
+func (c *cluster) upgrade() {
+	c.c.Image += ".1"
+	c.run(2 * handover)
+}
+
 func (c *cluster) writerSize() string {
 	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
@@ -60,93 +67,24 @@ func (c *cluster) refuseLarge(refusal error) {
 }
 
 // Req: P-15
-func TestOnlyIdleUnitsAreResized(t *testing.T) {
+func TestRuntimeKeepsItsSizeUntilItsNextPod(t *testing.T) {
 	for _, state := range isa88.States() {
 		c := newSizedCluster(t, v1alpha1.UnitState(state))
-		first := c.unit.Status.RuntimePodUID
+		first := c.pods()[0]
 		c.queue(100)
 		c.run(handover)
 		c.wantOneRuntime()
-		if state != isa88.Idle {
-			assert.Equal(t, first, c.unit.Status.RuntimePodUID, state)
-			assert.Contains(t, c.sent, "RuntimeTooSmall The runtime has size xs. It gets size l (250m CPU, 256Mi memory) when", state)
-			c.become(v1alpha1.UnitIdle)
-			c.run(handover)
-		}
+		assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
+		assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
+		c.upgrade()
 		assert.Equal(t, "l", c.writerSize(), state)
-	}
-}
-
-func TestEditsAroundABoundaryResizeOnce(t *testing.T) {
-	c := newSizedCluster(t, v1alpha1.UnitIdle)
-	var sizes []string
-	for _, mib := range []int64{20, 21, 20, 21, 11, 21, 10, 20} {
-		c.queue(mib)
-		c.run(handover)
-		sizes = append(sizes, c.writerSize())
-	}
-	assert.Equal(t, []string{"xs", "s", "s", "s", "s", "s", "xs", "xs"}, sizes)
-}
-
-func TestStaleCacheDoesNotResizeRunningUnit(t *testing.T) {
-	c := newSizedCluster(t, v1alpha1.UnitIdle)
-	c.queue(100)
-	c.ours.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
-		return true, next(c.unit, func(u *v1alpha1.Unit) { u.Status.State = v1alpha1.UnitRunning }), nil
-	})
-	c.run(handover)
-	c.wantOneRuntime()
-	assert.Equal(t, "xs", c.writerSize())
-}
-
-// Req: P-15
-func TestNoResizeBeginsWhileACommandWaits(t *testing.T) {
-	c := newSizedCluster(t, v1alpha1.UnitIdle)
-	c.edit(func(u *v1alpha1.Unit) {
-		u.Status.LastCommand = &v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStop, Outcome: v1alpha1.CommandAccepted}
-	})
-	c.queue(100)
-	c.run(handover)
-	c.wantOneRuntime()
-	assert.Equal(t, "xs", c.writerSize())
-
-	c.edit(func(u *v1alpha1.Unit) { u.Status.LastCommand.Outcome = v1alpha1.CommandRefused })
-	c.run(handover)
-	assert.Equal(t, "l", c.writerSize())
-}
-
-// Req: P-15, S-03
-func TestStartCancelsOnlySuccessorWithoutNode(t *testing.T) {
-	for want, beforeStart := range map[string]time.Duration{"xs": overdueCheck, "l": 2 * overdueCheck} {
-		c := newSizedCluster(t, v1alpha1.UnitIdle)
-		c.queue(100)
-		c.run(beforeStart)
-		require.Len(t, c.pods(), 2)
-		c.become(v1alpha1.UnitRunning)
-		c.settle("mixer")
-		c.run(handover)
-		c.wantOneRuntime()
-		assert.Equal(t, want, c.writerSize())
 	}
 }
 
 // Req: P-15, S-17
 func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 	const noRoom = "No node has room for size l (250m CPU, 256Mi memory)"
-	t.Run("a resize waits", func(t *testing.T) {
-		c := newSizedCluster(t, v1alpha1.UnitIdle)
-		c.maxSize = new(fieldpod.Smallest)
-		c.queue(100)
-		c.run(handover)
-		assert.True(t, c.writerAnswers())
-		got, message := c.deployed("mixer")
-		assert.Equal(t, "False RuntimeUnschedulable", got)
-		assert.Contains(t, message, noRoom)
-		c.maxSize = nil
-		c.run(handover)
-		assert.Equal(t, "l", c.writerSize())
-	})
-	t.Run("a hold does not wait for a resize", func(t *testing.T) {
+	t.Run("a hold does not wait for room", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
@@ -161,7 +99,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 	t.Run("a move keeps the former size", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.queue(32)
-		c.run(handover)
+		c.upgrade()
 		c.become(v1alpha1.UnitRunning)
 		c.maxSize = new(fieldpod.Smallest + 1)
 		c.queue(100)
@@ -181,16 +119,6 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 		"LimitRange": apierrors.NewInvalid(schema.GroupKind{Kind: "Pod"}, "mixer", field.ErrorList{aboveLimit}),
 		"webhook":    apierrors.NewBadRequest("too much CPU"),
 	} {
-		t.Run(name+" refuses a resize", func(t *testing.T) {
-			c := newSizedCluster(t, v1alpha1.UnitIdle)
-			c.refuseLarge(refusal)
-			c.queue(100)
-			require.Error(t, c.once("mixer"))
-			c.wantOneRuntime()
-			got, message := c.deployed("mixer")
-			assert.Equal(t, "False RuntimeUnschedulable", got)
-			assert.Contains(t, message, refusal.Error())
-		})
 		t.Run(name+" does not delay a hold", func(t *testing.T) {
 			c := newSizedCluster(t, v1alpha1.UnitHolding)
 			c.refuseLarge(refusal)
@@ -204,31 +132,31 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 }
 
 // Req: I-05
-func TestRequestsOfTheTemplateCauseNoResize(t *testing.T) {
+func TestRequestsOfTheTemplateCauseNoWarning(t *testing.T) {
 	c := newSizedCluster(t, v1alpha1.UnitIdle)
 	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("70m"), corev1.ResourceMemory: resource.MustParse("90Mi")}
 	c.c.Template.Spec.Containers = []corev1.Container{
 		{Name: fieldpod.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
 	}
+	c.c.room = hosted.NewRoom(c.c.objects, c.c.Template, c.clock)
 	c.run(handover)
-	writer := c.unit.Status.RuntimePodUID
 	c.queue(100)
 	c.run(handover)
-	assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
+	assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers gets no successor. A hold always gets a runtime.
+// Random edits, commands, losses and full nodes. A runtime that answers gets no successor. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
-func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
+func TestRandomSizesNeverMoveARuntime(t *testing.T) {
 	states := []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitStopped}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newSizedCluster(t, v1alpha1.UnitIdle)
 			c.host.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-				assert.True(t, isIdle(c.unit) || c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
+				assert.True(t, c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
 				return false, nil, nil
 			})
 			for range 30 {
@@ -250,12 +178,7 @@ func TestRandomResizesEndWithOneFittingRuntime(t *testing.T) {
 				c.run(time.Duration(1+random.IntN(5)) * overdueCheck)
 				require.LessOrEqual(t, len(c.pods()), 2)
 			}
-			c.maxSize = nil
-			c.become(v1alpha1.UnitIdle)
-			c.run(3 * handover)
 			c.wantOneRuntime()
-			load := fieldpod.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize), ConfigBytes: len(c.config("mixer"))}
-			assert.True(t, load.Suits(fieldpod.SizeOf(c.pods()[0])), "size %s for %+v", c.writerSize(), load)
 		})
 	}
 }

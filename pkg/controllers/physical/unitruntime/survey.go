@@ -38,8 +38,6 @@ type survey struct {
 	moves bool
 	// leaves is true if it moves only because its node is drained. stays is true if no other node would take it.
 	leaves, stays bool
-	// resized is the runtime that moves only because of its size, or nil.
-	resized *corev1.Pod
 	// early is true if a pod is replaced because it is overdue.
 	early bool
 	// slow is an overdue pod that is not the writer yet. It stays beside its own successor, and the first one that answers takes over.
@@ -101,10 +99,6 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 			s.replace(pod, move)
 			s.moves = true
 			s.leaves = move == node.Drain
-		case isResized(pod, pods[i+1:]) && !overdue && !hasEnded(pod):
-			s.resize(pod)
-		case isResized(pod, pods[i+1:]):
-			s.replace(pod, fmt.Sprintf("pod %s does not answer", pod.Name))
 		case !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
 			// It may take api.EndLimit to end. Hold values do not wait for that.
 			s.replace(pod, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name))

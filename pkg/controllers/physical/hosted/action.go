@@ -5,8 +5,8 @@ package hosted
 
 import (
 	"fmt"
-	"time"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"

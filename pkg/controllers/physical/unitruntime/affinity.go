@@ -13,7 +13,7 @@ const excludedNodeAnnotation = "fieldplane.dev/excluded-node"
 // avoidSilentNodes keeps a successor away from the nodes of silent pods. The scheduler notices a lost node only after about a minute.
 //
 // It is a preference, because there may be no other node. Only a second successor must use another node than the first one.
-func (s survey) avoidSilentNodes(pod *corev1.Pod) {
+func (s observedState) avoidSilentNodes(pod *corev1.Pod) {
 	if len(s.silentNodes) == 0 {
 		return
 	}

@@ -87,7 +87,7 @@ func (c *Controller) ensureRuntime(
 		Namespace: unit.Namespace, Name: name, Config: name, Kind: fieldpod.Unit, Image: c.Image, Template: c.Template,
 		NodeSelector: unit.Spec.NodeSelector, Owner: hosted.Owner("Unit", unit),
 	})
-	s, err := c.survey(ctx, unit, pods, want)
+	s, err := c.observe(ctx, unit, pods, want)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -147,13 +147,13 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 // A runtime that is lost or must move gets a successor with another name, which does not wait for the former pod.
 // The former pod runs until the status names the successor; then it is deleted.
 func (c *Controller) ensurePods(
-	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s survey, want *corev1.Pod,
+	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
 ) (time.Duration, problem, error) {
 	if s.former != nil {
 		want.Name = fieldpod.SuccessorName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
 	}
-	hosted.AvoidMaintenance(c.Nodes, want, s.leaves)
+	hosted.AvoidMaintenance(c.Nodes, want, s.cause == causeDrained)
 	var errs []error
 	for _, pod := range pods {
 		if !s.keeps(pod) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
@@ -161,26 +161,28 @@ func (c *Controller) ensurePods(
 		}
 	}
 	after, p, err := c.ensurePod(ctx, unit, s, want)
-	if p.reason == "" && s.moves {
+	if p.reason == "" && s.isMove() {
 		p = s.moving()
 	}
-	if p.reason == "" && s.stays {
+	if p.reason == "" && s.noDestination {
 		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
 	}
 	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }
 
 // ensurePod creates, updates or deletes the pod that is or becomes the runtime.
-func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s survey, want *corev1.Pod) (time.Duration, problem, error) {
+func (c *Controller) ensurePod(
+	ctx context.Context, unit *v1alpha1.Unit, s observedState, want *corev1.Pod,
+) (time.Duration, problem, error) {
 	have := s.have
 	p := problem{}
-	if s.waits && have != nil {
+	if s.keepsSpec && have != nil {
 		hosted.KeepSpec(have, want)
 	}
 	d := hosted.Decide(have, want, s.node, s.silent, c.Clock.Now())
 	switch d.Action {
 	case hosted.Create:
-		if s.former != nil && !s.moves {
+		if s.former != nil && !s.isMove() {
 			p = s.replaced()
 		}
 		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s))
@@ -192,7 +194,7 @@ func (c *Controller) ensurePod(ctx context.Context, unit *v1alpha1.Unit, s surve
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
 		}
-		if err == nil && s.early {
+		if err == nil && s.cause == causeOverdue {
 			c.quota.use(unit, c.Clock.Now())
 		}
 		return d.After, p, err

@@ -442,12 +442,12 @@ func TestLostRuntimeIsDetected(t *testing.T) {
 		name   string
 		node   hosted.NodeHealth
 		silent time.Duration
-		alone  bool
-		want   string
+		first  bool
+		want   replacementCause
 	}{
 		{"node lost, runtime responds", lost, time.Second, true, ""},
-		{"node lost", lost, hosted.NodeLostAfter, true, lost.Reason},
-		{"no response, node healthy", hosted.NodeHealth{}, silentAfter, true, "pod unit-runtime-mixer does not answer"},
+		{"node lost", lost, hosted.NodeLostAfter, true, causeNodeLost},
+		{"no response, node healthy", hosted.NodeHealth{}, silentAfter, true, causeSilent},
 		{"successor without a response yet", hosted.NodeHealth{}, silentAfter, false, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -455,7 +455,9 @@ func TestLostRuntimeIsDetected(t *testing.T) {
 				ObjectMeta: metav1.ObjectMeta{Name: "unit-runtime-mixer", CreationTimestamp: metav1.NewTime(begin())},
 				Status:     corev1.PodStatus{Phase: corev1.PodRunning},
 			}
-			assert.Equal(t, tc.want, isLost(pod, tc.node, tc.silent, tc.alone, begin().Add(time.Hour)))
+			loss, found := lossOf(pod, tc.node, tc.silent, tc.first, begin().Add(time.Hour))
+			assert.Equal(t, tc.want, loss.cause)
+			assert.Equal(t, tc.want != "", found)
 		})
 	}
 }

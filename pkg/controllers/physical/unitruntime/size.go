@@ -1,7 +1,6 @@
 package unitruntime
 
 import (
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -19,8 +18,8 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod
 }
 
 // fallbackSize returns the size of a new pod if there is no room for the wanted one.
-func (c *Controller) fallbackSize(s survey) fieldpod.Size {
-	if s.moves && s.former.DeletionTimestamp == nil && c.Silence(s.former) <= quiet {
+func (c *Controller) fallbackSize(s observedState) fieldpod.Size {
+	if s.isMove() && s.former.DeletionTimestamp == nil && c.Silence(s.former) <= quiet {
 		// The move can wait, so it does not take requests away.
 		return fieldpod.SizeOf(s.former)
 	}

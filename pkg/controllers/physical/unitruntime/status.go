@@ -32,18 +32,18 @@ func nameConflict(kind, name string) problem {
 }
 
 // replaced is the problem of a runtime that is lost.
-func (s survey) replaced() problem {
+func (s observedState) replaced() problem {
 	reason := v1alpha1.ReasonRuntimeReplaced
-	if s.nodeLost {
+	if s.cause == causeNodeLost {
 		reason = v1alpha1.ReasonRuntimeNodeLost
 	}
-	return problem{reason, notice.Sentence(s.why) + ". A new runtime starts"}
+	return problem{reason, notice.Sentence(s.message) + ". A new runtime starts"}
 }
 
 // moving is the problem of a runtime that hands over to another one.
-func (s survey) moving() problem {
+func (s observedState) moving() problem {
 	return problem{
-		v1alpha1.ReasonRuntimeMoving, notice.Sentence(s.why) + ". Another runtime takes over when it is connected to all devices",
+		v1alpha1.ReasonRuntimeMoving, notice.Sentence(s.message) + ". Another runtime takes over when it is connected to all devices",
 	}
 }
 

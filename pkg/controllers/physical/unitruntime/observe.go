@@ -24,28 +24,50 @@ const (
 	quiet        = 3 * time.Second
 )
 
-// survey is the state of the pods of a Unit's runtime.
-type survey struct {
+// replacementCause is why a pod needs a successor. It is empty if no pod needs one.
+type replacementCause string
+
+const (
+	causeNodeLost replacementCause = "NodeLost"
+	// causeSilent means that the pod has not answered for silentAfter.
+	causeSilent replacementCause = "Silent"
+	// causeOverdue means that the pod is silent, and its Unit cannot wait.
+	causeOverdue       replacementCause = "Overdue"
+	causeUnschedulable replacementCause = "Unschedulable"
+	causeDrained       replacementCause = "Drained"
+	// causeOutdated means that the pod has another spec than the Unit needs.
+	causeOutdated    replacementCause = "Outdated"
+	causeTerminating replacementCause = "Terminating"
+)
+
+// replacement has the cause of a replacement, and its explanation for users.
+type replacement struct {
+	cause   replacementCause
+	message string
+}
+
+// isMove reports whether the replaced runtime runs until its successor takes over.
+func (r replacement) isMove() bool {
+	return r.cause == causeDrained || r.cause == causeOutdated || r.cause == causeTerminating
+}
+
+// observedState is the state of the pods of a Unit's runtime.
+type observedState struct {
 	// have is the pod that is or becomes the runtime, or nil. node and silent belong to it.
 	have   *corev1.Pod
 	node   hosted.NodeHealth
 	silent time.Duration
-	// former is the last pod before it. why explains why it is lost or must move.
-	former   *corev1.Pod
-	why      string
-	nodeLost bool
-	// moves is true if the former runtime answers. It runs until its successor takes over.
-	moves bool
-	// leaves is true if it moves only because its node is drained. stays is true if no other node would take it.
-	leaves, stays bool
-	// early is true if a pod is replaced because it is overdue.
-	early bool
+	// former is the last pod before it, or nil. replacement belongs to it.
+	former *corev1.Pod
+	replacement
 	// slow is an overdue pod that is not the writer yet. It stays beside its own successor, and the first one that answers takes over.
 	slow *corev1.Pod
 	// silentNodes are the nodes of lost and overdue pods.
 	silentNodes []string
-	// waits is true if the runtime keeps its present spec until its turn.
-	waits bool
+	// noDestination is true if the runtime stays on a drained node, because no other node would take it.
+	noDestination bool
+	// keepsSpec is true if the runtime keeps its present spec while others are being replaced.
+	keepsSpec bool
 	// second is true if more than one runtime may be connected to the devices.
 	second bool
 	// after is the time until the next check.
@@ -61,11 +83,12 @@ func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
 	return pods
 }
 
-// survey checks the pods from the one that the status names. Older ones are replaced already.
-func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) (survey, error) {
+// observe checks the pods from the one that the status names. Older ones are replaced already.
+func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) (observedState, error) {
 	named := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
-	s := survey{second: len(pods) > 1}
-	if s.waits = c.waitsForTurn(unit, pods, want); s.waits {
+	s := observedState{second: len(pods) > 1}
+	if c.waitsForTurn(unit, pods, want) {
+		s.keepsSpec = true
 		s.after = hosted.TurnCheck
 		want = want.DeepCopy()
 		hosted.KeepSpec(pods[0], want)
@@ -76,39 +99,35 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 	for i, pod := range pods {
 		node, err := hosted.NodeOf(ctx, c.Host, c.Nodes, pod)
 		if err != nil {
-			return survey{}, err
+			return observedState{}, err
 		}
 		silent := c.Silence(pod)
 		overdue := c.overdue.get(pod).overdue && !hasEnded(pod)
 		urgent = urgent && (overdue || hasEnded(pod))
-		lost := isLost(pod, node, silent, i == 0, c.Clock.Now())
-		move := hasToMove(pod, want, node, silent)
-		if lost == "" && move != "" && move == node.Drain && !c.mayLeave(&s, unit, pod, pods[i+1:]) {
-			move = ""
+		loss, lost := lossOf(pod, node, silent, i == 0, c.Clock.Now())
+		move, moves := moveOf(pod, want, node, silent)
+		if !lost && move.cause == causeDrained {
+			moves = c.mayLeave(&s, unit, pod, pods[i+1:])
 		}
 		// Silence has no effect on a pod that waits for a node. Events report the end of the wait.
-		if lost == "" && silent > quiet && pod.Spec.NodeName != "" {
+		if !lost && silent > quiet && pod.Spec.NodeName != "" {
 			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
 		hasSuccessor := i < len(pods)-1
+		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
 		switch {
-		case lost != "":
-			s.replace(pod, lost)
-			s.nodeLost = lost == node.Reason
-		case move != "":
+		case lost:
+			s.replace(pod, loss)
+		case moves:
 			s.replace(pod, move)
-			s.moves = true
-			s.leaves = move == node.Drain
-		case !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
+		case ofDeletedUnit && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
 			// It may take api.EndLimit to end. Hold values do not wait for that.
-			s.replace(pod, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name))
-			s.moves = true
+			s.replace(pod, replacement{causeTerminating, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name)})
 		case s.slow == nil && hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "":
 			// The slow successor is gone, and its node may be the only one.
-			s.replace(pod, fmt.Sprintf("pod %s finds no node", pod.Name))
+			s.replace(pod, replacement{causeUnschedulable, fmt.Sprintf("pod %s finds no node", pod.Name)})
 		case s.slow == nil && urgent && overdue && (hasSuccessor || c.quota.allows(unit, c.Clock.Now())):
-			s.replace(pod, fmt.Sprintf("pod %s does not answer", pod.Name))
-			s.early = true
+			s.replace(pod, replacement{causeOverdue, fmt.Sprintf("pod %s does not answer", pod.Name)})
 			if pod.UID != unit.Status.RuntimePodUID {
 				s.slow = pod
 			}
@@ -118,7 +137,7 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 			s.silent = silent
 			return s, nil
 		}
-		if overdue || lost != "" {
+		if overdue || lost {
 			s.silentNodes = append(s.silentNodes, pod.Spec.NodeName)
 		}
 	}
@@ -126,18 +145,16 @@ func (c *Controller) survey(ctx context.Context, unit *v1alpha1.Unit, pods []*co
 }
 
 // replace records that a pod needs a successor.
-func (s *survey) replace(pod *corev1.Pod, why string) {
+func (s *observedState) replace(pod *corev1.Pod, r replacement) {
 	s.former = pod
-	s.why = why
+	s.replacement = r
 	s.second = true
-	s.nodeLost = false
-	s.moves = false
-	s.leaves = false
 }
 
 // keeps reports whether a pod may still become the runtime, or hands over to it.
-func (s survey) keeps(pod *corev1.Pod) bool {
-	return pod == s.have || pod == s.slow || s.moves && pod == s.former
+func (s observedState) keeps(pod *corev1.Pod) bool {
+	handsOver := pod == s.former && s.isMove()
+	return pod == s.have || pod == s.slow || handsOver
 }
 
 // waitsForTurn reports whether a runtime keeps its present spec for now, because others are being replaced.
@@ -153,7 +170,7 @@ func (c *Controller) waitsForTurn(unit *v1alpha1.Unit, pods []*corev1.Pod, want 
 
 // mayLeave reports whether a runtime leaves its drained node now. Without a destination it gets no successor: that one would only wait,
 // and make the runtime use the connections of its probes.
-func (c *Controller) mayLeave(s *survey, unit *v1alpha1.Unit, pod *corev1.Pod, successors []*corev1.Pod) bool {
+func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1.Pod, successors []*corev1.Pod) bool {
 	elsewhere := func(other *corev1.Pod) bool {
 		return other.Spec.NodeName != "" && other.Spec.NodeName != pod.Spec.NodeName
 	}
@@ -162,7 +179,7 @@ func (c *Controller) mayLeave(s *survey, unit *v1alpha1.Unit, pod *corev1.Pod, s
 		return true
 	case !hosted.HasDestination(c.Nodes, pod):
 		c.Rollout.End(c.objects.Program, work.Key(unit))
-		s.stays = true
+		s.noDestination = true
 		s.after = hosted.Earliest(s.after, hosted.DrainCheck)
 		return false
 	case len(successors) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
@@ -173,34 +190,36 @@ func (c *Controller) mayLeave(s *survey, unit *v1alpha1.Unit, pod *corev1.Pod, s
 	}
 }
 
-// hasToMove returns why a runtime must move, or "". A runtime that does not answer cannot hand over.
-func hasToMove(pod, want *corev1.Pod, node hosted.NodeHealth, silent time.Duration) string {
+// moveOf returns why a runtime must move, or false. A runtime that does not answer cannot hand over.
+func moveOf(pod, want *corev1.Pod, node hosted.NodeHealth, silent time.Duration) (replacement, bool) {
 	switch {
 	case !hosted.SameOwner(pod, want):
 		// The runtime of a deleted Unit does not hand over.
-		return ""
+		return replacement{}, false
 	case pod.DeletionTimestamp != nil:
-		return fmt.Sprintf("pod %s is being deleted", pod.Name)
+		return replacement{causeTerminating, fmt.Sprintf("pod %s is being deleted", pod.Name)}, true
 	case pod.Status.Phase != corev1.PodRunning || silent >= silentAfter:
-		return ""
+		return replacement{}, false
 	case !hosted.SameSpec(pod, want):
-		return fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)
+		return replacement{causeOutdated, fmt.Sprintf("pod %s has another image or other settings than the Unit needs", pod.Name)}, true
+	case node.Drain != "":
+		return replacement{causeDrained, node.Drain}, true
 	default:
-		return node.Drain
+		return replacement{}, false
 	}
 }
 
-// isLost returns why a pod is lost, or "". A pod that answers is never lost. alone is true for the current runtime or the only candidate.
-// Another candidate on a healthy node gets more time.
-func isLost(pod *corev1.Pod, node hosted.NodeHealth, silent time.Duration, alone bool, now time.Time) string {
+// lossOf returns why a pod is lost, or false. A pod that answers is never lost. first is true for the current runtime or the only
+// candidate. Another candidate on a healthy node gets more time.
+func lossOf(pod *corev1.Pod, node hosted.NodeHealth, silent time.Duration, first bool, now time.Time) (replacement, bool) {
 	switch {
 	case silent < hosted.NodeLostAfter || now.Sub(pod.CreationTimestamp.Time) < hosted.RecreateInterval:
-		return ""
+		return replacement{}, false
 	case node.Lost && now.Sub(node.Since) >= hosted.NodeLostAfter:
-		return node.Reason
-	case alone && pod.Status.Phase == corev1.PodRunning && silent >= silentAfter:
-		return fmt.Sprintf("pod %s does not answer", pod.Name)
+		return replacement{causeNodeLost, node.Reason}, true
+	case first && pod.Status.Phase == corev1.PodRunning && silent >= silentAfter:
+		return replacement{causeSilent, fmt.Sprintf("pod %s does not answer", pod.Name)}, true
 	default:
-		return ""
+		return replacement{}, false
 	}
 }

@@ -52,6 +52,7 @@ func rules() []rule {
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
 		{path: "pkg/pki/authority", kubernetes: true},
 		{path: "pkg/field/effective", imports: append([]string{"pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
+		{path: "pkg/field/sharedindex", imports: append([]string{"pkg/field/effective"}, clients...), kubernetes: true},
 		{path: "pkg/field/skewtest", kubernetes: true},
 		{path: "pkg/field/configfile", imports: types, kubernetes: true},
 		{path: "pkg/field/reading", imports: append([]string{"pkg/field/effective"}, types...), kubernetes: true},

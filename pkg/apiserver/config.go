@@ -34,6 +34,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
@@ -92,6 +93,8 @@ type Server struct {
 	HostClient    kubernetes.Interface
 	HostInformers kubeinformers.SharedInformerFactory
 
+	// index follows Informers, for admission and controllers.
+	index *sharedindex.Index
 	// bundles reads the Secrets of TalosClusters.
 	bundles *bundle.Store
 	// authorities is nil if client certificates are not used.
@@ -270,18 +273,16 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
 		return err
 	}
-	config.AdmissionControl, err = withOwnPlugins(setup.Dependencies{
+	config.AdmissionControl = withOwnPlugins(setup.Dependencies{
 		Client:           server.Client,
 		Informers:        server.Informers,
+		Index:            server.index,
 		Authorizer:       uncached,
 		Server:           identity,
 		Namespaces:       terminating.NewNamespaces(server.HostClient, server.HostInformers),
 		ClusterSecrets:   server.bundles,
 		LoopbackMachines: settings.LoopbackMachines,
 	}, config.AdmissionControl)
-	if err != nil {
-		return fmt.Errorf("admission: %w", err)
-	}
 	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,
 		config.Authentication.RequestHeaderConfig)
 	if source := config.SecureServing.ClientCA; source != nil {
@@ -317,5 +318,6 @@ func (s *Server) connectLoopback(loopback *rest.Config, audited bool) error {
 		s.Client = &directClient{Interface: client}
 	}
 	s.Informers = informers.NewSharedInformerFactoryWithOptions(s.Client, 0, informers.WithTransform(s.caches.forInformer))
-	return nil
+	s.index, err = sharedindex.New(s.Informers)
+	return err
 }

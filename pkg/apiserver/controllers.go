@@ -153,6 +153,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 	return controllers.Dependencies{
 		Client:           s.Client,
 		Informers:        s.Informers,
+		Index:            s.index,
 		Host:             s.HostClient,
 		HostInformers:    s.HostInformers,
 		ProbeInformers:   ownObjects(fieldpod.KindLabel),

@@ -32,11 +32,7 @@ type namedPlugin struct {
 }
 
 // ownPlugins returns fieldplane's plugins in their order.
-func ownPlugins(d setup.Dependencies) ([]namedPlugin, error) {
-	unitGuard, err := unitguard.New(d)
-	if err != nil {
-		return nil, err
-	}
+func ownPlugins(d setup.Dependencies) []namedPlugin {
 	return []namedPlugin{
 		{iomodulerules.PluginName, iomodulerules.New(d)},
 		{discoveryranges.PluginName, discoveryranges.New(d)},
@@ -45,23 +41,19 @@ func ownPlugins(d setup.Dependencies) ([]namedPlugin, error) {
 		{machineendpoint.PluginName, machineendpoint.New(d)},
 		{machineconfig.PluginName, machineconfig.New(d)},
 		{deleteguard.PluginName, deleteguard.New(d)},
-		{unitguard.PluginName, unitGuard},
+		{unitguard.PluginName, unitguard.New(d)},
 		{memoryguard.PluginName, memoryguard.New(d)},
-	}, nil
+	}
 }
 
 // withOwnPlugins puts fieldplane's plugins before those of Kubernetes. They are not among the options, so no flag can disable them:
 // without MachineApproval, for example, all users who may write could approve.
-func withOwnPlugins(d setup.Dependencies, kubernetes admission.Interface) (admission.Interface, error) {
-	plugins, err := ownPlugins(d)
-	if err != nil {
-		return nil, err
-	}
+func withOwnPlugins(d setup.Dependencies, kubernetes admission.Interface) admission.Interface {
 	var chain []admission.Interface
-	for _, own := range plugins {
+	for _, own := range ownPlugins(d) {
 		chain = append(chain, admissionmetrics.WithControllerMetrics(own.plugin, own.name))
 	}
-	return admission.NewChainHandler(append(chain, kubernetes)...), nil
+	return admission.NewChainHandler(append(chain, kubernetes)...)
 }
 
 // NewAdmissionOptions returns the options of the admission plugins of Kubernetes.

@@ -11,13 +11,15 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 func newOwnPlugins(t *testing.T) []namedPlugin {
 	t.Helper()
-	plugins, err := ownPlugins(setup.Dependencies{Informers: informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)})
+	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
+	index, err := sharedindex.New(factory)
 	require.NoError(t, err)
-	return plugins
+	return ownPlugins(setup.Dependencies{Informers: factory, Index: index})
 }
 
 // admissionOrder returns the names of all plugins. NamespaceLifecycle is a mutating plugin, so it runs before those of fieldplane.

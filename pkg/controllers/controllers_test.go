@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 // Req: I-09
@@ -48,6 +49,9 @@ func TestAllControllersUseTheFrame(t *testing.T) {
 func TestAllInformersAreRequested(t *testing.T) {
 	d := Dependencies{Client: fake.NewSimpleClientset(), Host: kubefake.NewSimpleClientset(), Clock: clock.RealClock{}}
 	d.Informers = informers.NewSharedInformerFactory(d.Client, 0)
+	index, err := sharedindex.New(d.Informers)
+	require.NoError(t, err)
+	d.Index = index
 	d.HostInformers = kubeinformers.NewSharedInformerFactory(d.Host, 0)
 	d.ProbeInformers = kubeinformers.NewSharedInformerFactory(d.Host, 0)
 	d.RuntimeInformers = kubeinformers.NewSharedInformerFactory(d.Host, 0)

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -22,6 +23,8 @@ import (
 type Dependencies struct {
 	Client    versioned.Interface
 	Informers informers.SharedInformerFactory
+	// Index follows Informers. Admission uses it too.
+	Index *sharedindex.Index
 	// Host is the client of the host cluster.
 	Host kubernetes.Interface
 	// HostInformers provides nodes and namespaces. ProbeInformers and RuntimeInformers may select only the objects of these programs.

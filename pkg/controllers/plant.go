@@ -9,15 +9,15 @@ import (
 func newPlant(d Dependencies) *occupancy.Plant {
 	plant := d.Informers.Physical().V1alpha1()
 	return &occupancy.Plant{
-		Client:         d.Client.PhysicalV1alpha1(),
-		Units:          caches.Of(plant.Units()),
-		ControlModules: caches.Of(plant.ControlModules()),
-		Modules:        caches.Of(plant.IOModules()),
-		Profiles:       caches.Of(plant.DeviceProfiles()),
-		Controllers:    caches.Of(plant.Controllers()),
-		Nodes:          caches.Of(d.HostInformers.Core().V1().Nodes()),
-		Probes:         caches.Of(d.ProbeInformers.Core().V1().Pods()),
-		Runtimes:       caches.Of(d.RuntimeInformers.Core().V1().Pods()),
-		Clock:          d.Clock,
+		Client:      d.Client.PhysicalV1alpha1(),
+		Units:       caches.Of(plant.Units()),
+		Index:       d.Index,
+		Modules:     caches.Of(plant.IOModules()),
+		Profiles:    caches.Of(plant.DeviceProfiles()),
+		Controllers: caches.Of(plant.Controllers()),
+		Nodes:       caches.Of(d.HostInformers.Core().V1().Nodes()),
+		Probes:      caches.Of(d.ProbeInformers.Core().V1().Pods()),
+		Runtimes:    caches.Of(d.RuntimeInformers.Core().V1().Pods()),
+		Clock:       d.Clock,
 	}
 }

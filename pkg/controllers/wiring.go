@@ -49,7 +49,6 @@ type shared struct {
 
 	tracker       *failure.Tracker
 	rollout       *hosted.Rollout       // networkprobe and unitruntime take turns
-	requirements  *unit.Requirements    // unit → iomodule
 	probeProblems networkprobe.Problems // networkprobe → iomodule
 
 	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe
@@ -80,7 +79,6 @@ func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 	}
 	s.probes = s.program(d.Pods.ProbeImage, d.ProbeInformers.Core().V1())
 	s.runtimes = s.program(d.Pods.RuntimeImage, d.RuntimeInformers.Core().V1())
-	s.requirements = unit.NewRequirements(s.units)
 	return &wiring{shared: s, ioModule: newIOModule(s), runtimeLink: newRuntimeLink(s)}
 }
 
@@ -100,7 +98,7 @@ func newIOModule(s *shared) *iomodule.Controller {
 		Modules: s.modules, Controllers: s.controllers,
 		Pods: s.probes.Pods, ConfigMaps: s.probes.ConfigMaps, Nodes: s.nodes,
 		Follow:          iomodule.FollowProbes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
-		CanHold:         s.requirements.CanHold,
+		CanHold:         unit.CanHold(s.Index, s.units),
 		Problems:        &s.probeProblems,
 		Distrusted:      s.probeCertificateErrors.Publish,
 		UnstoredChanged: s.unstoredChanges.Publish,
@@ -130,7 +128,7 @@ func newNetworkProbe(w *wiring) Controller {
 func newUnitRuntime(w *wiring) Controller {
 	return unitruntime.New(unitruntime.Options{
 		Dependencies: w.runtimes, Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder,
-		Units: w.units, ControlModules: w.controlModules, ProbePods: w.probes.Pods,
+		Units: w.units, Index: w.Index, ProbePods: w.probes.Pods,
 		Budgets:           caches.Of(w.RuntimeInformers.Policy().V1().PodDisruptionBudgets()),
 		End:               w.runtimeLink.End,
 		Silence:           w.runtimeLink.Silence,
@@ -142,11 +140,10 @@ func newUnitRuntime(w *wiring) Controller {
 func newUnit(w *wiring) Controller {
 	return unit.New(unit.Options{
 		Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder, Clock: w.Clock, Wall: w.Clock.Now,
-		Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles,
+		Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles, Index: w.Index,
 		NewEpisode: w.NewID, Metrics: w.HoldMetrics, Tracker: w.tracker,
 		Runtimes:        w.runtimeLink,
 		Evidence:        w.ioModule,
-		Requirements:    w.requirements,
 		ReportChanges:   &w.reportChanges,
 		UnstoredChanges: &w.unstoredChanges,
 	})
@@ -155,7 +152,7 @@ func newUnit(w *wiring) Controller {
 func newControlModule(w *wiring) Controller {
 	return controlmodule.New(controlmodule.Options{
 		Client: w.Client.PhysicalV1alpha1(), Clock: w.Clock,
-		Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles,
+		Units: w.units, ControlModules: w.controlModules, Index: w.Index,
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
 
@@ -19,6 +20,8 @@ type Dependencies struct {
 	Client versioned.Interface
 	// Informers may be outdated: a plugin must read live before it refuses a request.
 	Informers informers.SharedInformerFactory
+	// Index follows Informers. The controllers use it too.
+	Index *sharedindex.Index
 	// Authorizer asks the host cluster for each request, so that a revocation takes effect immediately.
 	Authorizer authorizer.UnconditionalAuthorizer
 	// Server distinguishes the server's writes from those of users.

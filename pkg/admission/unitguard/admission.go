@@ -12,21 +12,17 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
-	"k8s.io/client-go/tools/cache"
-	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 const (
@@ -49,65 +45,24 @@ type Guard struct {
 	client     versioned.Interface
 	server     setup.ServerIdentity
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
-	index        *effective.Index
+	index        *sharedindex.Index
 	reservations reservations
 	terminating.Namespaces
 }
 
 // New returns the plugin.
-func New(d setup.Dependencies) (*Guard, error) {
+func New(d setup.Dependencies) *Guard {
 	guard := &Guard{
 		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
 		authorizer: d.Authorizer,
 		client:     d.Client,
 		server:     d.Server,
+		index:      d.Index,
 		Namespaces: d.Namespaces,
 	}
-	return guard, guard.watch(d.Informers)
-}
-
-// watch fills the index from informers.
-func (g *Guard) watch(f informers.SharedInformerFactory) error {
-	index := effective.NewIndex()
-	changed := func(before, after metav1.Object) {
-		// The controllers have the same index. They fail the object, and stop the orders of its Units.
-		if err := panics.Try(func() { index.Changed(before, after) }); err != nil {
-			klog.ErrorS(err, "UnitGuard cannot index an object", "object", klog.KObj(cmp.Or(after, before)), "stack", panics.Stack(err))
-		}
-		if before == nil || after == nil || before.GetGeneration() != after.GetGeneration() {
-			g.reservations.stored(cmp.Or(after, before))
-		}
-	}
-	events := cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(object any) { changed(nil, objectOf(object)) },
-		UpdateFunc: func(before, after any) { changed(objectOf(before), objectOf(after)) },
-		DeleteFunc: func(object any) { changed(objectOf(object), nil) },
-	}
-	var synced []cache.InformerSynced
-	for _, informer := range []cache.SharedIndexInformer{
-		f.Physical().V1alpha1().IOModules().Informer(), f.Physical().V1alpha1().ControlModules().Informer(),
-		f.Physical().V1alpha1().DeviceProfiles().Informer(),
-	} {
-		registration, err := informer.AddEventHandler(events)
-		if err != nil {
-			return fmt.Errorf("%s: %w", PluginName, err)
-		}
-		synced = append(synced, registration.HasSynced)
-	}
-	g.index = index
-	g.SetReadyFunc(func() bool {
-		return !slices.ContainsFunc(synced, func(has cache.InformerSynced) bool { return !has() })
-	})
-	return nil
-}
-
-// objectOf returns the object of an informer's event.
-func objectOf(event any) metav1.Object {
-	if tombstone, ok := event.(cache.DeletedFinalStateUnknown); ok {
-		event = tombstone.Obj
-	}
-	object, _ := event.(metav1.Object)
-	return object
+	guard.SetReadyFunc(d.Index.HasSynced)
+	d.Index.Subscribe(func(change *effective.Change) { guard.reservations.stored(change.Object) })
+	return guard
 }
 
 // Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation. For a
@@ -140,7 +95,7 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 	if err := g.validateBypasses(ctx, a, e, time.Now()); err != nil {
 		return err
 	}
-	conflicts := e.conflicts(g.index)
+	conflicts := e.conflicts(g.index.Index)
 	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
 		return err
 	}

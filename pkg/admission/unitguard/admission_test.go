@@ -28,9 +28,10 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -103,18 +104,16 @@ func (p *plant) plugin(t *testing.T) *Guard {
 	if p.informed != nil {
 		require.NoError(t, factory.Core().V1().Namespaces().Informer().GetIndexer().Add(p.informed))
 	}
-	guard, err := New(setup.Dependencies{
+	guard := New(setup.Dependencies{
 		Client:     client,
-		Informers:  informers.NewSharedInformerFactory(client, 0),
+		Index:      &sharedindex.Index{Index: effective.NewIndex()},
 		Authorizer: &p.reviewer,
 		Server:     setup.NewServerIdentity(loopback),
 		Namespaces: terminating.NewNamespaces(host, factory),
 	})
-	require.NoError(t, err)
-	guard.SetReadyFunc(func() bool { return true })
 	for _, object := range p.objects {
 		if object, ok := object.(metav1.Object); ok {
-			guard.index.Changed(nil, object)
+			guard.index.Update(nil, object)
 		}
 	}
 	guard.Synced = func() bool { return !p.unsynced }

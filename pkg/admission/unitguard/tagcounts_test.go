@@ -22,8 +22,7 @@ import (
 func (p *plant) inform(t *testing.T, object runtime.Object) {
 	t.Helper()
 	stored := object.DeepCopyObject().(metav1.Object)
-	p.guard.index.Changed(nil, stored)
-	p.guard.reservations.stored(stored)
+	p.guard.index.Update(nil, stored)
 }
 
 // Req: S-16

@@ -140,16 +140,3 @@ func (t *Tracker) Find(object Object, matches func(Source) bool) (first Failure,
 	}
 	return first, found
 }
-
-// Names returns the names of the failed objects of a kind in a namespace.
-func (t *Tracker) Names(kind Kind, namespace string) []string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var names []string
-	for object := range t.failures {
-		if object.Kind == kind && object.Namespace == namespace {
-			names = append(names, object.Name)
-		}
-	}
-	return names
-}

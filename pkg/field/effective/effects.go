@@ -282,7 +282,8 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 	}
 	object := cmp.Or(after, before)
 	subject := reflect.TypeOf(object).Elem().Name() + " " + object.GetName()
-	oldModules, newModules := x.editedModules(before, after)
+	oldModules := x.editedModules(object, before)
+	newModules := x.editedModules(object, after)
 	onLines := x.onLinesOf(slices.AppendSeq(slices.Collect(maps.Values(oldModules)), maps.Values(newModules)))
 	if len(objectChanges(before, after, harmlessForLine...)) == 0 {
 		maps.DeleteFunc(onLines, func(name string, _ bool) bool { return newModules[name] == nil })

@@ -52,7 +52,7 @@ func changeEachField(f *randfill.Filler, v reflect.Value, path string, check fun
 func indexWith(objects ...metav1.Object) *Index {
 	x := NewIndex()
 	for _, object := range objects {
-		x.Changed(nil, object)
+		x.Update(nil, object)
 	}
 	return x
 }

@@ -2,7 +2,7 @@ package effective
 
 import (
 	"cmp"
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,395 +10,169 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
-// Writer is a tag that writes an output.
-type Writer struct {
-	runtimeapi.TagKey
-	// Unit is the name of the tag's Unit.
-	Unit string
-}
-
-// Conflict means that two tags write the same output. Which hold value the output gets would be random.
-type Conflict struct {
-	// Younger belongs to the ControlModule that was created later, or comes later in the same one.
-	Younger, Older Writer
-	// Address (or channel name) and IOModule of the younger tag.
-	Address, IOModule string
-	// Neighbours is true if one tag writes the output as a part of a block or register.
-	Neighbours bool
-}
-
-// String returns a message that names both tags.
-func (c Conflict) String() string {
-	text := fmt.Sprintf("tag %s/%s writes the same output as tag %s/%s: %s of IOModule %s",
-		c.Younger.ControlModule, c.Younger.Name, c.Older.ControlModule, c.Older.Name, c.Address, c.IOModule)
-	if c.Neighbours {
-		text += " (with writeBlocks or bitWrite, the whole block or register belongs to one Unit and one IOModule)"
-	}
-	return text
-}
-
-const (
-	// maxWriters is how many tags of other ControlModules a tag is compared with, oldest first.
-	maxWriters = 64
-	// maxConflicts limits the conflicts with each other ControlModule, and the tags of one ControlModule that write the same output. One
-	// conflict is enough to refuse an output.
-	maxConflicts = 8
-)
-
-// Index finds the ControlModules that use an IOModule and the tags that write an output. Informers keep it up to date.
+// Index knows which Unit needs which IOModule, which modules share a line, and which tags write an output. Do not change the objects that
+// it returns. Their status may be old.
 type Index struct {
-	mu             sync.Mutex
-	controlModules map[types.NamespacedName]*v1alpha1.ControlModule
-	profiles       map[types.NamespacedName]*v1alpha1.DeviceProfile
+	// outputsMu protects outputs. A change holds it from beginning to end, so its holder sees outputs that match the references.
+	outputsMu sync.Mutex
+	outputs   outputTable
+
+	// mu protects the references below. It is never held while tags are resolved, so large objects do not delay a hold.
+	mu             sync.RWMutex
+	controlModules map[types.NamespacedName]*member
+	// members are the ControlModules of each Unit, and users those of each IOModule.
+	members, users map[types.NamespacedName][]*member
 	// modules are the IOModules by namespace and name.
-	modules map[string]map[string]*v1alpha1.IOModule
-	// members are the ControlModules of each Unit.
-	members map[types.NamespacedName]map[string]member
-	// lines are the names of the modules on each line. Most lines have one module, for which a map would take 400 bytes.
-	lines map[line][]string
-	// users are the ControlModules that use an IOModule.
-	users map[types.NamespacedName]map[types.NamespacedName]bool
-	// written are the outputs of each ControlModule. writers are the outputs at each location, oldest first.
-	written map[types.NamespacedName][]*output
-	writers map[location][]*output
-	// channels caches channels during one call.
-	channels map[*v1alpha1.IOModule]Channels
-}
-
-// location is a location in a device. Devices of different namespaces never conflict.
-type location struct{ namespace, device, name string }
-
-// output is an output that one tag writes.
-type output struct {
-	location
-	driver.Output
-	controlModule *v1alpha1.ControlModule
-	// tag is the index of the tag in the ControlModule.
-	tag int
-	// rewrittenBy is the tag's IOModule if this is a part of the block or register around the tag's value. Otherwise it is empty.
-	rewrittenBy string
-}
-
-// conflictsWith reports whether two outputs must not both be written. Tags may share a block only if one runtime sends their writes one
-// after the other.
-func (o *output) conflictsWith(other *output) bool {
-	if !o.Overlaps(other.Output) {
-		return false
-	}
-	if o.rewrittenBy == "" && other.rewrittenBy == "" {
-		return true
-	}
-	a := &o.controlModule.Spec
-	b := &other.controlModule.Spec
-	return a.UnitRef.Name != b.UnitRef.Name || a.Tags[o.tag].IOModuleRef.Name != b.Tags[other.tag].IOModuleRef.Name
-}
-
-// byAgeAndPart also sorts the outputs of one tag, such as the bits of a byte.
-func byAgeAndPart(a, b *output) int {
-	return cmp.Or(byAge(a, b), cmp.Compare(a.rewrittenBy, b.rewrittenBy), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Part, b.Part))
-}
-
-// byAge sorts outputs at one location, oldest first.
-func byAge(a, b *output) int {
-	return cmp.Or(a.controlModule.CreationTimestamp.Compare(b.controlModule.CreationTimestamp.Time),
-		strings.Compare(a.controlModule.Name, b.controlModule.Name), cmp.Compare(a.tag, b.tag))
-}
-
-func (o *output) writer() Writer {
-	spec := &o.controlModule.Spec
-	return Writer{TagKey: runtimeapi.TagKey{ControlModule: o.controlModule.Name, Name: spec.Tags[o.tag].Name}, Unit: spec.UnitRef.Name}
-}
-
-// NewIndex returns an empty index.
-func NewIndex() *Index {
-	return &Index{
-		controlModules: map[types.NamespacedName]*v1alpha1.ControlModule{},
-		modules:        map[string]map[string]*v1alpha1.IOModule{},
-		profiles:       map[types.NamespacedName]*v1alpha1.DeviceProfile{},
-		members:        map[types.NamespacedName]map[string]member{},
-		lines:          map[line][]string{},
-		users:          map[types.NamespacedName]map[types.NamespacedName]bool{},
-		written:        map[types.NamespacedName][]*output{},
-		writers:        map[location][]*output{},
-		channels:       map[*v1alpha1.IOModule]Channels{},
-	}
-}
-
-// Changed handles an informer's event for a ControlModule, IOModule or DeviceProfile. before is nil for a new object, after for a deleted
-// one. It returns the ControlModules whose conflicts may have changed.
-func (x *Index) Changed(before, after metav1.Object) []types.NamespacedName {
-	if before != nil && after != nil && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration() &&
-		before.GetResourceVersion() != after.GetResourceVersion() {
-		return nil // Only its status or metadata changed.
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	defer clear(x.channels)
-	object := after
-	if after == nil {
-		object = before
-	}
-	affected := map[types.NamespacedName]bool{}
-	touched := map[location]bool{}
-	switch object.(type) {
-	case *v1alpha1.ControlModule:
-		current, _ := after.(*v1alpha1.ControlModule)
-		x.setControlModule(keyOf(object), current, touched)
-		if current != nil {
-			affected[keyOf(object)] = true
-		}
-	case *v1alpha1.IOModule:
-		current, _ := after.(*v1alpha1.IOModule)
-		x.setModule(keyOf(object), current, touched)
-		maps.Copy(affected, x.users[keyOf(object)])
-	case *v1alpha1.DeviceProfile:
-		current, _ := after.(*v1alpha1.DeviceProfile)
-		for _, module := range x.setProfile(keyOf(object), current, touched) {
-			maps.Copy(affected, x.users[keyOf(module)])
-		}
-	}
-	for location := range touched {
-		for _, output := range x.writers[location] {
-			affected[keyOf(output.controlModule)] = true
-		}
-	}
-	return slices.Collect(maps.Keys(affected))
-}
-
-// Conflicts returns the conflicts that a ControlModule, or the users of an IOModule, would have if the object were stored.
-func (x *Index) Conflicts(object metav1.Object) []Conflict {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	defer clear(x.channels)
-	discarded := map[location]bool{}
-	key := keyOf(object)
-	switch object := object.(type) {
-	case *v1alpha1.ControlModule:
-		if previous := x.controlModules[key]; previous != object {
-			x.setControlModule(key, object, discarded)
-			defer x.setControlModule(key, previous, discarded)
-		}
-		return x.conflicts(key)
-	case *v1alpha1.IOModule:
-		previous := x.modules[key.Namespace][key.Name]
-		x.setModule(key, object, discarded)
-		defer x.setModule(key, previous, discarded)
-		return x.conflicts(slices.SortedFunc(maps.Keys(x.users[key]), byName)...)
-	case *v1alpha1.DeviceProfile:
-		previous := x.profiles[key]
-		users := map[types.NamespacedName]bool{}
-		for _, module := range x.setProfile(key, object, discarded) {
-			maps.Copy(users, x.users[keyOf(module)])
-		}
-		defer x.setProfile(key, previous, discarded)
-		return x.conflicts(slices.SortedFunc(maps.Keys(users), byName)...)
-	}
-	return nil
-}
-
-// setProfile replaces a profile; nil removes it. It returns the modules that refer to it, without their profile, and adds the locations
-// whose writers change to touched.
-func (x *Index) setProfile(key types.NamespacedName, profile *v1alpha1.DeviceProfile, touched map[location]bool) []*v1alpha1.IOModule {
-	delete(x.profiles, key)
-	if profile != nil {
-		x.profiles[key] = profile
-	}
-	clear(x.channels)
-	modules := x.profiled(key)
-	for _, module := range modules {
-		x.setModule(keyOf(module), module, touched)
-	}
-	return modules
-}
-
-func (x *Index) profiled(key types.NamespacedName) []*v1alpha1.IOModule {
-	var modules []*v1alpha1.IOModule
-	for _, module := range x.modules[key.Namespace] {
-		if ProfileName(&module.Spec) == key.Name {
-			modules = append(modules, module)
-		}
-	}
-	return modules
-}
-
-// Users returns the ControlModules that use an IOModule, sorted by name.
-func (x *Index) Users(module types.NamespacedName) []*v1alpha1.ControlModule {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	var users []*v1alpha1.ControlModule
-	for _, key := range slices.SortedFunc(maps.Keys(x.users[module]), byName) {
-		users = append(users, x.controlModules[key])
-	}
-	return users
-}
-
-// Module returns an IOModule with its profile, or nil.
-func (x *Index) Module(key types.NamespacedName) *v1alpha1.IOModule {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.withProfile(x.modules[key.Namespace][key.Name])
-}
-
-// editedModules returns the IOModules that an edit of an IOModule, DeviceProfile or Controller changes, with their profiles.
-func (x *Index) editedModules(before, after metav1.Object) (oldModules, newModules map[string]*v1alpha1.IOModule) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	edited := cmp.Or(after, before)
-	modulesWith := func(version metav1.Object) map[string]*v1alpha1.IOModule {
-		modules := map[string]*v1alpha1.IOModule{}
-		switch edited.(type) {
-		case *v1alpha1.IOModule:
-			module, _ := version.(*v1alpha1.IOModule)
-			modules[edited.GetName()] = x.withProfile(module)
-		case *v1alpha1.DeviceProfile:
-			profile, _ := version.(*v1alpha1.DeviceProfile)
-			for _, module := range x.profiled(keyOf(edited)) {
-				modules[module.Name] = WithProfile(module, profile)
-			}
-		case *v1alpha1.Controller:
-			for name, module := range x.modules[edited.GetNamespace()] {
-				if controllerOf(module) == edited.GetName() {
-					modules[name] = x.withProfile(module)
-				}
-			}
-		}
-		return modules
-	}
-	return modulesWith(before), modulesWith(after)
-}
-
-func (x *Index) withProfile(module *v1alpha1.IOModule) *v1alpha1.IOModule {
-	if module == nil || module.Spec.ProfileRef == nil {
-		return module
-	}
-	return WithProfile(module, x.profiles[types.NamespacedName{Namespace: module.Namespace, Name: module.Spec.ProfileRef.Name}])
-}
-
-// onLinesOf returns the names of the modules, and of all others on their lines.
-func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	names := map[string]bool{}
-	lines := map[line]bool{}
-	for _, module := range modules {
-		if module != nil {
-			names[module.Name] = true
-			lines[lineOf(module)] = true
-		}
-	}
-	for at := range lines {
-		for _, name := range x.lines[at] {
-			names[name] = true
-		}
-	}
-	return names
+	modules  map[string]map[string]storedModule
+	profiles map[types.NamespacedName]*v1alpha1.DeviceProfile
+	lines    map[line][]lineMember
 }
 
 // member is a ControlModule of a Unit.
 type member struct {
 	*v1alpha1.ControlModule
-	// tagCount counts its tags at the first call. The caller must not hold the lock.
+	// modules are the sorted names of the IOModules that it requires.
+	modules []string
+	// tagCount counts its tags at the first call. The caller must not hold mu.
 	tagCount func() int
 }
 
-// membersOf returns the ControlModules of a Unit by name.
-func (x *Index) membersOf(unit types.NamespacedName) map[string]member {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return maps.Clone(x.members[unit])
+// storedModule is an IOModule without its profile.
+type storedModule struct {
+	object *v1alpha1.IOModule
+	// hostPort is that of its line, or "".
+	hostPort string
 }
 
-// setMember adds a ControlModule to its Unit, and forgets the number of its tags.
-func (x *Index) setMember(controlModule *v1alpha1.ControlModule) {
-	unit := unitOf(controlModule)
-	if x.members[unit] == nil {
-		x.members[unit] = map[string]member{}
+// Change is the creation, edit or deletion of a ControlModule, IOModule or DeviceProfile, with the objects that it affects.
+type Change struct {
+	// Object is the last version of the object.
+	Object  metav1.Object
+	Deleted bool
+	// Units use the object, or used it before. Some of them might not exist.
+	Units []types.NamespacedName
+	// ModulesChanged is true if these Units might require other modules than before.
+	ModulesChanged bool
+	// Sharers are the Units for which SharesConnection may have changed.
+	Sharers []types.NamespacedName
+	// ControlModules are those whose modules or conflicts may have changed.
+	ControlModules []types.NamespacedName
+	// Err has the panics of drivers. They can leave outputs out of the index, but no required modules. Conflicts runs the same code, so its
+	// caller gets the panic too.
+	Err error
+}
+
+// NewIndex returns an empty index.
+func NewIndex() *Index {
+	return &Index{
+		outputs:        newOutputTable(),
+		controlModules: map[types.NamespacedName]*member{},
+		members:        map[types.NamespacedName][]*member{},
+		users:          map[types.NamespacedName][]*member{},
+		modules:        map[string]map[string]storedModule{},
+		profiles:       map[types.NamespacedName]*v1alpha1.DeviceProfile{},
+		lines:          map[line][]lineMember{},
 	}
-	count := func() int { return countTags(controlModule, x.modulesIn(unit.Namespace)) }
-	x.members[unit][controlModule.Name] = member{controlModule, sync.OnceValue(count)}
 }
 
-// TagCount returns the number of tags that the ControlModules of a Unit declare. It may exceed MaxUnitTags.
-func (x *Index) TagCount(unit types.NamespacedName) int {
-	count := 0
-	for _, m := range x.membersOf(unit) {
-		count += m.tagCount()
+// Update handles an informer's event for a ControlModule, IOModule or DeviceProfile. before is nil for a new object, after for a deleted
+// one. It returns nil if only the status or the metadata changed.
+func (x *Index) Update(before, after metav1.Object) *Change {
+	if sameSpec(before, after) {
+		if module, ok := after.(*v1alpha1.IOModule); ok {
+			x.releaseFormerVersion(module)
+		}
+		return nil
 	}
-	return count
-}
-
-// moduleLookup returns an IOModule with its profile, or nil.
-type moduleLookup func(name string) *v1alpha1.IOModule
-
-func (x *Index) modulesIn(namespace string) moduleLookup {
-	return func(name string) *v1alpha1.IOModule {
-		return x.Module(types.NamespacedName{Namespace: namespace, Name: name})
+	x.outputsMu.Lock()
+	defer x.outputsMu.Unlock()
+	change := &Change{Object: cmp.Or(after, before), Deleted: after == nil}
+	key := keyOf(change.Object)
+	switch change.Object.(type) {
+	case *v1alpha1.ControlModule:
+		controlModule, _ := after.(*v1alpha1.ControlModule)
+		x.updateControlModule(change, key, controlModule)
+	case *v1alpha1.IOModule:
+		module, _ := after.(*v1alpha1.IOModule)
+		x.updateModules(change, map[string]*v1alpha1.IOModule{key.Name: module})
+	case *v1alpha1.DeviceProfile:
+		profile, _ := after.(*v1alpha1.DeviceProfile)
+		x.setProfile(key, profile)
+		x.updateModules(change, x.modulesWhere(key.Namespace, hasProfile(key.Name)))
 	}
+	return change
 }
 
-func unitOf(controlModule *v1alpha1.ControlModule) types.NamespacedName {
-	return types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
-}
-
-// line is a host and port. Its modules share the connections and the time of one device or gateway.
-type line struct{ namespace, hostPort string }
-
-// lineOf returns the line of a module, or the zero line.
-func lineOf(module *v1alpha1.IOModule) line {
-	if module == nil {
-		return line{}
+func sameSpec(before, after metav1.Object) bool {
+	if before == nil || after == nil {
+		return false
 	}
-	hostPort := canonicalHostPort(&module.Spec)
-	if hostPort == "" {
-		return line{}
+	resync := before.GetResourceVersion() == after.GetResourceVersion()
+	return !resync && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration()
+}
+
+// updateControlModule replaces a ControlModule; nil removes it.
+func (x *Index) updateControlModule(change *Change, key types.NamespacedName, controlModule *v1alpha1.ControlModule) {
+	var added *member
+	if controlModule != nil {
+		added = &member{controlModule, Requires(controlModule), x.tagCounter(controlModule)}
 	}
-	return line{module.Namespace, hostPort}
-}
-
-func byName(a, b types.NamespacedName) int { return strings.Compare(a.Name, b.Name) }
-
-func keyOf(object metav1.Object) types.NamespacedName {
-	return types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}
-}
-
-// setModule replaces an IOModule; nil removes it. It adds the locations whose writers change to touched.
-func (x *Index) setModule(key types.NamespacedName, module *v1alpha1.IOModule, touched map[location]bool) {
-	if at := lineOf(x.modules[key.Namespace][key.Name]); at != (line{}) {
-		x.lines[at] = slices.DeleteFunc(x.lines[at], func(name string) bool { return name == key.Name })
-		if len(x.lines[at]) == 0 {
-			delete(x.lines, at)
+	removed := x.setMember(key, added)
+	var units, modules []string
+	for _, version := range []*member{removed, added} {
+		if version != nil {
+			units = append(units, version.Spec.UnitRef.Name)
+			modules = append(modules, version.modules...)
 		}
 	}
-	if at := lineOf(module); at != (line{}) {
-		x.lines[at] = append(x.lines[at], key.Name)
+	change.Units = keysIn(key.Namespace, units)
+	sameModules := removed != nil && added != nil && slices.Equal(removed.modules, added.modules)
+	change.ModulesChanged = !sameModules || len(change.Units) > 1
+	if change.ModulesChanged {
+		change.Sharers = keysIn(key.Namespace, x.sharersOf(key.Namespace, modules))
 	}
-	switch modules := x.modules[key.Namespace]; {
-	case module == nil:
-		if delete(modules, key.Name); len(modules) == 0 {
-			delete(x.modules, key.Namespace)
+	affected := x.updateOutputs(change, map[types.NamespacedName]*v1alpha1.ControlModule{key: controlModule})
+	if controlModule != nil {
+		affected = append(affected, key.Name)
+	}
+	change.ControlModules = keysIn(key.Namespace, affected)
+}
+
+// updateModules replaces IOModules by name; nil removes one.
+func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOModule) {
+	namespace := change.Object.GetNamespace()
+	names := slices.Collect(maps.Keys(modules))
+	formerSharers := x.sharersOf(namespace, names)
+	for name, module := range modules {
+		var onLine lineMember
+		var at line
+		change.Err = errors.Join(change.Err, panics.Try(func() { at, onLine = placeOnLine(x.withProfile(module)) }))
+		x.setModule(types.NamespacedName{Namespace: namespace, Name: name}, storedModule{module, at.hostPort}, onLine)
+	}
+	change.Sharers = keysIn(namespace, slices.Concat(formerSharers, x.sharersOf(namespace, names)))
+
+	writesToModules := func(tag v1alpha1.Tag) bool {
+		_, changed := modules[tag.IOModuleRef.Name]
+		return changed && writes(&tag)
+	}
+	var units, users []string
+	writers := map[types.NamespacedName]*v1alpha1.ControlModule{}
+	for _, user := range x.usersOf(namespace, names...) {
+		units = append(units, user.Spec.UnitRef.Name)
+		users = append(users, user.Name)
+		// Most modules have only inputs, and a ControlModule may have thousands of tags.
+		if slices.ContainsFunc(user.Spec.Tags, writesToModules) {
+			writers[keyOf(user)] = user
 		}
-	case modules == nil:
-		x.modules[key.Namespace] = map[string]*v1alpha1.IOModule{key.Name: module}
-	default:
-		modules[key.Name] = module
 	}
-	for _, user := range slices.Collect(maps.Keys(x.users[key])) {
-		controlModule := x.controlModules[user]
-		x.setMember(controlModule)
-		// Check this first: most modules have only inputs, and a ControlModule may have thousands of tags.
-		if slices.ContainsFunc(controlModule.Spec.Tags, func(tag v1alpha1.Tag) bool {
-			return tag.IOModuleRef.Name == key.Name && writes(&tag)
-		}) {
-			x.setControlModule(user, controlModule, touched)
-		}
-	}
+	change.Units = keysIn(namespace, units)
+	change.ControlModules = keysIn(namespace, slices.Concat(users, x.updateOutputs(change, writers)))
 }
 
 func writes(tag *v1alpha1.Tag) bool {
@@ -406,169 +180,133 @@ func writes(tag *v1alpha1.Tag) bool {
 	return t.writes()
 }
 
-// setControlModule replaces a ControlModule; nil removes it. It adds the locations whose writers change to touched.
-func (x *Index) setControlModule(key types.NamespacedName, controlModule *v1alpha1.ControlModule, touched map[location]bool) {
-	for _, previous := range x.written[key] {
-		at := x.writers[previous.location]
-		if i, ok := slices.BinarySearchFunc(at, previous, byAgeAndPart); ok {
-			at = slices.Delete(at, i, i+1)
+// updateOutputs resolves the outputs of ControlModules again; nil removes them. It returns the names of all ControlModules that write at
+// the former or the new locations.
+func (x *Index) updateOutputs(change *Change, controlModules map[types.NamespacedName]*v1alpha1.ControlModule) []string {
+	resolver := newResolver(x.modulesIn(change.Object.GetNamespace()))
+	touched := sets.New[location]()
+	for key, controlModule := range controlModules {
+		var outputs []*output
+		if controlModule != nil {
+			change.Err = errors.Join(change.Err, panics.Try(func() { outputs = resolver.writtenBy(controlModule) }))
 		}
-		x.writers[previous.location] = at
-		if len(at) == 0 {
-			delete(x.writers, previous.location)
+		for _, o := range slices.Concat(x.outputs.written[key], outputs) {
+			touched.Insert(o.location)
 		}
-		touched[previous.location] = true
+		x.outputs.set(key, outputs)
 	}
-	if previous := x.controlModules[key]; previous != nil {
-		unit := unitOf(previous)
-		if delete(x.members[unit], key.Name); len(x.members[unit]) == 0 {
-			delete(x.members, unit)
-		}
-		for _, name := range Requires(previous) {
-			module := types.NamespacedName{Namespace: key.Namespace, Name: name}
-			if delete(x.users[module], key); len(x.users[module]) == 0 {
-				delete(x.users, module)
-			}
+	names := sets.New[string]()
+	for at := range touched {
+		for _, o := range x.outputs.writers[at] {
+			names.Insert(o.controlModule.Name)
 		}
 	}
-	delete(x.controlModules, key)
-	delete(x.written, key)
-	if controlModule == nil {
-		return
+	return names.UnsortedList()
+}
+
+// setMember replaces a ControlModule in the references, and returns the former version. Both may be nil.
+func (x *Index) setMember(key types.NamespacedName, added *member) (removed *member) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	removed = x.controlModules[key]
+	if removed != nil {
+		delete(x.controlModules, key)
+		isRemoved := func(m *member) bool { return m == removed }
+		removeFromList(x.members, unitOf(removed.ControlModule), isRemoved)
+		for _, module := range keysIn(key.Namespace, removed.modules) {
+			removeFromList(x.users, module, isRemoved)
+		}
 	}
-	x.controlModules[key] = controlModule
-	x.setMember(controlModule)
-	for _, name := range Requires(controlModule) {
-		module := types.NamespacedName{Namespace: key.Namespace, Name: name}
-		if x.users[module] == nil {
-			x.users[module] = map[types.NamespacedName]bool{}
+	if added != nil {
+		x.controlModules[key] = added
+		unit := unitOf(added.ControlModule)
+		x.members[unit] = append(x.members[unit], added)
+		for _, module := range keysIn(key.Namespace, added.modules) {
+			x.users[module] = append(x.users[module], added)
 		}
-		x.users[module][key] = true
 	}
-	tags := map[output]int{}
-	for _, written := range x.outputsOf(controlModule) {
-		untagged := *written
-		untagged.tag = 0
-		if tags[untagged]++; tags[untagged] > maxConflicts {
-			continue
+	return removed
+}
+
+// setModule replaces an IOModule in the references. A module without an object is removed.
+func (x *Index) setModule(key types.NamespacedName, module storedModule, onLine lineMember) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	inNamespace := x.modules[key.Namespace]
+	formerLine := line{key.Namespace, inNamespace[key.Name].hostPort}
+	removeFromList(x.lines, formerLine, func(m lineMember) bool { return m.name == key.Name })
+	if module.hostPort != "" {
+		at := line{key.Namespace, module.hostPort}
+		x.lines[at] = append(x.lines[at], onLine)
+	}
+	switch {
+	case module.object == nil:
+		delete(inNamespace, key.Name)
+		if len(inNamespace) == 0 {
+			delete(x.modules, key.Namespace)
 		}
-		at := x.writers[written.location]
-		i, duplicate := slices.BinarySearchFunc(at, written, byAgeAndPart)
-		if !duplicate {
-			x.writers[written.location] = slices.Insert(at, i, written)
-			x.written[key] = append(x.written[key], written)
-			touched[written.location] = true
-		}
+	case inNamespace == nil:
+		x.modules[key.Namespace] = map[string]storedModule{key.Name: module}
+	default:
+		inNamespace[key.Name] = module
+	}
+	for _, user := range x.users[key] {
+		user.tagCount = x.tagCounter(user.ControlModule)
 	}
 }
 
-// outputsOf returns the outputs that the tags of a ControlModule write. Invalid tags have no outputs.
-func (x *Index) outputsOf(controlModule *v1alpha1.ControlModule) []*output {
-	var all []*output
-	for i, tag := range tagsOf(controlModule) {
-		module := x.modules[controlModule.Namespace][tag.IOModule]
-		if module == nil || !tag.writes() {
-			continue
-		}
-		if _, known := x.channels[module]; !known {
-			x.channels[module] = ChannelsOf(&x.withProfile(module).Spec)
-		}
-		device := deviceOf(module)
-		add := func(outputs []driver.Output, rewrittenBy string) {
-			for _, written := range outputs {
-				all = append(all, &output{
-					location:      location{controlModule.Namespace, device, written.Place},
-					Output:        written,
-					controlModule: controlModule,
-					tag:           i,
-					rewrittenBy:   rewrittenBy,
-				})
-			}
-		}
-		if outputs := outputsAt(&tag, x.channels[module]); len(outputs) > 0 {
-			add(outputs, "")
-			add(rewrittenAt(&tag, x.channels[module]), module.Name)
-		}
+// releaseFormerVersion replaces an IOModule by one with the same spec. Otherwise the index would keep a second version of each in memory.
+func (x *Index) releaseFormerVersion(module *v1alpha1.IOModule) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if stored, exists := x.modules[module.Namespace][module.Name]; exists {
+		stored.object = module
+		x.modules[module.Namespace][module.Name] = stored
 	}
-	return all
 }
 
-// rewrittenAt returns the block or register that a valid tag writes as a whole, if any.
-func rewrittenAt(tag *Tag, channels Channels) []driver.Output {
-	if channels.registers == nil || channels.registers.WriteSettings() == "" {
-		return nil
+// setProfile replaces a DeviceProfile; nil removes it.
+func (x *Index) setProfile(key types.NamespacedName, profile *v1alpha1.DeviceProfile) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.profiles, key)
+	if profile != nil {
+		x.profiles[key] = profile
 	}
-	resolved, _ := channels.Resolve(tag)
-	return channels.registers.Rewritten(protocol.DriverChannel(&resolved.Channel))
 }
 
-// outputsAt returns the outputs that a tag writes, or none if its address is invalid.
-func outputsAt(tag *Tag, channels Channels) []driver.Output {
-	resolved, problem := channels.Resolve(tag)
-	if problem != nil {
-		return nil
-	}
-	outputs, _ := protocol.Of(channels.module).Outputs(channels.module, protocol.DriverChannel(&resolved.Channel))
-	return outputs
+func (x *Index) tagCounter(controlModule *v1alpha1.ControlModule) func() int {
+	return sync.OnceValue(func() int { return countTags(controlModule, x.modulesIn(controlModule.Namespace)) })
 }
 
-// deviceOf returns the same text for two IOModules with the same device, as far as their settings show. Each simulation is a separate
-// device.
-func deviceOf(module *v1alpha1.IOModule) string {
-	spec := &module.Spec
-	hostPort := canonicalHostPort(spec)
-	if hostPort == "" {
-		return "IOModule " + module.Name
+// setList stores a list, or removes an empty one. Most lists have one entry, for which a map would take 400 bytes.
+func setList[K comparable, V any](lists map[K][]V, key K, list []V) {
+	if len(list) == 0 {
+		delete(lists, key)
+	} else {
+		lists[key] = list
 	}
-	return hostPort + " " + protocol.NetworkOf(spec).OutputDevice(spec)
 }
 
-// conflicts returns the conflicts of ControlModules with each other and with all others.
-func (x *Index) conflicts(keys ...types.NamespacedName) []Conflict {
-	var conflicts []Conflict
-	seen := map[[2]Writer]bool{}
-	for _, key := range keys {
-		counts := map[*v1alpha1.ControlModule]int{}
-		// Two tags count once, also if they share many outputs.
-		counted := map[[2]Writer]bool{}
-		for _, output := range x.written[key] {
-			others := 0
-			for _, other := range x.writers[output.location] {
-				if other.controlModule == output.controlModule && other.tag == output.tag || !output.conflictsWith(other) {
-					continue
-				}
-				// Do not count own tags, so that they cannot hide those of others.
-				if other.controlModule != output.controlModule {
-					others++
-				}
-				if others > maxWriters {
-					break
-				}
-				if counts[other.controlModule] >= maxConflicts {
-					continue
-				}
-				older := other
-				younger := output
-				if byAge(output, other) < 0 {
-					older = output
-					younger = other
-				}
-				pair := [2]Writer{younger.writer(), older.writer()}
-				if !counted[pair] {
-					counted[pair] = true
-					counts[other.controlModule]++
-				}
-				if seen[pair] {
-					continue
-				}
-				seen[pair] = true
-				tag := &younger.controlModule.Spec.Tags[younger.tag]
-				conflicts = append(conflicts, Conflict{
-					Younger: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
-					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "",
-				})
-			}
-		}
+func removeFromList[K comparable, V any](lists map[K][]V, key K, matches func(V) bool) {
+	setList(lists, key, slices.DeleteFunc(lists[key], matches))
+}
+
+// keysIn returns the sorted keys for names in a namespace, without duplicates.
+func keysIn(namespace string, names []string) []types.NamespacedName {
+	var keys []types.NamespacedName
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		keys = append(keys, types.NamespacedName{Namespace: namespace, Name: name})
 	}
-	return conflicts
+	return keys
+}
+
+func unitOf(controlModule *v1alpha1.ControlModule) types.NamespacedName {
+	return types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
+}
+
+func byName(a, b types.NamespacedName) int { return strings.Compare(a.Name, b.Name) }
+
+func keyOf(object metav1.Object) types.NamespacedName {
+	return types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}
 }

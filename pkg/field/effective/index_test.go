@@ -129,7 +129,7 @@ func TestConflictsOfTwoTags(t *testing.T) {
 			older := writer("older", 1, "a", tc.addressA)
 			x := NewIndex()
 			for _, object := range []metav1.Object{younger, module("b", tc.b), older, module("a", tc.a)} {
-				x.Changed(nil, object)
+				x.Update(nil, object)
 			}
 			for _, c := range []*v1alpha1.ControlModule{younger, older} {
 				conflicts := x.Conflicts(c)
@@ -155,12 +155,12 @@ func TestIndexFollowsEvents(t *testing.T) {
 	a := writer("a", 1, "press", "holding:1")
 	b := writer("b", 2, "spare", "holding:1")
 	for _, object := range []metav1.Object{press, spare, a, b} {
-		x.Changed(nil, object)
+		x.Update(nil, object)
 	}
 	conflicts := func() int { return len(x.Conflicts(a)) + len(x.Conflicts(b)) }
-	affected := func(keys []types.NamespacedName) []string {
+	affected := func(change *Change) []string {
 		var names []string
-		for _, key := range keys {
+		for _, key := range change.ControlModules {
 			names = append(names, key.Name)
 		}
 		slices.Sort(names)
@@ -169,15 +169,15 @@ func TestIndexFollowsEvents(t *testing.T) {
 	same := module("spare", press.Spec)
 	assert.Len(t, x.Conflicts(same), 1, "as one device: want 1 and 0")
 	assert.Zero(t, conflicts(), "as one device")
-	assert.Equal(t, []string{"a", "b"}, affected(x.Changed(spare, same)), "one device: want a, b and 2")
+	assert.Equal(t, []string{"a", "b"}, affected(x.Update(spare, same)), "one device: want a, b and 2")
 	assert.Equal(t, 2, conflicts(), "one device")
-	assert.Equal(t, []string{"b"}, affected(x.Changed(a, nil)), "without the other")
+	assert.Equal(t, []string{"b"}, affected(x.Update(a, nil)), "without the other")
 	assert.Empty(t, x.Conflicts(b), "without the other")
 	assert.Empty(t, x.Users(types.NamespacedName{Namespace: ns, Name: "press"}))
 	for _, object := range []metav1.Object{press, same, b} {
-		x.Changed(object, nil)
+		x.Update(object, nil)
 	}
-	assert.Zero(t, len(x.controlModules)+len(x.modules)+len(x.users)+len(x.written)+len(x.writers))
+	assert.Zero(t, len(x.controlModules)+len(x.modules)+len(x.users)+len(x.outputs.written)+len(x.outputs.writers))
 }
 
 // many returns a ControlModule with the maximum number of tags. address returns the address of each.
@@ -192,7 +192,7 @@ func many(name string, second int64, address func(int) string) *v1alpha1.Control
 	return c
 }
 
-// The controllers of Units update the index before they hold. Very large objects must not delay that or use up the memory.
+// Very large objects must not keep the index from following other objects, or use up the memory.
 //
 // Req: S-09
 func TestIndexIsFastForLargeObjects(t *testing.T) {
@@ -206,11 +206,11 @@ func TestIndexIsFastForLargeObjects(t *testing.T) {
 	} {
 		x := NewIndex()
 		for n := range 40 {
-			x.Changed(nil, many(fmt.Sprint("mixer-", n), 1, address))
+			x.Update(nil, many(fmt.Sprint("mixer-", n), 1, address))
 		}
 		began := cpuTime(t)
 		press := module("press", reference)
-		x.Changed(nil, press)
+		x.Update(nil, press)
 		conflicts := x.Conflicts(press)
 		assert.LessOrEqual(t, cpuTime(t)-began, 15*time.Second, name)
 		require.NotEmpty(t, conflicts, name)
@@ -221,8 +221,8 @@ func TestIndexIsFastForLargeObjects(t *testing.T) {
 // Req: S-08
 func TestOwnTagsDoNotHideConflictsWithOthers(t *testing.T) {
 	x := NewIndex()
-	x.Changed(nil, module("press", modbusAt("tcp://192.0.2.1")))
-	x.Changed(nil, writer("runs", 2, "press", "holding:1"))
+	x.Update(nil, module("press", modbusAt("tcp://192.0.2.1")))
+	x.Update(nil, writer("runs", 2, "press", "holding:1"))
 	conflicts := x.Conflicts(many("older", 1, func(int) string { return "holding:1" }))
 	assert.True(t, slices.ContainsFunc(conflicts, func(c Conflict) bool { return c.Younger.Unit == "runs" }),
 		"have %d conflicts, want one with the running Unit", len(conflicts))
@@ -233,11 +233,11 @@ func TestOwnTagsDoNotHideConflictsWithOthers(t *testing.T) {
 // Req: S-08
 func TestManyWritersDoNotHideConflict(t *testing.T) {
 	x := NewIndex()
-	x.Changed(nil, module("plc", opcuaAt("opc.tcp://h")))
+	x.Update(nil, module("plc", opcuaAt("opc.tcp://h")))
 	for i := range int64(2 * maxWriters) {
-		x.Changed(nil, writer(fmt.Sprintf("decoy-%d", i), i, "plc", fmt.Sprintf("ns=%d;s=X", 10+i)))
+		x.Update(nil, writer(fmt.Sprintf("decoy-%d", i), i, "plc", fmt.Sprintf("ns=%d;s=X", 10+i)))
 	}
-	x.Changed(nil, writer("older", 1000, "plc", "ns=2;s=X"))
+	x.Update(nil, writer("older", 1000, "plc", "ns=2;s=X"))
 	assert.Len(t, x.Conflicts(writer("younger", 2000, "plc", "ns=2;s=X")), 1)
 }
 

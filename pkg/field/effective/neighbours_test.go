@@ -41,20 +41,20 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 		{"bit in a byte", "holding:1.low", "holding:1.3", "a", "quirks", 1},
 	} {
 		x := NewIndex()
-		x.Changed(nil, module("quirks", modbusAt("tcp://plc", withWriteQuirks)))
-		x.Changed(nil, module("plain", modbusAt("tcp://plc")))
+		x.Update(nil, module("quirks", modbusAt("tcp://plc", withWriteQuirks)))
+		x.Update(nil, module("plain", modbusAt("tcp://plc")))
 		older := writer("a", 1, "quirks", c.first, untypedOutput)
 		younger := writer("b", 2, c.module, c.second, untypedOutput)
 		younger.Spec.UnitRef.Name = c.unit
-		x.Changed(nil, older)
+		x.Update(nil, older)
 		assert.Len(t, x.Conflicts(younger), c.conflicts, c.name)
-		x.Changed(nil, younger)
+		x.Update(nil, younger)
 		assert.Len(t, x.Conflicts(older), c.conflicts, c.name)
 		taken := x.TakenOutputs(types.NamespacedName{Namespace: ns, Name: c.unit}, func(string) bool { return false })
 		assert.Len(t, taken, c.conflicts, c.name)
-		x.Changed(older, nil)
-		x.Changed(younger, nil)
-		assert.Empty(t, x.writers, c.name)
+		x.Update(older, nil)
+		x.Update(younger, nil)
+		assert.Empty(t, x.outputs.writers, c.name)
 	}
 }
 
@@ -108,15 +108,15 @@ func TestLaterBlockGetsOneOwner(t *testing.T) {
 	profile.Spec.Protocol = v1alpha1.ProtocolModbus
 	profile.Spec.Modbus = &v1alpha1.ModbusProfile{WriteBlocks: edited.Spec.Modbus.WriteBlocks}
 	for name, addBlock := range map[string]func(*Index){
-		"module":  func(x *Index) { x.Changed(plain, edited) },
-		"profile": func(x *Index) { x.Changed(nil, profile) },
+		"module":  func(x *Index) { x.Update(plain, edited) },
+		"profile": func(x *Index) { x.Update(nil, profile) },
 	} {
 		x := NewIndex()
-		x.Changed(nil, plain)
+		x.Update(nil, plain)
 		younger := writer("b", 2, "m", "holding:11", untypedOutput)
 		younger.Spec.UnitRef.Name = "b"
-		x.Changed(nil, writer("a", 1, "m", "holding:10", untypedOutput))
-		x.Changed(nil, younger)
+		x.Update(nil, writer("a", 1, "m", "holding:10", untypedOutput))
+		x.Update(nil, younger)
 		assert.Empty(t, x.Conflicts(younger), name)
 		addBlock(x)
 		assert.Len(t, x.Conflicts(younger), 1, name)

@@ -137,13 +137,13 @@ func TestIndexUsesProfilesThatArriveLater(t *testing.T) {
 			}},
 		}}
 	}
-	x.Changed(nil, metered("m1"))
-	x.Changed(nil, writer("a"))
-	x.Changed(nil, writer("b"))
+	x.Update(nil, metered("m1"))
+	x.Update(nil, writer("a"))
+	x.Update(nil, writer("b"))
 	assert.Empty(t, x.Conflicts(writer("b")))
 	assert.Len(t, x.Conflicts(meter()), 1)
 	assert.Empty(t, x.Conflicts(writer("b")), "a question about a profile left conflicts")
-	assert.Len(t, x.Changed(nil, meter()), 2)
+	assert.Len(t, x.Update(nil, meter()).ControlModules, 2)
 	assert.Len(t, x.Conflicts(writer("b")), 1)
 	assert.Len(t, x.Module(types.NamespacedName{Namespace: "ns", Name: "m1"}).Spec.Channels, 3, "want those of the profile")
 }

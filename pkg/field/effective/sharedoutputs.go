@@ -7,20 +7,19 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // TakenOutputs returns all tags of a Unit that can write a hold value or a command to an output of another tag. An output belongs to its
 // oldest tag, and to each other Unit for which inUse returns true.
 func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) bool) []runtimeapi.TagKey {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	x.outputsMu.Lock()
+	defer x.outputsMu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
 		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Watchdog || tag.Parameter {
 			return false
 		}
-		return slices.ContainsFunc(x.writers[o.location], func(other *output) bool {
+		return slices.ContainsFunc(x.outputs.writers[o.location], func(other *output) bool {
 			if !o.conflictsWith(other) {
 				return false
 			}
@@ -32,24 +31,23 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 
 // WrittenElsewhere returns the tags of a Unit whose endpoint and address a tag in another namespace writes, too.
 func (x *Index) WrittenElsewhere(unit types.NamespacedName) []runtimeapi.TagKey {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	x.outputsMu.Lock()
+	defer x.outputsMu.Unlock()
 	namespaces := sets.New[string]()
-	for key := range x.written {
+	for key := range x.outputs.written {
 		if key.Namespace != unit.Namespace {
 			namespaces.Insert(key.Namespace)
 		}
 	}
 	return x.tagsWith(unit, func(o *output) bool {
 		name := o.controlModule.Spec.Tags[o.tag].IOModuleRef.Name
-		module := x.modules[unit.Namespace][name]
-		if hostPort, _ := protocol.Connection(&module.Spec); hostPort == "" {
+		if x.storedModule(types.NamespacedName{Namespace: unit.Namespace, Name: name}).hostPort == "" {
 			return false // Each simulation is a separate device.
 		}
 		for namespace := range namespaces {
 			at := o.location
 			at.namespace = namespace
-			if slices.ContainsFunc(x.writers[at], func(other *output) bool { return o.Overlaps(other.Output) }) {
+			if slices.ContainsFunc(x.outputs.writers[at], func(other *output) bool { return o.Overlaps(other.Output) }) {
 				return true
 			}
 		}
@@ -59,18 +57,11 @@ func (x *Index) WrittenElsewhere(unit types.NamespacedName) []runtimeapi.TagKey 
 
 // tagsWith returns the tags of a Unit that have a matching output, in the order of Config.Tags.
 func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) []runtimeapi.TagKey {
-	defer clear(x.channels)
-	var keys []types.NamespacedName
-	for key, controlModule := range x.controlModules {
-		if key.Namespace == unit.Namespace && controlModule.Spec.UnitRef.Name == unit.Name {
-			keys = append(keys, key)
-		}
-	}
-	slices.SortFunc(keys, byName)
+	resolver := newResolver(x.modulesIn(unit.Namespace))
 	var tags []runtimeapi.TagKey
-	for _, key := range keys {
-		// x.written lacks the tags beyond maxConflicts.
-		for _, o := range x.outputsOf(x.controlModules[key]) {
+	for _, controlModule := range x.ControlModulesOf(unit) {
+		// The table lacks the tags beyond maxConflicts.
+		for _, o := range resolver.writtenBy(controlModule) {
 			if matches(o) {
 				tags = append(tags, o.writer().TagKey)
 			}

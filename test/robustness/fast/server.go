@@ -26,6 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	controllerregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
@@ -45,6 +46,7 @@ type server struct {
 	api           *api
 	client        versioned.Interface
 	informers     informers.SharedInformerFactory
+	index         *sharedindex.Index
 	hostInformers kubeinformers.SharedInformerFactory
 	certificate   *authority.ControllerClient
 }
@@ -53,6 +55,7 @@ func (c *Cluster) startServer() {
 	s := &server{process: newProcess(c.ctx, &c.network), cluster: c}
 	s.client = newClient(transport{user: serverUser, api: func() *api { return s.api }})
 	s.informers = informers.NewSharedInformerFactory(s.client, 0)
+	s.index = must(sharedindex.New(s.informers))
 	s.hostInformers = kubeinformers.NewSharedInformerFactory(c.host, 0)
 	s.certificate = authority.NewControllerClient(c.authority, clock.RealClock{})
 	s.api = &api{
@@ -93,11 +96,12 @@ func (s *server) admission() admission.Interface {
 	d := setup.Dependencies{
 		Client:     s.client,
 		Informers:  s.informers,
+		Index:      s.index,
 		Authorizer: onlyAdministrator{},
 		Server:     setup.NewServerIdentity(serverUser),
 		Namespaces: terminating.NewNamespaces(s.cluster.host, s.hostInformers),
 	}
-	return admission.NewChainHandler(iomodulerules.New(d), permissionrules.New(d), deleteguard.New(d), must(unitguard.New(d)))
+	return admission.NewChainHandler(iomodulerules.New(d), permissionrules.New(d), deleteguard.New(d), unitguard.New(d))
 }
 
 // onlyAdministrator grants the additional permissions that admission plugins ask for. All users may watch tags.
@@ -115,6 +119,7 @@ func (s *server) supervisors() map[string]controllers.Controller {
 	return controllers.New(controllers.Dependencies{
 		Client:           s.client,
 		Informers:        s.informers,
+		Index:            s.index,
 		Host:             s.cluster.host,
 		HostInformers:    s.hostInformers,
 		ProbeInformers:   s.hostInformers,

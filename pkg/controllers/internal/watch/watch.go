@@ -9,10 +9,23 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// Source is an informer and the handler of its events.
+// Source is an informer and the handler of its events, or a subscription to an Index.
 type Source struct {
 	Informer cache.SharedIndexInformer
 	Handler  cache.ResourceEventHandler
+
+	subscribe func() (stop func(), synced cache.InformerSynced)
+}
+
+// Index is derived from informers, and reports changes of type T.
+type Index[T any] interface {
+	Subscribe(changed func(T)) (stop func())
+	HasSynced() bool
+}
+
+// OnIndex returns a source that calls changed for each later change of an index. The controller waits until the index is complete.
+func OnIndex[T any](index Index[T], changed func(T)) Source {
+	return Source{subscribe: func() (func(), cache.InformerSynced) { return index.Subscribe(changed), index.HasSynced }}
 }
 
 // Follow handles the events of the sources until stop is called. It returns when the handlers have seen all existing objects. If ctx ends
@@ -26,6 +39,12 @@ func Follow(ctx context.Context, sources ...Source) (stop func(), synced bool, e
 	}
 	var have []cache.InformerSynced
 	for _, s := range sources {
+		if s.subscribe != nil {
+			unsubscribe, hasSynced := s.subscribe()
+			undo = append(undo, unsubscribe)
+			have = append(have, hasSynced)
+			continue
+		}
 		handler := newGuarded(ctx, s.Handler)
 		registration, err := s.Informer.AddEventHandler(handler)
 		if err != nil {

@@ -6,8 +6,6 @@ import (
 	"context"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -45,8 +44,7 @@ type Options struct {
 	Client         physicalclient.ControlModulesGetter
 	ControlModules caches.ControlModules
 	Units          caches.Units
-	Modules        caches.IOModules
-	Profiles       caches.DeviceProfiles
+	Index          *sharedindex.Index
 	Clock          clock.WithTicker
 }
 
@@ -54,28 +52,17 @@ type Options struct {
 type Controller struct {
 	Options
 
-	referrers *referrers
-	index     *effective.Index
-	sources   []watch.Source
-	queue     work.Queue
+	sources []watch.Source
+	queue   work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
-	c := &Controller{
-		Options:   o,
-		referrers: newReferrers(),
-		index:     effective.NewIndex(),
-		queue:     work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
-	}
+	c := &Controller{Options: o, queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock)}
 	c.sources = []watch.Source{
+		watch.OnIndex(o.Index, c.indexChanged),
 		watch.OnChange(o.ControlModules, c.controlModuleChanged),
-		watch.OnChange(o.Units, func(before, after metav1.Object) { c.targetChanged(before, after, unitTarget) }),
-		watch.OnChange(o.Profiles, c.outputsChanged),
-		watch.OnChange(o.Modules, func(before, after metav1.Object) {
-			c.outputsChanged(before, after)
-			c.targetChanged(before, after, moduleTarget)
-		}),
+		watch.OnChange(o.Units, c.unitChanged),
 	}
 	return c
 }
@@ -87,37 +74,30 @@ func (c *Controller) Run(ctx context.Context) error {
 	})
 }
 
-func (c *Controller) controlModuleChanged(before, after metav1.Object) {
-	c.outputsChanged(before, after)
-	switch to, _ := after.(*v1alpha1.ControlModule); {
-	case to != nil:
-		c.referrers.set(work.Key(to), to)
-		c.queue.AddAfter(work.Key(to), batchWindow)
-	case before != nil:
-		c.referrers.set(work.Key(before), nil)
+func (c *Controller) controlModuleChanged(_, after *v1alpha1.ControlModule) {
+	if after != nil {
+		c.queue.AddAfter(work.Key(after), batchWindow)
 	}
 }
 
-// outputsChanged enqueues the ControlModules that write the same outputs.
-func (c *Controller) outputsChanged(before, after metav1.Object) {
-	for _, key := range c.index.Changed(before, after) {
-		c.queue.AddAfter(key, windowOf(after))
+func (c *Controller) indexChanged(change *effective.Change) {
+	for _, key := range change.ControlModules {
+		c.queue.AddAfter(key, windowOf(change.Deleted))
 	}
 }
 
-// targetChanged enqueues the ControlModules that refer to a Unit or an IOModule. It ignores changes of the status.
-func (c *Controller) targetChanged(before, after metav1.Object, of func(types.NamespacedName) target) {
-	if before != nil && after != nil && before.GetUID() == after.GetUID() && before.GetGeneration() == after.GetGeneration() {
+// unitChanged enqueues the ControlModules of a Unit that is created or deleted.
+func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
+	if before != nil && after != nil {
 		return
 	}
-	object := cmp.Or(after, before)
-	for _, key := range c.referrers.of(of(work.Key(object))) {
-		c.queue.AddAfter(key, windowOf(after))
+	for _, controlModule := range c.Index.ControlModulesOf(work.Key(cmp.Or(after, before))) {
+		c.queue.AddAfter(work.Key(controlModule), windowOf(after == nil))
 	}
 }
 
-func windowOf(after metav1.Object) time.Duration {
-	if after == nil {
+func windowOf(deletion bool) time.Duration {
+	if deletion {
 		return deletionWindow
 	}
 	return batchWindow

@@ -19,8 +19,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -136,12 +136,13 @@ func run(t *testing.T, objects ...runtime.Object) *fake.Clientset {
 	client := fake.NewSimpleClientset(objects...)
 	factory := informers.NewSharedInformerFactory(client, 0)
 	physical := factory.Physical().V1alpha1()
+	index, err := sharedindex.New(factory)
+	require.NoError(t, err)
 	c := New(Options{
 		Client:         client.PhysicalV1alpha1(),
 		ControlModules: caches.Of(physical.ControlModules()),
 		Units:          caches.Of(physical.Units()),
-		Modules:        caches.Of(physical.IOModules()),
-		Profiles:       caches.Of(physical.DeviceProfiles()),
+		Index:          index,
 		Clock:          clock.RealClock{},
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -235,23 +236,6 @@ func TestConditionFollowsItsReferences(t *testing.T) {
 			assert.NotEqual(t, "update", a.GetVerb(), "have write %v after an unrelated change, want none", a)
 		}
 	})
-}
-
-// Req: P-14
-func TestReferrersForgetOldReferences(t *testing.T) {
-	r := newReferrers()
-	key := work.Key(inlet())
-	r.set(key, inlet(tag("a", "flow", "holding:1"), tag("b", "flow", "holding:2"), tag("c", "level", "holding:1")))
-	flow := modbus("flow")
-	level := modbus("level")
-	assert.Len(t, r.of(moduleTarget(work.Key(flow))), 1, r.by)
-	assert.Len(t, r.of(moduleTarget(work.Key(level))), 1)
-	r.set(key, inlet(tag("c", "level", "holding:1")))
-	assert.Empty(t, r.of(moduleTarget(work.Key(flow))), r.by)
-	assert.Len(t, r.of(moduleTarget(work.Key(level))), 1)
-	r.set(key, nil)
-	assert.Empty(t, r.by)
-	assert.Empty(t, r.targets)
 }
 
 // Req: S-16

@@ -25,11 +25,11 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	unitExists := c.Units.Get(key.Namespace, controlModule.Spec.UnitRef.Name) != nil
 	reason, message, tags := resolve(controlModule, unitExists, func(name string) *v1alpha1.IOModule {
-		return c.index.Module(types.NamespacedName{Namespace: key.Namespace, Name: name})
+		return c.Index.Module(types.NamespacedName{Namespace: key.Namespace, Name: name})
 	})
 	var again work.Again
 	unit := types.NamespacedName{Namespace: key.Namespace, Name: controlModule.Spec.UnitRef.Name}
-	if reason != v1alpha1.ReasonUnitNotFound && c.index.TagCount(unit) > effective.MaxUnitTags {
+	if reason != v1alpha1.ReasonUnitNotFound && c.Index.TagCount(unit) > effective.MaxUnitTags {
 		reason = v1alpha1.ReasonTagInvalid
 		message = fmt.Sprintf("Unit %s has more than %d tags, so its runtime omits tags of tagsFrom: move ControlModules to another Unit",
 			unit.Name, effective.MaxUnitTags)
@@ -47,7 +47,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	updated.Status.TagCount = ptr.To(int32(tags))
 	meta.SetStatusCondition(&updated.Status.Conditions, references)
 	ready := references
-	if conflicts := outputConflicts(controlModule.Name, c.index.Conflicts(controlModule)); conflicts != "" {
+	if conflicts := outputConflicts(controlModule.Name, c.Index.Conflicts(controlModule)); conflicts != "" {
 		conflict := references
 		conflict.Type = v1alpha1.ConditionOutputTaken
 		conflict.Status = metav1.ConditionTrue

@@ -25,7 +25,12 @@ func TestPlanLeavesOutModulesThatPanic(t *testing.T) {
 			}
 			return make([]shard, len(modules)), nil
 		})
-		names := tracker.Names(failure.IOModule, "")
+		var names []string
+		for _, module := range modules {
+			if _, found := tracker.Find(failure.Of(module), func(failure.Source) bool { return true }); found {
+				names = append(names, module.Name)
+			}
+		}
 		require.NoError(t, err, bad)
 		assert.Len(t, shards, len(modules)-len(bad), bad)
 		assert.Len(t, failed, len(bad), bad)

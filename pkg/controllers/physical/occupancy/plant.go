@@ -21,11 +21,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
+// Index has the modules of the Units. *sharedindex.Index implements it.
+type Index interface {
+	HasSynced() bool
+	ModulesOf(unit types.NamespacedName) []string
+	SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool
+}
+
 // Plant implements evacuation.Plant. Every field is required. The caller starts the informers.
 type Plant struct {
 	Client           physicalclient.UnitsGetter
 	Units            caches.Units
-	ControlModules   caches.ControlModules
+	Index            Index
 	Modules          caches.IOModules
 	Profiles         caches.DeviceProfiles
 	Controllers      caches.Controllers
@@ -38,7 +45,7 @@ var _ evacuation.Plant = &Plant{}
 
 // Synced reports whether all caches are filled. Until then, the other methods may miss Units.
 func (p *Plant) Synced() bool {
-	return p.Units.HasSynced() && p.ControlModules.HasSynced() && p.Modules.HasSynced() && p.Profiles.HasSynced() &&
+	return p.Units.HasSynced() && p.Index.HasSynced() && p.Modules.HasSynced() && p.Profiles.HasSynced() &&
 		p.Controllers.HasSynced() && p.Nodes.HasSynced() && p.Probes.HasSynced() && p.Runtimes.HasSynced()
 }
 

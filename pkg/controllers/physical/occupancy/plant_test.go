@@ -28,6 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -84,8 +85,9 @@ func (s *site) plant(t *testing.T) *Plant {
 	host := func() informers.SharedInformerFactory {
 		return informers.NewSharedInformerFactory(kubefake.NewSimpleClientset(), 0)
 	}
+	index := syncedIndex{effective.NewIndex()}
 	p := &Plant{
-		Units: caches.Of(ours.Units()), ControlModules: caches.Of(ours.ControlModules()), Modules: caches.Of(ours.IOModules()),
+		Units: caches.Of(ours.Units()), Index: index, Modules: caches.Of(ours.IOModules()),
 		Profiles: caches.Of(ours.DeviceProfiles()), Controllers: caches.Of(ours.Controllers()),
 		Nodes:  caches.Of(host().Core().V1().Nodes()),
 		Probes: caches.Of(host().Core().V1().Pods()), Runtimes: caches.Of(host().Core().V1().Pods()),
@@ -93,6 +95,7 @@ func (s *site) plant(t *testing.T) *Plant {
 	}
 	require.False(t, mayMove(p, s.probe), "the caches are empty")
 	fill(t, &p.Nodes, s.old, s.new)
+	index.Update(nil, s.module)
 	fill(t, &p.Modules, s.module)
 	fill(t, &p.Profiles)
 	fill(t, &p.Controllers)
@@ -103,7 +106,7 @@ func (s *site) plant(t *testing.T) *Plant {
 		controlModule.Spec.UnitRef.Name = unit.Name
 		controlModule.Spec.Tags = []v1alpha1.Tag{{IOModuleRef: v1alpha1.IOModuleReference{Name: "pump"}}}
 		fill(t, &p.Units, unit)
-		fill(t, &p.ControlModules, controlModule)
+		index.Update(nil, controlModule)
 	}
 	for _, pod := range s.otherPods {
 		if fieldpod.IsOurs(pod, fieldpod.Unit) {
@@ -127,6 +130,10 @@ func mayMove(p *Plant, probe *corev1.Pod) bool {
 type synced struct{ cache.SharedIndexInformer }
 
 func (synced) HasSynced() bool { return true }
+
+type syncedIndex struct{ *effective.Index }
+
+func (syncedIndex) HasSynced() bool { return true }
 
 func fill[T any](t *testing.T, c *caches.Cache[T], objects ...T) {
 	c.SharedIndexInformer = synced{c.SharedIndexInformer}

@@ -5,10 +5,11 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -27,27 +28,19 @@ type activeUnit struct {
 
 // activeIn returns the active Units of a namespace, sorted by name.
 func (p *Plant) activeIn(namespace string) []activeUnit {
-	units := p.Units.In(namespace)
-	controlModules := p.ControlModules.In(namespace)
-	modules := map[string]*v1alpha1.IOModule{}
-	for _, module := range p.Modules.In(namespace) {
-		modules[module.Name] = effective.WithProfile(module, p.Profiles.Get(namespace, effective.ProfileName(&module.Spec)))
-	}
-	required := map[string][]string{}
-	for _, controlModule := range controlModules {
-		unit := controlModule.Spec.UnitRef.Name
-		required[unit] = append(required[unit], effective.Requires(controlModule)...)
-	}
 	runtimes := map[string][]*corev1.Pod{}
 	for _, pod := range p.Runtimes.In(namespace) {
 		if unit, ours := fieldpod.UnitOf(pod); ours {
 			runtimes[unit] = append(runtimes[unit], pod)
 		}
 	}
-	shared := unitruntime.SharedConnections(namespace, units, controlModules, modules)
+	unitExists := func(name string) bool { return p.Units.Get(namespace, name) != nil }
+	shared := func(module string, oneMore bool) bool {
+		return p.Index.SharesConnection(types.NamespacedName{Namespace: namespace, Name: module}, unitExists, oneMore)
+	}
 
 	var active []activeUnit
-	for _, unit := range units {
+	for _, unit := range p.Units.In(namespace) {
 		if !isActive(unit) {
 			continue
 		}
@@ -56,10 +49,11 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isWriter(pod) && p.isStuck(pod) })
 		u.hasStuckPod = len(u.runtimes) < count
 		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
-		slices.Sort(required[unit.Name])
-		for _, name := range slices.Compact(required[unit.Name]) {
-			if module := modules[name]; module != nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation {
-				u.modules = append(u.modules, module)
+		for _, name := range p.Index.ModulesOf(work.Key(unit)) {
+			module := p.Modules.Get(namespace, name)
+			if module != nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation {
+				profile := p.Profiles.Get(namespace, effective.ProfileName(&module.Spec))
+				u.modules = append(u.modules, effective.WithProfile(module, profile))
 			}
 		}
 		active = append(active, u)

@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"github.com/go-logr/logr"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -78,19 +76,5 @@ func BenchmarkDecide(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		decide(f)
-	}
-}
-
-// BenchmarkUnitsOfAModule measures unitsOf for a module that a thousand Units require.
-func BenchmarkUnitsOfAModule(b *testing.B) {
-	r := NewRequirements(caches.Units{})
-	for i := range 1000 {
-		r.set(tagged(fmt.Sprint("c", i), fmt.Sprint("u", i), "shared"))
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		if len(r.unitsOf(types.NamespacedName{Namespace: ns, Name: "shared"})) != 1000 {
-			b.Fatal("have too few Units")
-		}
 	}
 }

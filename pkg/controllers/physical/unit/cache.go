@@ -8,14 +8,12 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// objectCache has the objects that are newer than those of the informers, and the index of tags.
+// objectCache has the objects that are newer than those of the informers.
 type objectCache struct {
 	newestUnits   *newest[*v1alpha1.Unit]
 	newestModules *newest[*v1alpha1.IOModule]
-	index         *effective.Index
 	invalid       *invalidCache
 }
 
@@ -23,7 +21,6 @@ func newObjectCache() *objectCache {
 	return &objectCache{
 		newestUnits:   newNewest[*v1alpha1.Unit](),
 		newestModules: newNewest[*v1alpha1.IOModule](),
-		index:         effective.NewIndex(),
 		invalid:       newInvalidCache(),
 	}
 }

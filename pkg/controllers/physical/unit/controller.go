@@ -1,8 +1,8 @@
 package unit
 
 import (
-	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -45,14 +48,13 @@ type Options struct {
 	ControlModules caches.ControlModules
 	Modules        caches.IOModules
 	Profiles       caches.DeviceProfiles
+	Index          *sharedindex.Index
 	Runtimes       Runtimes
 	Evidence       Evidence
 	// ReportChanges has the Units for which Runtimes.Report has changed.
 	ReportChanges *watch.Topic[types.NamespacedName]
 	// UnstoredChanges has the modules for which Evidence.Unstored has changed.
 	UnstoredChanges *watch.Topic[types.NamespacedName]
-	// Requirements is an empty index. The controller keeps it up to date.
-	Requirements *Requirements
 	// Recorder writes Events into the host cluster.
 	Recorder record.EventRecorder
 	// Clock measures durations. Wall returns the time that is stored; users can set it.
@@ -106,14 +108,15 @@ func New(o Options) *Controller {
 	c.sources = []watch.Source{
 		watch.OnChange(o.Units, c.unitChanged),
 		watch.OnChange(o.ControlModules, c.controlModuleChanged),
+		// Faults do not pass through the index, where they would wait for the edits before them.
 		watch.OnChange(o.Modules, c.moduleChanged),
-		watch.OnChange(o.Profiles, c.profileChanged),
+		watch.OnIndex(o.Index, c.indexChanged),
 	}
 	o.ReportChanges.Subscribe(func(unit types.NamespacedName) {
 		c.queue.Add(unit)
 		c.alarms.queue.AddAfter(unit, alarmPause)
 	})
-	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Requirements.unitsOf(module)) })
+	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Index.UnitsOf(module)) })
 	o.Tracker.OnChange(c.failureChanged)
 	return c
 }
@@ -146,46 +149,42 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 	c.queue.Add(work.Key(unit))
 }
 
-func (c *Controller) controlModuleChanged(before, after metav1.Object) {
-	c.updateIndex(before, after)
-	var affected []types.NamespacedName
-	if controlModule, _ := after.(*v1alpha1.ControlModule); controlModule != nil {
-		affected = c.Requirements.set(controlModule)
-	} else if before != nil {
-		affected = c.Requirements.remove(work.Key(before))
+// indexChanged queues the Units whose modules, hold plan or conflicts may have changed.
+func (c *Controller) indexChanged(change *effective.Change) {
+	for _, unit := range change.Units {
+		c.configChanged(unit)
 	}
-	for _, version := range []metav1.Object{before, after} {
-		if controlModule, _ := version.(*v1alpha1.ControlModule); controlModule != nil {
-			c.configChanged(controlModule)
-		}
+	if change.ModulesChanged {
+		// A new tag may name a module whose fault was reported before the index had the tag.
+		c.addUrgent(change.Units)
 	}
-	c.addUrgent(affected)
+	for _, key := range change.ControlModules {
+		c.controlModuleChanged(nil, c.ControlModules.ByKey(key))
+	}
+	if len(change.ControlModules) > 0 {
+		c.recheckSkipped(change.Object.GetNamespace())
+	}
 }
 
-// configChanged queues the Unit of a ControlModule, because its hold plan and its blockers may have changed.
-func (c *Controller) configChanged(controlModule *v1alpha1.ControlModule) {
-	unit := types.NamespacedName{Namespace: controlModule.Namespace, Name: controlModule.Spec.UnitRef.Name}
+// controlModuleChanged queues the Unit of a ControlModule. Its blockers depend on the status, which the index does not report.
+func (c *Controller) controlModuleChanged(_, after *v1alpha1.ControlModule) {
+	if after != nil {
+		c.configChanged(types.NamespacedName{Namespace: after.Namespace, Name: after.Spec.UnitRef.Name})
+	}
+}
+
+func (c *Controller) configChanged(unit types.NamespacedName) {
 	c.cache.invalid.forget(unit)
 	c.queue.Add(unit)
 }
 
-func (c *Controller) updateIndex(before, after metav1.Object) {
-	affected := c.cache.index.Changed(before, after)
-	if len(affected) > 0 {
-		c.recheckSkipped(affected[0].Namespace)
-	}
-	for _, key := range affected {
-		if controlModule := c.ControlModules.ByKey(key); controlModule != nil {
-			c.configChanged(controlModule)
-		}
-	}
-}
-
-// profileChanged queues the Units whose hold plan may depend on a profile.
-func (c *Controller) profileChanged(before, after metav1.Object) {
-	c.updateIndex(before, after)
-	for _, unit := range c.Units.In(cmp.Or(after, before).GetNamespace()) {
-		c.queue.Add(work.Key(unit))
+// CanHold returns a function that reports whether a Unit requires a module and can be held.
+func CanHold(index *sharedindex.Index, units caches.Units) func(module types.NamespacedName) bool {
+	return func(module types.NamespacedName) bool {
+		return slices.ContainsFunc(index.UnitsOf(module), func(key types.NamespacedName) bool {
+			unit := units.ByKey(key)
+			return unit != nil && isa88.Holdable(stateOf(unit))
+		})
 	}
 }
 
@@ -197,7 +196,6 @@ func (c *Controller) addUrgent(units []types.NamespacedName) {
 }
 
 func (c *Controller) moduleChanged(before, after metav1.Object) {
-	c.updateIndex(before, after)
 	former, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
 	if former == nil && current == nil || watch.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current)) {
@@ -216,7 +214,7 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	if current == nil || current.Status.State != v1alpha1.ModuleOnline {
 		add = c.queue.AddUrgent
 	}
-	for _, unit := range c.Requirements.unitsOf(work.Key(module)) {
+	for _, unit := range c.Index.UnitsOf(work.Key(module)) {
 		add(unit)
 	}
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
@@ -300,7 +301,10 @@ func (p *plant) tags(controlModule, unit string, modules ...string) {
 			})
 		}
 	}
-	p.store(moduleOfTags, c)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.Generation = int64(p.version)
+	p.put(moduleOfTags, c)
 }
 
 // change changes a stored Unit as another client does.
@@ -364,6 +368,8 @@ func (p *plant) measured(name string, is bool) {
 	p.unmeasured[name] = !is
 }
 
+func nn(name string) types.NamespacedName { return types.NamespacedName{Namespace: ns, Name: name} }
+
 // cacheSync is the time until the controllers start.
 const cacheSync = 150 * time.Millisecond
 
@@ -416,6 +422,7 @@ type leader struct {
 	running sync.WaitGroup
 	plant   *plant
 	informs informers.SharedInformerFactory
+	index   *sharedindex.Index
 }
 
 func newTracker() *failure.Tracker {
@@ -434,10 +441,13 @@ func (p *plant) lead() *leader {
 		ctx = p.tracker.NewContext(ctx, Name)
 	}
 	reports, unstored := p.topics()
+	index, err := sharedindex.New(l.informs)
+	require.NoError(p.t, err)
+	l.index = index
 	c := New(Options{
 		ReportChanges:   reports,
 		UnstoredChanges: unstored,
-		Requirements:    NewRequirements(caches.Of(physical.Units())),
+		Index:           index,
 		Metrics:         NewMetrics(p.metrics),
 		Tracker:         p.tracker,
 		Client:          p.client,
@@ -462,9 +472,6 @@ func (p *plant) lead() *leader {
 		return c.cachedHoldPlan(&v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name}})
 	}
 	p.runtimes.mu.Unlock()
-	physical.Units().Informer()
-	physical.ControlModules().Informer()
-	physical.IOModules().Informer()
 	l.informs.Start(ctx.Done())
 	l.running.Go(func() {
 		assert.NoError(p.t, c.Run(ctx))

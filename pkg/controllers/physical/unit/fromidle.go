@@ -61,7 +61,7 @@ func (c *Controller) skippedOf(unit *v1alpha1.Unit) string {
 	}
 	// Add the Unit first, so that each later change of the index queues it.
 	c.skipped.add(key, nil)
-	taken := c.cache.index.TakenOutputs(key, func(name string) bool {
+	taken := c.Index.TakenOutputs(key, func(name string) bool {
 		other := c.Units.Get(key.Namespace, name)
 		return other != nil && wasStarted(c.cache.newestUnits.latest(other))
 	})

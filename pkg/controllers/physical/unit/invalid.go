@@ -47,7 +47,7 @@ func (c *Controller) findInvalid(
 			})
 		}
 		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
-		for _, conflict := range c.cache.index.Conflicts(member) {
+		for _, conflict := range c.Index.Conflicts(member) {
 			if !seen[conflict] {
 				seen[conflict] = true
 				all = append(all, v1alpha1.UnitBlocker{
@@ -65,7 +65,7 @@ func (c *Controller) findInvalid(
 	return all
 }
 
-// invalidCache has the result of findInvalid for each Unit until an edit concerns it. The search reads all tags and locks the index, so a
+// invalidCache has the result of findInvalid for each Unit until an edit concerns it. The search reads all tags, so a
 // fault of a device must not repeat it for a thousand Units.
 type invalidCache struct {
 	mu      sync.Mutex

@@ -71,7 +71,7 @@ func (c *Controller) noteFailure(former, current *v1alpha1.IOModule) {
 	if since.IsZero() {
 		return
 	}
-	for _, key := range c.Requirements.unitsOf(work.Key(current)) {
+	for _, key := range c.Index.UnitsOf(work.Key(current)) {
 		if unit := c.Units.ByKey(key); unit != nil && isa88.Holdable(stateOf(unit)) {
 			c.timers.failures.set(key, since)
 		}

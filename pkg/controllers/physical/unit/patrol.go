@@ -107,7 +107,7 @@ func (c *Controller) patrolModules(ctx context.Context, namespace string, units 
 		if m.Status.State == v1alpha1.ModuleOnline {
 			return
 		}
-		for _, key := range c.Requirements.unitsOf(work.Key(m)) {
+		for _, key := range c.Index.UnitsOf(work.Key(m)) {
 			if unit := units[key]; unit != nil {
 				c.cache.newestModules.remember(m)
 				c.cache.newestUnits.remember(unit)

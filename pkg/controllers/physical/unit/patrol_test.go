@@ -19,6 +19,8 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -83,7 +85,7 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 		c := New(Options{
 			ReportChanges:   reports,
 			UnstoredChanges: unstored,
-			Requirements:    NewRequirements(caches.Of(informs.Units())),
+			Index:           &sharedindex.Index{Index: effective.NewIndex()},
 			Client:          hangingModules{p.fake.PhysicalV1alpha1()},
 			Units:           caches.Of(informs.Units()),
 			ControlModules:  caches.Of(informs.ControlModules()),

@@ -22,7 +22,7 @@ const fewModules = 64
 
 // cachedFacts returns the facts of a Unit from the caches.
 func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
-	names := c.Requirements.modulesOf(work.Key(unit))
+	names := c.Index.ModulesOf(work.Key(unit))
 	modules := make([]module, 0, len(names))
 	for _, name := range names {
 		stored := c.Modules.Get(unit.Namespace, name)
@@ -59,12 +59,11 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	var members []*v1alpha1.ControlModule
 	for i := range controlModules.Items {
 		controlModule := &controlModules.Items[i]
-		contribution := contributionOf(controlModule)
-		if contribution.unit != key {
+		if controlModule.Spec.UnitRef.Name != key.Name {
 			continue
 		}
 		members = append(members, controlModule)
-		for _, name := range contribution.modules {
+		for _, name := range effective.Requires(controlModule) {
 			names[name] = true
 		}
 	}
@@ -90,7 +89,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted && setsInMotion(unit, last.Command) {
 		f.withoutHoldValue = config.WithoutHoldValue()
 		f.withoutHeartbeat = config.WithoutHeartbeat(specOf)
-		f.writtenElsewhere = c.cache.index.WrittenElsewhere(key)
+		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
 	}
 	if f.needsInvalid() {
 		f.invalid = c.findInvalid(unit, members, specOf)
@@ -172,11 +171,11 @@ func (c *Controller) cachedHoldPlan(unit *v1alpha1.Unit) string {
 	return config.HoldPlan(c.cachedSpecs(unit.Namespace)).Digest
 }
 
-// cachedMembers returns the ControlModules of a Unit from the cache.
+// cachedMembers returns the ControlModules of a Unit from the informer, which also has their latest status.
 func (c *Controller) cachedMembers(unit *v1alpha1.Unit) []*v1alpha1.ControlModule {
 	var members []*v1alpha1.ControlModule
-	for _, name := range c.Requirements.controlModulesOf(work.Key(unit)) {
-		if controlModule := c.ControlModules.Get(unit.Namespace, name); controlModule != nil {
+	for _, indexed := range c.Index.ControlModulesOf(work.Key(unit)) {
+		if controlModule := c.ControlModules.ByKey(work.Key(indexed)); controlModule != nil {
 			members = append(members, controlModule)
 		}
 	}

@@ -81,12 +81,8 @@ func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failu
 		}
 	}
 	add(failure.Pod, unit.Status.RuntimePodName)
-	// The index of required modules may lack a ControlModule that failed.
-	for _, name := range c.Tracker.Names(failure.ControlModule, unit.Namespace) {
-		stored := c.ControlModules.Get(unit.Namespace, name)
-		if stored != nil && stored.Spec.UnitRef.Name == unit.Name {
-			add(failure.ControlModule, name)
-		}
+	for _, controlModule := range c.Index.ControlModulesOf(work.Key(unit)) {
+		add(failure.ControlModule, controlModule.Name)
 	}
 	for _, m := range modules {
 		stored := c.Modules.Get(unit.Namespace, m.name)

@@ -159,13 +159,9 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 
 // objectsOf reads the objects for the configuration of a Unit. The tags of a missing IOModule are Bad.
 func (c *Controller) objectsOf(unit *v1alpha1.Unit) effective.Objects {
-	objects := effective.Objects{Unit: unit, IOModules: map[string]*v1alpha1.IOModule{}}
-	for _, name := range c.facts.controlModulesOf(work.Key(unit)) {
-		controlModule := c.ControlModules.Get(unit.Namespace, name)
-		if controlModule == nil {
-			continue
-		}
-		objects.ControlModules = append(objects.ControlModules, controlModule)
+	key := work.Key(unit)
+	objects := effective.Objects{Unit: unit, ControlModules: c.Index.ControlModulesOf(key), IOModules: map[string]*v1alpha1.IOModule{}}
+	for _, controlModule := range objects.ControlModules {
 		for _, name := range effective.Requires(controlModule) {
 			if module := c.Modules.Get(unit.Namespace, name); module != nil {
 				objects.IOModules[name] = module
@@ -253,7 +249,8 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, formerly f
 	if address == "" {
 		address = formerly().probeOf(m.UID)
 	}
-	if c.facts.shared(work.Key(module), second) {
+	unitExists := func(name string) bool { return c.Units.Get(namespace, name) != nil }
+	if c.Index.SharesConnection(work.Key(module), unitExists, second) {
 		entry.Via = &configfile.Via{Address: address}
 	} else {
 		entry.Probe = address

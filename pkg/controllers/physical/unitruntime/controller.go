@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"reflect"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -50,9 +52,9 @@ type Options struct {
 	Client  physicalclient.UnitsGetter
 	Budgets caches.Budgets
 	// ProbePods is the informer for the pods of probes. It may select by the label fieldpod.KindLabel.
-	ProbePods      caches.Pods
-	Units          caches.Units
-	ControlModules caches.ControlModules
+	ProbePods caches.Pods
+	Units     caches.Units
+	Index     *sharedindex.Index
 	// End makes the runtime of a deleted Unit write its hold values. It reports whether the pod may be deleted.
 	End func(unit types.NamespacedName, pod types.UID) bool
 	// Silence returns the time since a runtime last answered.
@@ -73,7 +75,6 @@ type Controller struct {
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
 
-	facts   *facts
 	overdue overduePods
 	quota   quota
 	sources []watch.Source
@@ -93,14 +94,13 @@ func New(o Options) *Controller {
 		events:       hosted.NewEvents(o.Recorder, o.Clock),
 		certificates: newCertificates(o.EnsureCertificate, o.Clock),
 		podsByUnit:   hosted.PodsByUnit(o.Pods),
-		facts:        newFacts(),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
 	c.wake = c.enqueue
 	c.sources = []watch.Source{
 		watch.OnChange(o.Units, c.unitChanged),
-		watch.OnChange(o.ControlModules, c.controlModuleChanged),
+		watch.OnIndex(o.Index, c.indexChanged),
 		watch.OnChange(o.Modules, c.moduleChanged),
 		watch.OnChange(o.Pods, c.deployedChanged),
 		watch.OnChange(o.ConfigMaps, c.deployedChanged),
@@ -108,7 +108,6 @@ func New(o Options) *Controller {
 		watch.OnChange(o.Nodes, c.nodeChanged),
 		watch.OnChange(o.Namespaces, c.namespaceChanged),
 		watch.OnChange(o.Budgets, c.deployedChanged),
-		watch.OnChange(o.Profiles, c.profileChanged),
 	}
 	o.CertificateErrors.Subscribe(c.certificateRefused)
 	return c
@@ -152,42 +151,25 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 		reflect.DeepEqual(resolved(before), resolved(after)) {
 		return
 	}
-	c.wake(c.facts.setUnit(work.Key(cmp.Or(after, before)), after != nil)...)
-}
-
-func (c *Controller) controlModuleChanged(before, after *v1alpha1.ControlModule) {
-	if !watch.SameSpec(before, after) {
-		c.wake(c.facts.setControlModule(work.Key(cmp.Or(after, before)), after)...)
+	unit := work.Key(cmp.Or(after, before))
+	c.wake(unit)
+	if before == nil || after == nil {
+		c.wake(c.Index.SharersOf(unit)...)
 	}
 }
 
-// moduleChanged ignores the status, except the name of the probe and the baseline.
+func (c *Controller) indexChanged(change *effective.Change) {
+	c.wake(change.Units...)
+	c.wake(change.Sharers...)
+}
+
+// moduleChanged handles the name of the probe and the baseline. The index reports all other changes that matter.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
-	if !watch.SameSpec(before, after) || before.Status.ProbePodName != after.Status.ProbePodName ||
-		!reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) {
-		c.setModule(work.Key(cmp.Or(after, before)), after)
-	}
-}
-
-// setModule records a module with its profile, which may limit the device's connections.
-func (c *Controller) setModule(key types.NamespacedName, module *v1alpha1.IOModule) {
-	if module != nil && module.Spec.ProfileRef != nil {
-		profile := c.Profiles.Get(module.Namespace, module.Spec.ProfileRef.Name)
-		module = effective.WithProfile(module, profile)
-	}
-	c.wake(c.facts.setModule(key, module)...)
-}
-
-// profileChanged handles a profile that was created after its modules. Its specification never changes.
-func (c *Controller) profileChanged(before, after *v1alpha1.DeviceProfile) {
-	if watch.SameSpec(before, after) {
+	if before == nil || after == nil {
 		return
 	}
-	profile := cmp.Or(after, before)
-	for _, module := range c.Modules.In(profile.Namespace) {
-		if effective.ProfileName(&module.Spec) == profile.Name {
-			c.setModule(work.Key(module), module)
-		}
+	if before.Status.ProbePodName != after.Status.ProbePodName || !reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) {
+		c.wake(c.Index.UnitsOf(work.Key(after))...)
 	}
 }
 
@@ -209,7 +191,16 @@ func (c *Controller) probeChanged(before, after *corev1.Pod) {
 	if before != nil && after != nil && before.UID == after.UID && addressOf(before) == addressOf(after) {
 		return
 	}
-	c.wake(c.facts.readThrough(work.Key(cmp.Or(after, before)))...)
+	probe := cmp.Or(after, before)
+	onProbe := func(name string) bool {
+		module := c.Modules.Get(probe.Namespace, name)
+		return module != nil && module.Status.ProbePodName == probe.Name
+	}
+	for _, unit := range c.Units.In(probe.Namespace) {
+		if slices.ContainsFunc(c.Index.ModulesOf(work.Key(unit)), onProbe) {
+			c.wake(work.Key(unit))
+		}
+	}
 }
 
 // nodeChanged enqueues the Units whose runtimes run on a node that changed, or wait for a node.

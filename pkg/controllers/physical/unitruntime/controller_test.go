@@ -2,7 +2,6 @@ package unitruntime
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -58,7 +56,7 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 		pod           *corev1.Pod
 		want          []string
 	}{
-		{name: "new Unit", source: 0, after: mixer, want: []string{"mixer"}},
+		{name: "new Unit wakes Units with shared devices", source: 0, after: mixer, want: []string{"boiler", "mixer"}},
 		{name: "Unit started", source: 0, before: mixer, after: started, want: []string{"mixer"}},
 		{name: "changed status of an active Unit", source: 0, before: started, after: restarting},
 		{name: "deleted Unit wakes Units with shared devices", source: 0, before: mixer, want: []string{"boiler", "mixer"}},
@@ -110,7 +108,7 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 					woken[unit.Name] = true
 				}
 			}
-			handler := p.c.sources[tc.source].Handler
+			handler := p.handler(tc.source)
 			switch {
 			case tc.before == nil:
 				handler.OnAdd(tc.after, false)
@@ -122,22 +120,6 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 			assert.Equal(t, tc.want, slices.Sorted(maps.Keys(woken)))
 		})
 	}
-}
-
-// Req: P-15 (a thousand Units)
-func TestThousandUnitsShareOneDevice(t *testing.T) {
-	const units = 1000
-	f := newFacts()
-	flow := modbusModule("flow", "tcp://192.0.2.1:502", 2)
-	f.setModule(work.Key(flow), flow)
-	for i := range units {
-		unit := types.NamespacedName{Namespace: ns, Name: fmt.Sprint("u", i)}
-		c := controlModule("of-"+unit.Name, unit.Name, "flow")
-		f.setControlModule(work.Key(c), c)
-		f.setUnit(unit, true)
-	}
-	assert.True(t, f.shared(work.Key(flow), false))
-	assert.Len(t, f.readThrough(types.NamespacedName{Namespace: ns, Name: "network-io-probe"}), units)
 }
 
 // Req: P-15

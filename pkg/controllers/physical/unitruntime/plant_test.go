@@ -29,6 +29,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
@@ -79,6 +80,8 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 	ours := physicalinformers.NewSharedInformerFactory(p.ours, 0)
 	core := hostInformers.Core().V1()
 	physical := ours.Physical().V1alpha1()
+	index, err := sharedindex.New(ours)
+	require.NoError(t, err)
 	p.c = New(Options{
 		Dependencies: hosted.Dependencies{
 			Image:        "unit-runtime:v1",
@@ -100,7 +103,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		Budgets:           caches.Of(hostInformers.Policy().V1().PodDisruptionBudgets()),
 		ProbePods:         caches.Of(probes.Core().V1().Pods()),
 		Units:             caches.Of(physical.Units()),
-		ControlModules:    caches.Of(physical.ControlModules()),
+		Index:             index,
 		End:               func(types.NamespacedName, types.UID) bool { return !p.writing },
 		Silence:           func(*corev1.Pod) time.Duration { return p.silent },
 		CertificateErrors: &p.certificateErrors,
@@ -108,6 +111,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		Recorder:          p.recorder,
 	})
 	t.Cleanup(p.c.queue.ShutDown)
+	index.Subscribe(p.c.indexChanged)
 	p.indexers = map[string]cache.Indexer{
 		"units": physical.Units().Informer().GetIndexer(), "controlmodules": physical.ControlModules().Informer().GetIndexer(),
 		"iomodules": physical.IOModules().Informer().GetIndexer(), "deviceprofiles": physical.DeviceProfiles().Informer().GetIndexer(),
@@ -170,13 +174,30 @@ func (p *plant) remove(objects ...metav1.Object) {
 func (p *plant) kind(object metav1.Object) (string, cache.ResourceEventHandler) {
 	switch object.(type) {
 	case *v1alpha1.Unit:
-		return "units", p.c.sources[0].Handler
+		return "units", p.handler(0)
 	case *v1alpha1.ControlModule:
-		return "controlmodules", p.c.sources[1].Handler
+		return "controlmodules", p.handler(1)
 	case *v1alpha1.DeviceProfile:
-		return "deviceprofiles", p.c.sources[len(p.c.sources)-1].Handler
+		return "deviceprofiles", p.handler(1)
 	default:
-		return "iomodules", p.c.sources[2].Handler
+		return "iomodules", p.handler(2)
+	}
+}
+
+// handler returns the handler of a source. The index gets the events of source 1, and also those of the modules.
+func (p *plant) handler(source int) cache.ResourceEventHandler {
+	switch source {
+	case 1:
+		return watch.OnChange(nil, p.c.Index.Update).Handler
+	case 2:
+		return watch.OnChange(nil, func(before, after metav1.Object) {
+			former, _ := before.(*v1alpha1.IOModule)
+			current, _ := after.(*v1alpha1.IOModule)
+			p.c.moduleChanged(former, current)
+			p.c.Index.Update(before, after)
+		}).Handler
+	default:
+		return p.c.sources[source].Handler
 	}
 }
 

@@ -1,0 +1,155 @@
+package effective
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// line is a host and port. Its modules share the connections and the time of one device or gateway.
+type line struct{ namespace, hostPort string }
+
+// lineOf returns the line of a module, or the zero line.
+func lineOf(module *v1alpha1.IOModule) line {
+	if module == nil {
+		return line{}
+	}
+	hostPort := canonicalHostPort(&module.Spec)
+	if hostPort == "" {
+		return line{}
+	}
+	return line{module.Namespace, hostPort}
+}
+
+// lineMember is an IOModule on a line.
+type lineMember struct {
+	name string
+	// probe is equal for modules with the same probe.
+	probe string
+	// maxConnections is the limit of the device, or 0 if unknown.
+	maxConnections int
+	// unitID is the Modbus unit id. Other protocols have none.
+	unitID int32
+}
+
+// placeOnLine returns the line of a module with its profile, and what the module means for that line. The module may be nil.
+func placeOnLine(module *v1alpha1.IOModule) (line, lineMember) {
+	if module == nil {
+		return line{}, lineMember{}
+	}
+	spec := &module.Spec
+	m := lineMember{name: module.Name, unitID: protocol.SettingsOf(spec).UnitID}
+	_, m.maxConnections = protocol.Connection(spec)
+	switch {
+	case spec.ControllerRef != nil:
+		m.probe = "controller " + spec.ControllerRef.Name
+	case spec.ProbePlacement != nil:
+		m.probe = labels.Set(spec.ProbePlacement.NodeSelector).String()
+	}
+	return lineOf(module), m
+}
+
+// connectionLimit returns the number of connections that a line takes, or 0 without a limit. Several Modbus units at one host:port are a
+// serial line behind a gateway. Then the default is 1, because two clients cannot share the line.
+func connectionLimit(members []lineMember) int {
+	var limits []int
+	serial := false
+	for _, m := range members {
+		if m.maxConnections > 0 {
+			limits = append(limits, m.maxConnections)
+		}
+		serial = serial || m.unitID != members[0].unitID
+	}
+	switch {
+	case len(limits) > 0:
+		return slices.Min(limits)
+	case serial:
+		return 1
+	default:
+		return 0
+	}
+}
+
+// lineClients are the programs that connect to a line with a limit.
+type lineClients struct {
+	limit int
+	// Some of the units might not exist.
+	probes, units sets.Set[string]
+}
+
+// clientsOf returns the clients of a line. A line without a limit has none.
+func (x *Index) clientsOf(at line) lineClients {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	limit := connectionLimit(x.lines[at])
+	if limit == 0 {
+		return lineClients{}
+	}
+	clients := lineClients{limit: limit, probes: sets.New[string](), units: sets.New[string]()}
+	for _, m := range x.lines[at] {
+		clients.probes.Insert(m.probe)
+		for _, user := range x.users[types.NamespacedName{Namespace: at.namespace, Name: m.name}] {
+			clients.units.Insert(user.Spec.UnitRef.Name)
+		}
+	}
+	return clients
+}
+
+// SharesConnection reports whether the device of a module has more clients than connections. Its clients are its probes, the existing
+// Units that use it, and optionally one more runtime.
+func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool {
+	clients := x.clientsOf(line{module.Namespace, x.storedModule(module).hostPort})
+	count := len(clients.probes)
+	for unit := range clients.units {
+		if unitExists(unit) {
+			count++
+		}
+	}
+	if oneMore {
+		count++
+	}
+	return clients.limit > 0 && count > clients.limit
+}
+
+// SharersOf returns the Units for which SharesConnection may change if a Unit is created or deleted.
+func (x *Index) SharersOf(unit types.NamespacedName) []types.NamespacedName {
+	return keysIn(unit.Namespace, x.sharersOf(unit.Namespace, x.ModulesOf(unit)))
+}
+
+// sharersOf returns the names of the Units that use the line of one of the modules, if that line has a limit.
+func (x *Index) sharersOf(namespace string, modules []string) []string {
+	lines := sets.New[line]()
+	for _, name := range modules {
+		lines.Insert(line{namespace, x.storedModule(types.NamespacedName{Namespace: namespace, Name: name}).hostPort})
+	}
+	var units []string
+	for at := range lines {
+		units = append(units, x.clientsOf(at).units.UnsortedList()...)
+	}
+	return units
+}
+
+// onLinesOf returns the names of the modules, and of all others on their lines.
+func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
+	names := map[string]bool{}
+	lines := sets.New[line]()
+	for _, module := range modules {
+		if module != nil {
+			names[module.Name] = true
+			lines.Insert(lineOf(module))
+		}
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for at := range lines {
+		for _, m := range x.lines[at] {
+			names[m.name] = true
+		}
+	}
+	return names
+}

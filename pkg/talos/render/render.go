@@ -88,9 +88,10 @@ func (e *renderError) Unwrap() error { return e.cause }
 
 func errorf(format string, args ...any) error { return &renderError{fmt.Errorf(format, args...)} }
 
-// Explain returns the text of an error of this package without the prefix "render: ".
+// Explain returns the text of an error of this package without the prefix "render: ". Other errors keep their text.
 func Explain(err error) string {
-	if failure, ok := errors.AsType[*renderError](err); ok {
+	//nolint:errorlint // An error that wraps one of this package must keep its context.
+	if failure, ok := err.(*renderError); ok {
 		return failure.cause.Error()
 	}
 	return err.Error()

@@ -7,7 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
+
+// maxHeader is the number of characters of a header that count. Questions about cells repeat it.
+const maxHeader = 200
 
 // column is a column of the list.
 type column struct {
@@ -19,6 +23,10 @@ type column struct {
 	values []string
 	// hasFractions is set if a cell has a sign of division.
 	hasFractions bool
+	// isDescription is set if the header is that of a description.
+	isDescription bool
+	// hasTypes reports whether a cell names a data type. It searches the cells only once.
+	hasTypes func() bool
 	// replacements has the answers of --cell.
 	replacements map[string]string
 	meaning      meaning
@@ -130,7 +138,10 @@ func (p *parser) findColumns() error {
 		width = max(width, len(row.cells))
 	}
 	for i := range width {
-		p.columns = append(p.columns, &column{index: i, header: printable(p.header.at(i)), replacements: map[string]string{}})
+		c := &column{index: i, header: shorten(printable(p.header.at(i)), maxHeader), replacements: map[string]string{}}
+		c.isDescription = descriptions.MatchString(normalize(c.header))
+		c.hasTypes = sync.OnceValue(func() bool { return slices.ContainsFunc(c.values, columnType.fits) })
+		p.columns = append(p.columns, c)
 	}
 	if err := p.answerColumns(); err != nil {
 		return err
@@ -274,7 +285,7 @@ func (p *parser) findDecimal() {
 
 func (p *parser) checkColumns() {
 	for _, c := range p.columns {
-		if !c.confirmed && c.meaning == columnRemark && p.column(columnName) == nil && descriptions.MatchString(normalize(c.header)) {
+		if !c.confirmed && c.meaning == columnRemark && p.column(columnName) == nil && c.isDescription {
 			c.meaning = columnName
 		}
 		repeatable := slices.Contains([]meaning{"", columnName, columnRemark, columnIgnore}, c.meaning)

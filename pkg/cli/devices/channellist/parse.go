@@ -1,8 +1,8 @@
 // Package channellist reads and writes lists of channels in the forms in which engineers have them (F-07, F-10).
 // It never guesses: anything that could change a value is understood, or becomes a Question.
 //
-// A file becomes records (text.go, workbook.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line becomes a
-// channel (row.go, address.go, scaling.go). checks.go looks for contradictions.
+// A file becomes records (text.go, workbook.go, sheet.go, studio.go). Each column gets a meaning (meanings.go, columns.go). Each line
+// becomes a channel (row.go, address.go, scaling.go). checks.go looks for contradictions. budget.go limits time and memory.
 package channellist
 
 import (
@@ -13,12 +13,6 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-)
-
-// Limits of a list.
-const (
-	maxLines = 100_000
-	maxCells = 1 << 20
 )
 
 // List is the content of a file.
@@ -64,6 +58,7 @@ func shorten(text string, length int) string {
 // parser reads one list.
 type parser struct {
 	Options
+	budget
 	typeAnswers map[string]string
 	skipped     lineSet
 	overrides   []override
@@ -111,7 +106,9 @@ func Parse(data []byte, o Options) (List, error) {
 		return List{}, err
 	}
 	if p.column(columnAddress) != nil {
-		p.readRows()
+		if err := p.readRows(); err != nil {
+			return List{}, err
+		}
 	}
 	p.makeNamesUnique()
 	p.checkOverlaps()
@@ -135,8 +132,8 @@ func (p *parser) readRecords(data []byte) (all []record, err error) {
 			return nil, err
 		}
 	}
-	if len(all) > maxLines || slices.ContainsFunc(all, func(row record) bool { return len(row.cells) > maxCells/max(len(all), 512) }) {
-		return nil, errTooLarge
+	if err := p.spendOnGaps(all); err != nil {
+		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(row record) bool { return p.skipped.has(row.line) })
 	if slices.ContainsFunc(all, isStudioHeader) {
@@ -144,8 +141,6 @@ func (p *parser) readRecords(data []byte) (all []record, err error) {
 	}
 	return all, nil
 }
-
-var errTooLarge = errors.New("the list has too many cells: save only the channels in a new file")
 
 func (p *parser) result() List {
 	for _, c := range p.columns {

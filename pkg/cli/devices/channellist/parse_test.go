@@ -1,8 +1,6 @@
 package channellist
 
 import (
-	"archive/zip"
-	"bytes"
 	"encoding/csv"
 	"fmt"
 	"math/rand/v2"
@@ -244,29 +242,6 @@ func TestWorkbooks(t *testing.T) {
 }
 
 // Req: F-10
-func TestWorkbookBombsAreRefused(t *testing.T) {
-	for content, size := range map[string]int{
-		"":                                 maxUnpacked + 1,
-		`<mergeCell ref="A1:XFD1048576"/>`: 0,
-		`<row r="99999999999"/>`:           0,
-		strings.Repeat(`<row><c r="XFD1"/></row>`, 200): 0,
-		"<a" + strings.Repeat(` b=""`, 300) + "/>":      0,
-	} {
-		var data bytes.Buffer
-		archive := zip.NewWriter(&data)
-		file, err := archive.CreateRaw(&zip.FileHeader{
-			Name: "xl/worksheets/sheet1.xml", CompressedSize64: uint64(len(content)), UncompressedSize64: uint64(max(size, len(content))),
-		})
-		require.NoError(t, err)
-		_, err = file.Write([]byte(content))
-		require.NoError(t, err)
-		require.NoError(t, archive.Close())
-		_, err = Parse(data.Bytes(), Options{})
-		assert.ErrorIs(t, err, errTooLarge)
-	}
-}
-
-// Req: F-10
 func TestUnknownEncodingsAreRefused(t *testing.T) {
 	for name, text := range map[string]string{
 		"UTF-16 without a byte order mark": "1\x00,\x00a\x00",
@@ -283,7 +258,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(kepwareExport))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, flags := range []string{"", plain, "--first-register 40001 --word-order CDAB"} {
-			if list, err := Parse(data, optionsOf(t, flags)); err == nil {
+			if list, err := parseWithinLimits(t, data, flags); err == nil {
 				assert.NotEqual(t, len(list.Channels) == 0, len(list.Questions) == 0, "a list has either channels or questions")
 			}
 		}

@@ -106,7 +106,7 @@ func lookUp[T any](e *entry, m meaning, words map[string]T, problem string) (T, 
 
 var unusedName = oneOf("reserved?|reserviert|notused|unused|保留|预留")
 
-func (p *parser) readRows() {
+func (p *parser) readRows() error {
 	p.surveyAddresses()
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
 	address := ""
@@ -116,6 +116,9 @@ func (p *parser) readRows() {
 		if text == "" && e.cell(columnBit) != "" {
 			// The bits of a register often follow it without an address.
 			text = address
+			if err := p.spend(len(text), textCost); err != nil {
+				return err
+			}
 		}
 		address = text
 		e.readName()
@@ -134,6 +137,7 @@ func (p *parser) readRows() {
 			e.read(text)
 		}
 	}
+	return nil
 }
 
 // unsplitLine matches a channel whose cells have another separator than the rest of the list.
@@ -146,7 +150,7 @@ func (e *entry) readName() {
 	for _, c := range e.columns {
 		if c.meaning == columnName {
 			name = cmp.Or(name, c.cell(e.row))
-		} else if c.meaning == columnRemark && descriptions.MatchString(normalize(c.header)) {
+		} else if c.meaning == columnRemark && c.isDescription {
 			description = c.cell(e.row)
 		}
 	}
@@ -271,8 +275,7 @@ func (e *entry) readType() {
 	case answered:
 		e.encoding, known = answeredEncoding(answer, registers)
 	case text == "" && (e.exported || !e.isModbus()), text == "Default" && !e.isModbus():
-	case text == "" &&
-		slices.ContainsFunc(e.columns, func(c *column) bool { return c.unclear && slices.ContainsFunc(c.values, columnType.fits) }):
+	case text == "" && slices.ContainsFunc(e.columns, func(c *column) bool { return c.unclear && c.hasTypes() }):
 		e.incomplete = true
 	case text == "":
 		e.askType("is missing. Which type do these lines have? For single lines, use --set LINES:type=TYPE")

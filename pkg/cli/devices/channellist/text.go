@@ -3,6 +3,7 @@ package channellist
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/csv"
 	"errors"
@@ -107,7 +108,7 @@ func split(text string, separator rune) []record {
 		cells, err := reader.Read()
 		return cells, int(reader.InputOffset()), err
 	}
-	for line := 1; text != "" && len(all) <= maxLines; {
+	for line := 1; text != ""; {
 		if text[0] == '\n' {
 			text = text[1:]
 			line++
@@ -151,7 +152,20 @@ func (p *parser) readText(data []byte) ([]record, error) {
 	if separator == ',' {
 		p.decimal = '.'
 	}
+	text = withoutEmptyEnd(text, separator)
+	lines := strings.Count(text, "\n") + 1
+	cells := strings.Count(text, string(separator)) + lines
+	if err := cmp.Or(p.spend(lines, lineCost), p.spend(cells, cellCost), p.spend(len(text), textCost)); err != nil {
+		return nil, err
+	}
 	return split(text, separator), nil
+}
+
+// withoutEmptyEnd removes the last lines if they have only separators. Excel writes a million of them if a whole column has a format.
+func withoutEmptyEnd(text string, separator rune) string {
+	end := len(strings.TrimRight(text, string(separator)+"\n"))
+	restOfLine, _, _ := strings.Cut(text[end:], "\n")
+	return text[:end+len(restOfLine)]
 }
 
 var errNotText = errors.New("the file is not text, or has an unknown encoding: save the list as xlsx, or as CSV in UTF-8")

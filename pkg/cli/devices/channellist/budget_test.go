@@ -1,0 +1,181 @@
+package channellist
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+)
+
+func parseWithinLimits(t *testing.T, data []byte, flags string) (list List, err error) {
+	t.Helper()
+	limit := testkit.Cost{AllocatedMiB: 2048, CPU: time.Minute}
+	testkit.AtMost(t, limit, fmt.Sprintf("a list of %d bytes", len(data)), func() { list, err = Parse(data, optionsOf(t, flags)) })
+	return list, err
+}
+
+// workbookOf returns an xlsx file with this content of its sheet, its shared texts and its styles.
+func workbookOf(t *testing.T, sheet, texts, styles string) []byte {
+	t.Helper()
+	var data bytes.Buffer
+	files := zip.NewWriter(&data)
+	for name, content := range map[string]string{
+		"_rels/.rels": `<Relationship Id="a" Type="x/officeDocument" Target="xl/book.xml"/>`,
+		"xl/book.xml": `<sheet name="List" r:id="a"/>`,
+		"xl/_rels/book.xml.rels": `<Relationship Id="a" Type="x/worksheet" Target="/list.xml"/>` +
+			`<Relationship Id="b" Type="x/sharedStrings" Target="texts.xml"/><Relationship Id="c" Type="x/styles" Target="styles.xml"/>`,
+		"list.xml":      sheet,
+		"xl/texts.xml":  texts,
+		"xl/styles.xml": styles,
+	} {
+		file, err := files.Create(name)
+		require.NoError(t, err)
+		_, err = file.Write([]byte("<root>" + content + "</root>"))
+		require.NoError(t, err)
+	}
+	require.NoError(t, files.Close())
+	return data.Bytes()
+}
+
+// stylesOf returns styles in which style 1 has a format.
+func stylesOf(code string) string {
+	return `<numFmts><numFmt numFmtId="164" formatCode="` + code + `"/></numFmts><cellXfs><xf/><xf numFmtId="164"/></cellXfs>`
+}
+
+// Req: F-10
+func TestCellsOfWorkbooksAreReadAsShown(t *testing.T) {
+	const texts = `<si><r><t>a_x0020_</t></r><r><t>b</t></r><rPh><t>phonetic</t></rPh></si>`
+	for _, tc := range []struct{ cell, format, want string }{
+		{`<c t="s"><v>0</v></c>`, "", "a b"},
+		{`<c t="inlineStr"><is><t>0100</t></is></c>`, "", "0100"},
+		{`<c t="b"><v>1</v></c>`, "", "TRUE"},
+		{`<c t="e"><f>1/0</f><v>#DIV/0!</v></c>`, "", "#DIV/0!"},
+		{`<c><f t="shared" si="0"/></c>`, "", "="},
+		{`<c><v>0.30000000000000004</v></c>`, "", "0.3"},
+		{`<c s="1"><v>1E-3</v></c>`, "General", "0.001"},
+		{`<c s="1"><v>100</v></c>`, "0000", "0100"},
+		{`<c s="1"><v>0.125</v></c>`, "0.0", "0.125"},
+		{`<c s="1"><v>40001</v></c>`, "#,##0", "40001"},
+		{`<c s="1"><v>0.1</v></c>`, "0%", "10%"},
+		{`<c s="1"><v>45000</v></c>`, "yyyy-mm-dd", "2023-03-15"},
+	} {
+		all, err := new(parser).readWorkbook(workbookOf(t, `<row r="7"><c/>`+tc.cell+`</row>`, texts, stylesOf(tc.format)))
+		require.NoError(t, err, tc.cell)
+		assert.Equal(t, []record{{7, []string{"", tc.want}}}, all, tc.cell)
+	}
+}
+
+// Req: F-10, I-12
+func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) {
+	repeat := strings.Repeat
+	long := repeat("a", 1<<20)
+	number := `<row><c><v>1</v></c></row>`
+	for name, data := range map[string][]byte{
+		"shared text":     workbookOf(t, "<row>"+repeat(`<c t="s"><v>0</v></c>`, 16000)+"</row>", "<si><r><t>"+long+"</t></r></si>", ""),
+		"skipped columns": workbookOf(t, repeat(`<row><c r="XFD1"><v>1</v></c></row>`, 200), "", ""),
+		"merged text": workbookOf(t, `<row><c t="s"><v>0</v></c></row>`+repeat(number, 100)+`<mergeCell ref="A1:XFD1048576"/>`,
+			"<si><t>"+long+"</t></si>", ""),
+		"merged areas":     workbookOf(t, repeat(number, 2000)+repeat(`<mergeCell ref="A1:A2000"/>`, 2000), "", ""),
+		"attributes":       workbookOf(t, "<a"+repeat(` b=""`, 3<<20)+"/>", "", ""),
+		"one wide line":    []byte(repeat("a,1\n", 2000) + repeat("a,", 1000)),
+		"separators":       []byte("a" + repeat(",", 2<<20)),
+		"lines":            []byte(repeat("a\n", 1<<20)),
+		"repeated address": []byte("name,address,bit\na," + long[:1<<16] + ",0\n" + repeat("b,,1\n", 1000)),
+	} {
+		_, err := parseWithinLimits(t, data, plain)
+		assert.ErrorIs(t, err, errTooLarge, name)
+	}
+}
+
+// Req: F-10
+func TestLargestListFitsTheBudget(t *testing.T) {
+	var sheet strings.Builder
+	text := func(value string) string { return `<c t="inlineStr" s="0"><is><t>` + value + `</t></is></c>` }
+	sheet.WriteString("<row>" + text("Name") + text("Address") + strings.Repeat(text("Remark"), 20) + "</row>")
+	for i := range 4096 {
+		fmt.Fprintf(&sheet, `<row>%s<c s="1"><v>%d</v></c>%s</row>`, text(fmt.Sprint("n", i)), i, strings.Repeat(text("some remark"), 20))
+	}
+	all, err := new(parser).readRecords(workbookOf(t, sheet.String(), "", stylesOf("0")))
+	require.NoError(t, err)
+	assert.Len(t, all, 4097)
+
+	list := parse(t, "name,address\na,1\n"+strings.Repeat(",\n", 1<<20), plain)
+	assert.Len(t, list.Channels, 1, "empty lines at the end")
+}
+
+// repeater repeats parts of a file, because random changes of bytes do not make a file large.
+type repeater struct {
+	*rand.Rand
+	// scale is the binary logarithm of the largest number of repetitions.
+	scale int
+}
+
+// repeat repeats a text up to 4 MiB, and replaces each § with the number of the repetition.
+func (r repeater) repeat(text string) string {
+	var all strings.Builder
+	for i := range 1 << r.IntN(r.scale+1) {
+		if i > 0 && all.Len()+len(text) > 4<<20 {
+			break
+		}
+		all.WriteString(strings.ReplaceAll(text, "§", strconv.Itoa(i+1)))
+	}
+	return all.String()
+}
+
+func (r repeater) pick(choices ...string) string { return choices[r.IntN(len(choices))] }
+
+// text returns a cell. Every second one is long.
+func (r repeater) text() string {
+	text := r.pick("", "§", "a§", "0.1", "1e9", "1-", "§=a;", "int16", "x10", `"`, " ", "9", "holding:§", "Name")
+	if r.IntN(2) == 0 {
+		return text
+	}
+	return r.repeat(text)
+}
+
+// Req: I-12
+func FuzzLargeText(f *testing.F) {
+	for seed := range uint64(20) {
+		f.Add(seed, uint8(9))
+	}
+	f.Fuzz(func(t *testing.T, seed uint64, scale uint8) {
+		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}
+		header := "name,address"
+		line := r.text() + "," + r.pick("§", "", r.text())
+		for range r.IntN(4) {
+			header += "," + r.pick("type", "bit", "factor", "unit", "range", "texts", "description", "length", "min", r.text())
+			line += "," + r.text()
+		}
+		studio := "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER\n" + r.repeat("TAG,"+line+",INT\n")
+		list := header + "\n" + r.text() + "," + r.text() + "\n" + r.repeat(line+"\n")
+		_, _ = parseWithinLimits(t, []byte(r.pick(list, list, list, studio)), r.pick("", plain, "--protocol ethernetip"))
+	})
+}
+
+// Req: I-12
+func FuzzLargeWorkbook(f *testing.F) {
+	for seed := range uint64(20) {
+		f.Add(seed, uint8(9), "0.0")
+	}
+	f.Fuzz(func(t *testing.T, seed uint64, scale uint8, format string) {
+		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}
+		cell := func() string {
+			return r.pick(`<c t="s"><v>0</v></c>`, `<c s="1"><v>§</v></c>`, `<c s="1"><v>1.23456789e308</v></c>`, `<c s="1"><v>0.§</v></c>`,
+				`<c r="XFD1"><v>1</v></c>`, `<c/>`, `<c><f t="shared" si="0">A1</f></c>`, `<c><v>`+r.repeat("1")+`</v></c>`)
+		}
+		rows := r.repeat("<row>" + cell() + r.repeat(cell()) + "</row>")
+		merged := r.repeat(r.pick("", `<mergeCell ref="A§:B1048576"/>`, `<mergeCell ref="XFD1:XFD§"/>`))
+		texts := "<si>" + r.repeat("<r><t>"+r.text()+"</t></r>") + "</si>"
+		code := r.pick(format, r.repeat(format), "# "+r.repeat("?")+"/"+r.repeat("?"), r.repeat("[h]"), "0."+r.repeat("0"))
+		_, _ = parseWithinLimits(t, workbookOf(t, rows+merged, texts, stylesOf(code)), plain)
+	})
+}

@@ -459,3 +459,24 @@ func TestReconnectAttemptsBecomeSlower(t *testing.T) {
 		last = wait
 	}
 }
+
+// Req: I-12
+func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSession(plugintest.Mixer())
+		stream := s.Streaming()
+		second := s.Streaming()
+		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
+		w.Send(stream, watch.Added, plugintest.MixerTags())
+		for range routineEnd / streamQuiet {
+			w.Tick(streamQuiet + time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+		}
+		shown := w.Out.String()
+		stream.Stop()
+		synctest.Wait()
+		w.Tick(0).Send(second, watch.Added, plugintest.MixerTags())
+		w.End(terminal.ExitDone)
+		plugintest.WantText(t, w.Out.String(), shown)
+		plugintest.WantText(t, w.ErrOut.String(), "")
+	})
+}

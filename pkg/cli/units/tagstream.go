@@ -22,6 +22,8 @@ const (
 	streamQuiet = 7 * time.Second
 	// openTimeout is the longest time to open a stream. The server waits up to 10 s for the first values.
 	openTimeout = 15 * time.Second
+	// routineEnd is the age from which the end of a stream is no sign of a fault. The server ends each watch after 30 to 60 minutes.
+	routineEnd = 10 * time.Minute
 )
 
 // retryDelay returns the delay before the next attempt to connect.
@@ -102,6 +104,7 @@ type tagStream struct {
 	first *v1alpha1.UnitTags
 	// since is the time of the last progress.
 	since    time.Time
+	openedAt time.Time
 	retryAt  time.Time
 	failures int
 }
@@ -124,6 +127,7 @@ func (s *tagStream) opened(result openResult) error {
 		s.stream = result.stream
 		s.events = result.stream.ResultChan()
 		s.since = s.command.Clock.Now()
+		s.openedAt = s.since
 	case !connection.Retriable(result.err):
 		return s.command.attempt("watch").explain(result.err)
 	default:
@@ -135,6 +139,9 @@ func (s *tagStream) opened(result openResult) error {
 func (s *tagStream) receive(event watch.Event, open bool) error {
 	tags, hasTags := event.Object.(*v1alpha1.UnitTags)
 	switch {
+	case !open && s.command.Clock.Since(s.openedAt) >= routineEnd:
+		// The next tick opens a new stream. If that takes long, the values become old as with a silent server.
+		s.close()
 	case !open:
 		s.fail(errors.New("the server closed the connection"))
 	case event.Type == watch.Error:

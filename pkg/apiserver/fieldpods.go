@@ -17,10 +17,10 @@ import (
 
 // CheckPodTemplate asks the host cluster, in a dry run, whether pods with these settings are valid. Otherwise a typing error would be found
 // only when running pods have been replaced. The namespace is the server's own.
-func CheckPodTemplate(ctx context.Context, pods typedcorev1.PodsGetter, namespace string, template corev1.PodTemplateSpec) error {
+func CheckPodTemplate(ctx context.Context, pods typedcorev1.PodsGetter, namespace, image string, template corev1.PodTemplateSpec) error {
 	for _, kind := range []fieldpod.Kind{fieldpod.Network, fieldpod.Unit} {
 		pod := fieldpod.Build(fieldpod.Pod{
-			Namespace: namespace, Name: "fieldplane-dry-run", Kind: kind, Image: "fieldplane-dry-run", Template: template,
+			Namespace: namespace, Name: fieldpod.RuntimeName("dry-run"), Kind: kind, Image: image, Template: template,
 		})
 		_, err := pods.Pods(namespace).Create(ctx, pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		switch {

@@ -82,7 +82,7 @@ func TestOnlyInvalidPodTemplatesAreRefused(t *testing.T) {
 				asked++
 				return true, &corev1.Pod{}, tc.answer
 			})
-			err := CheckPodTemplate(t.Context(), host.CoreV1(), "own", corev1.PodTemplateSpec{})
+			err := CheckPodTemplate(t.Context(), host.CoreV1(), "own", "image", corev1.PodTemplateSpec{})
 			assert.Equal(t, tc.refused, err != nil, err)
 			assert.NotZero(t, asked)
 		})

@@ -1,11 +1,14 @@
 package deploy
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/activeunits"
 )
@@ -24,5 +27,32 @@ func TestNamespacePolicyReadsTheServerConfigMap(t *testing.T) {
 			require.NotNil(t, ref.ParameterNotFoundAction, "without the ConfigMap no namespace could be deleted")
 			assert.Equal(t, admissionregistrationv1.AllowAction, *ref.ParameterNotFoundAction)
 		})
+	}
+}
+
+// Req: A-10
+func TestPolicyAllowsTheRegistryOfTheChart(t *testing.T) {
+	objects, _ := renderChart(t, allValues)
+	policy := find[admissionregistrationv1.ValidatingAdmissionPolicy](t, objects, "fieldplane-server-pods")
+	assert.Equal(t, admissionregistrationv1.Variable{Name: "registry", Expression: "'registry.example/plant/'"}, policy.Spec.Variables[0])
+}
+
+// A new right of the server needs a rule in the policy, or a line in docs/security.md.
+//
+// Req: A-10
+func TestPolicySeesEveryWriteOfTheServer(t *testing.T) {
+	objects := render(t, "base")
+	confined := []string{"events", "flowschemas/status"}
+	policy := find[admissionregistrationv1.ValidatingAdmissionPolicy](t, objects, "fieldplane-server-objects")
+	for _, rule := range policy.Spec.MatchConstraints.ResourceRules {
+		confined = append(confined, rule.Resources...)
+	}
+	writes := func(verb string) bool { return !slices.Contains([]string{"get", "list", "watch"}, verb) }
+	for _, rule := range slices.Concat(find[rbacv1.ClusterRole](t, objects, name).Rules, find[rbacv1.Role](t, objects, name).Rules) {
+		for _, resource := range rule.Resources {
+			parent, _, _ := strings.Cut(resource, "/")
+			isConfined := slices.Contains(confined, resource) || slices.Contains(confined, parent+"/*")
+			assert.True(t, isConfined || !slices.ContainsFunc(rule.Verbs, writes), resource)
+		}
 	}
 }

@@ -12,6 +12,7 @@ resources:
 - priority.yaml
 - priorityclass.yaml
 - policy.yaml
+- confinement.yaml
 - service.yaml
 - storage.yaml
 - deployment.yaml

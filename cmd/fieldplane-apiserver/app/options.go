@@ -170,7 +170,7 @@ func (o *Options) podTemplate(ctx context.Context, pods typedcorev1.PodsGetter) 
 		template, err = fieldpod.ParseTemplate(data)
 	}
 	if err == nil {
-		err = apiserver.CheckPodTemplate(ctx, pods, o.Namespace, template)
+		err = apiserver.CheckPodTemplate(ctx, pods, o.Namespace, o.RuntimeImage, template)
 	}
 	if err != nil {
 		return template, fmt.Errorf("--field-pod-template=%s: %w", o.PodTemplateFile, err)

@@ -16,6 +16,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	release "github.com/fieldplane/fieldplane/pkg/version"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -73,7 +74,9 @@ func startVersion(t *testing.T, version string) {
 	programs := env.BinDir
 	args := []string(nil)
 	if version != "" {
-		args = []string{"--io-probe-image=io-probe:" + version, "--unit-runtime-image=unit-runtime:" + version}
+		args = []string{
+			"--io-probe-image=ghcr.io/fieldplane/io-probe:" + version, "--unit-runtime-image=ghcr.io/fieldplane/unit-runtime:" + version,
+		}
 		if dir := filepath.Join(env.BinDir, version); os.Getenv("FIELDPLANE_FORMER") != "" {
 			programs = dir
 		}
@@ -98,7 +101,7 @@ func (s site) otherVersion(t *testing.T, version string) string {
 	}
 	for _, pod := range pods.Items {
 		image := pod.Spec.Containers[0].Image
-		if former := strings.HasPrefix(image, "io-probe:") || strings.HasPrefix(image, "unit-runtime:"); former != (version != "") {
+		if former := !strings.HasSuffix(image, ":v"+release.Version); former != (version != "") {
 			return fmt.Sprintf("pod %s has image %s", pod.Name, image)
 		}
 	}

@@ -17,6 +17,8 @@ import (
 const (
 	serverNamespace = "fieldplane-system"
 	versionLabel    = "app.kubernetes.io/version"
+	// allowedRegistry is the text in confinement.yaml that names the registry of probes and runtimes.
+	allowedRegistry = "'ghcr.io/fieldplane/'"
 )
 
 // manifests returns the objects of an installation with its volume, and the namespace of the TalosCluster. It does the work of
@@ -41,7 +43,7 @@ func manifests(r Request) ([]*unstructured.Unstructured, error) {
 		if text, err = deploy.Files.ReadFile("base/" + name); err != nil {
 			return nil, err
 		}
-		texts = append(texts, text)
+		texts = append(texts, bytes.ReplaceAll(text, []byte(allowedRegistry), []byte("'"+r.Registry+"/'")))
 	}
 
 	objects, err := decode(bytes.Join(texts, []byte("\n---\n")))

@@ -360,6 +360,7 @@ func TestMissingImageIsNamedAndRegistryCorrected(t *testing.T) {
 	for _, program := range programs() {
 		assert.Contains(t, fmt.Sprint(w.object("Deployment")), imageOf("other.example.com", program))
 	}
+	assert.Contains(t, fmt.Sprint(w.object("ValidatingAdmissionPolicy")), "'other.example.com/'")
 }
 
 // Req: L-08

@@ -117,6 +117,7 @@ func New(settings Settings) (*Server, error) {
 	if err := settings.ServerRun.ApplyTo(&config.Config); err != nil {
 		return nil, err
 	}
+	config.JSONPatchMaxCopyBytes = maxCopyBytes
 	// The libraries register their feature gates for their own component.
 	config.FeatureGate = settings.Components.FeatureGateFor(compatibility.DefaultKubeComponent)
 	for _, feature := range RequiredFeatures() {
@@ -147,7 +148,9 @@ func New(settings Settings) (*Server, error) {
 	config.AddReadyzChecks(healthz.NamedCheck("installation", func(*http.Request) error { return settings.Installation.Problem() }))
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
 		handler = unitregistry.WithTagPatterns(handler)
-		handler = limitLargeBodies(explainUnquoted(handler, scheme, codecs, chain.MaxRequestBodyBytes), codecs, chain.MaxRequestBodyBytes)
+		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
+		handler = checkRequests(handler, scheme, codecs, chain.MaxRequestBodyBytes)
+		handler = limitLargeBodies(handler, codecs, chain.MaxRequestBodyBytes)
 		return genericapiserver.DefaultBuildHandlerChain(settings.Installation.guard(handler, codecs), chain)
 	}
 

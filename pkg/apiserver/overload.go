@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
 	"k8s.io/apiserver/pkg/endpoints/request"
 )
@@ -16,6 +17,8 @@ import (
 const (
 	// largeBody is the size in bytes from which the server processes requests one after the other.
 	largeBody = 64 << 10
+	// largeStrategicPatch is that size for a strategic merge patch, which compares all pairs of items in a list.
+	largeStrategicPatch = 4 << 10
 	// maxLarge is the number of large requests that may wait. Each takes up to 3 MiB.
 	maxLarge = 64
 	// largeTurn is the time after which the next large request does not wait any longer, for example for a slow client.
@@ -29,13 +32,18 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 	places := make(chan struct{}, maxLarge)
 	turn := make(chan struct{}, 1)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		large := int64(largeBody)
+		if mediaType(r) == string(types.StrategicMergePatchType) {
+			large = largeStrategicPatch
+		}
 		// The length is negative if the client does not announce it.
-		if !writesObject(r) || r.ContentLength >= 0 && r.ContentLength < largeBody {
+		isSmall := r.ContentLength >= 0 && r.ContentLength < large
+		if isSmall || !writesObject(r) {
 			handler.ServeHTTP(w, r)
 			return
 		}
 		// A slow client must not delay others: its turn begins after the server has read the whole body.
-		if body, err := readBody(r, maxBytes); err == nil && len(body) >= largeBody {
+		if body, err := readBody(r, maxBytes); err == nil && int64(len(body)) >= large {
 			select {
 			case places <- struct{}{}:
 				defer func() { <-places }()
@@ -67,8 +75,13 @@ func writesObject(r *http.Request) bool {
 	if !ok || !info.IsResourceRequest || info.Verb != "create" && info.Verb != "update" && info.Verb != "patch" {
 		return false
 	}
+	return !isLoopback(r)
+}
+
+// isLoopback reports whether the server has sent a request to itself.
+func isLoopback(r *http.Request) bool {
 	user, ok := request.UserFrom(r.Context())
-	return !ok || user.GetName() != LoopbackUser
+	return ok && user.GetName() == LoopbackUser
 }
 
 // readBody returns the first maxBytes+1 bytes of the body, and restores the body for the next handler, including a read error at its end.
@@ -77,9 +90,18 @@ func readBody(r *http.Request, maxBytes int64) ([]byte, error) {
 		return nil, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, maxBytes+1))
-	r.Body = &bufferedBody{Reader: io.MultiReader(bytes.NewReader(body), r.Body), Closer: r.Body}
+	var rest io.Reader = r.Body
+	if err != nil {
+		// A connection reports its error only once. The next handler would take the body for complete.
+		rest = failedReader{err}
+	}
+	r.Body = &bufferedBody{Reader: io.MultiReader(bytes.NewReader(body), rest), Closer: r.Body}
 	return body, err
 }
+
+type failedReader struct{ err error }
+
+func (r failedReader) Read([]byte) (int, error) { return 0, r.err }
 
 type bufferedBody struct {
 	io.Reader

@@ -1,73 +1,26 @@
 package apiserver
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"mime"
 	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
 	"k8s.io/apiserver/pkg/endpoints/request"
-	"sigs.k8s.io/yaml"
 )
 
-// explainUnquoted refuses manifests that have a number or boolean in a text field, such as address: 40001, and asks the user to quote it.
-// The decoders also refuse them, but their errors contain Go types.
-// The value cannot be accepted, because YAML reads the address 40010.10 as 40010.1, which is another bit.
-func explainUnquoted(handler http.Handler, scheme *runtime.Scheme, codecs runtime.NegotiatedSerializer, maxBytes int64) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if objectType := writtenType(r, scheme); objectType != nil {
-			if body, err := readBody(r, maxBytes); err == nil && int64(len(body)) <= maxBytes {
-				if problem := unquoted(parsed(body), objectType, nil); problem != "" {
-					responsewriters.ErrorNegotiated(apierrors.NewBadRequest(problem), codecs, schema.GroupVersion{}, w, r)
-					return
-				}
-			}
-		}
-		handler.ServeHTTP(w, r)
-	})
-}
-
-// parsed decodes a JSON or YAML text and keeps the notation of numbers. It returns nil if the text is neither. kubectl sends JSON as YAML.
-func parsed(text []byte) (value any) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if decoder.Decode(&value) == nil {
-		return value
-	}
-	value = nil
-	if yaml.Unmarshal(text, &value, func(d *json.Decoder) *json.Decoder { d.UseNumber(); return d }) != nil {
-		return nil
-	}
-	return value
-}
-
-// writtenType returns the type of the object that a request writes as JSON or YAML, completely or in part.
-// It returns nil for other requests.
+// writtenType returns the type of the object that a request writes, completely or in part. It returns nil for other requests.
 func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
-	if r.Body == nil || r.Method != http.MethodPost && r.Method != http.MethodPut && r.Method != http.MethodPatch {
-		return nil
-	}
-	media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	switch media {
-	case "", runtime.ContentTypeJSON, runtime.ContentTypeYAML, "application/merge-patch+json", "application/strategic-merge-patch+json",
-		"application/apply-patch+yaml":
-	default:
-		return nil
-	}
 	info, ok := request.RequestInfoFrom(r.Context())
-	if !ok || !info.IsResourceRequest || info.Subresource != "" {
+	if !ok || r.Method == http.MethodDelete || info.Subresource != "" {
 		return nil
 	}
 	for kind, objectType := range scheme.KnownTypes(schema.GroupVersion{Group: info.APIGroup, Version: info.APIVersion}) {
@@ -79,7 +32,8 @@ func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
 }
 
 // unquoted returns an error message for the first number or boolean in a text field, or the first text in a field of another type.
-// It returns "" if there is none.
+// It returns "" if there is none. The decoders also refuse such values, but their errors contain Go types.
+// A number cannot be accepted as text, because YAML reads the address 40010.10 as 40010.1, which is another bit.
 func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 	for objectType.Kind() == reflect.Pointer {
 		objectType = objectType.Elem()

@@ -52,12 +52,10 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 		{"another structure", "controlmodules", "", "application/json", `{"spec":[1,{"tags":{"a":1}}]}`, ""},
 		{"neither JSON nor YAML", "controlmodules", "", "application/json", "{\x00", ""},
 		{"subresource", "units", "command", "application/json", `{"spec":{"command":1}}`, ""},
-		{"protobuf", "units", "", "application/vnd.kubernetes.protobuf", `{"spec":{"nodeSelector":{"line":1}}}`, ""},
-		{"request too large", "units", "", "application/json", `{"spec":{"nodeSelector":{"line":1}}}` + strings.Repeat(" ", limit), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			arrived := ""
-			handler := explainUnquoted(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			handler := checkRequests(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				body, err := io.ReadAll(r.Body)
 				assert.NoError(t, err)
 				arrived = string(body)

@@ -23,7 +23,7 @@ const (
 	maxWatchTime = time.Hour
 )
 
-// endRevokedWatches ends long-running requests whose user has lost the right. The client's next request gets the reason.
+// endRevokedWatches ends long-running requests after the user has lost the permission. The client's next request gets the reason.
 func endRevokedWatches(
 	handler http.Handler, longRunning request.LongRunningRequestCheck, authorize authorizer.AuthorizerFunc,
 ) http.Handler {

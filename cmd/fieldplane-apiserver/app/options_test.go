@@ -14,7 +14,7 @@ import (
 )
 
 // parse parses a command line like the server.
-func parse(t *testing.T, components compatibility.ComponentGlobalsRegistry, args ...string) *Options {
+func parse(t testing.TB, components compatibility.ComponentGlobalsRegistry, args ...string) *Options {
 	t.Helper()
 	// Logging can be set up only once per process.
 	logsapi.ReapplyHandling = logsapi.ReapplyHandlingIgnoreUnchanged

@@ -2,6 +2,7 @@ package object
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"reflect"
 
@@ -18,7 +19,119 @@ const (
 	defaultMaxStatusBytes = 256 << 10
 	// defaultMaxBytes is enough for a small spec with labels and annotations.
 	defaultMaxBytes = 128 << 10
+	// maxMetadataItems limits the finalizers, the owners, and the field managers that apply. Kubernetes limits the other field managers.
+	maxMetadataItems = 16
+	// maxMapEntries is below the limit for a map in a request. Otherwise patches could build an object that no user can send again.
+	maxMapEntries = 4096
+	// maxConditions and maxStatusItems limit the lists of a status that a user sends. The generated validation takes cubic time for
+	// equal items, and writes to the log for each invalid condition.
+	maxConditions  = 64
+	maxStatusItems = 1024
 )
+
+// checkLimits checks the result of a write to the main resource. old is nil for a new object.
+func (s Main[T, Spec, Status]) checkLimits(ctx context.Context, obj T, old *T) field.ErrorList {
+	errs := s.checkSize(obj, old)
+	// A user who fills a list must not keep the server from adding its finalizer.
+	if len(errs) > 0 || isServer(ctx) {
+		return errs
+	}
+	if entries := s.largestMap(obj); entries > maxMapEntries && (old == nil || entries > s.largestMap(*old)) {
+		errs = append(errs, field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
+			"the labels, the annotations or a map in the spec have %d entries, and the limit is %d: remove some", entries, maxMapEntries)))
+	}
+	var before [3]metadataList
+	if old != nil {
+		before = metadataLists(*old)
+	}
+	for i, list := range metadataLists(obj) {
+		if list.items > max(maxMetadataItems, before[i].items) {
+			errs = append(errs, field.TooMany(field.NewPath("metadata", list.name), list.items, maxMetadataItems))
+		}
+	}
+	return errs
+}
+
+// CheckSentStatus checks the status of a user's write to a subresource, before its validation.
+func (s Main[T, Spec, Status]) CheckSentStatus(obj, old runtime.Object) field.ErrorList {
+	sent := s.Parts.Status(obj.(T))
+	if conditions := len(*s.Parts.Conditions(sent)); conditions > maxConditions {
+		return field.ErrorList{field.TooMany(field.NewPath("status", "conditions"), conditions, maxConditions)}
+	}
+	stored := longest(reflect.Slice, reflect.ValueOf(s.Parts.Status(old.(T))))
+	if items := longest(reflect.Slice, reflect.ValueOf(sent)); items > max(maxStatusItems, stored) {
+		return field.ErrorList{field.TooMany(field.NewPath("status"), items, maxStatusItems)}
+	}
+	return nil
+}
+
+// CheckSubresourceLimits checks the result of a user's write to a subresource.
+func (s Main[T, Spec, Status]) CheckSubresourceLimits(ctx context.Context, obj, old runtime.Object) field.ErrorList {
+	updated := obj.(T)
+	stored := old.(T)
+	errs := s.checkLimits(ctx, updated, &stored)
+	room := cmp.Or(s.Parts.MaxStatusBytes, defaultMaxStatusBytes)
+	if size := s.statusSize(updated); size > room && size > s.statusSize(stored) {
+		errs = append(errs, field.TooLong(field.NewPath("status"), "", room))
+	}
+	return errs
+}
+
+// largestMap returns the number of entries in the largest map that users write.
+func (s Main[T, Spec, Status]) largestMap(obj T) int {
+	return max(len(obj.GetLabels()), len(obj.GetAnnotations()), longest(reflect.Map, reflect.ValueOf(s.Parts.Spec(obj))))
+}
+
+// longest returns the length of the longest map or slice in a value.
+func longest(kind reflect.Kind, value reflect.Value) int {
+	length := 0
+	if value.Kind() == kind {
+		length = value.Len()
+	}
+	switch value.Kind() {
+	case reflect.Pointer:
+		length = longest(kind, value.Elem())
+	case reflect.Slice:
+		for i := range value.Len() {
+			length = max(length, longest(kind, value.Index(i)))
+		}
+	case reflect.Struct:
+		for i := range value.NumField() {
+			// The location of a time has lists of its own.
+			if value.Field(i).CanInterface() {
+				length = max(length, longest(kind, value.Field(i)))
+			}
+		}
+	default:
+	}
+	return length
+}
+
+type metadataList struct {
+	name  string
+	items int
+}
+
+// metadataLists returns the lengths of the lists that each later write merges or compares.
+func metadataLists(obj metav1.Object) [3]metadataList {
+	appliers := 0
+	for _, entry := range obj.GetManagedFields() {
+		if entry.Operation != metav1.ManagedFieldsOperationUpdate {
+			appliers++
+		}
+	}
+	return [3]metadataList{
+		{"finalizers", len(obj.GetFinalizers())}, {"ownerReferences", len(obj.GetOwnerReferences())}, {"managedFields", appliers},
+	}
+}
+
+// statusSize returns the stored size of the status.
+func (s Main[T, Spec, Status]) statusSize(obj T) int {
+	if status, hasStatus := any(s.Parts.Status(obj)).(interface{ Size() int }); hasStatus {
+		return status.Size()
+	}
+	return 0
+}
 
 // checkSize refuses objects that are larger than their kind needs. Otherwise users of one namespace could fill the memory of the server,
 // which serves all namespaces. It also refuses objects that leave too little space for the status. Otherwise a large spec could prevent the

@@ -103,16 +103,22 @@ func (of SpecStatus[T, Spec, Status]) setDerived(obj T) {
 }
 
 // Validate checks a new object.
-func (s Main[T, Spec, Status]) Validate(_ context.Context, obj runtime.Object) field.ErrorList {
+func (s Main[T, Spec, Status]) Validate(ctx context.Context, obj runtime.Object) field.ErrorList {
 	created := obj.(T)
-	return append(s.Parts.Validate(created), s.checkSize(created, nil)...)
+	if errs := s.checkLimits(ctx, created, nil); len(errs) > 0 {
+		return errs
+	}
+	return s.Parts.Validate(created)
 }
 
 // ValidateUpdate checks a changed object. It ignores errors that the stored object already has, as Kubernetes does (ratcheting).
 // Otherwise users could not label such an object or remove its finalizers.
-func (s Main[T, Spec, Status]) ValidateUpdate(_ context.Context, obj, old runtime.Object) field.ErrorList {
+func (s Main[T, Spec, Status]) ValidateUpdate(ctx context.Context, obj, old runtime.Object) field.ErrorList {
 	updated := obj.(T)
 	stored := old.(T)
+	if errs := s.checkLimits(ctx, updated, &stored); len(errs) > 0 {
+		return errs
+	}
 	errs := s.Parts.ValidateUpdate(updated, stored)
 	if len(errs) > 0 {
 		known := map[string]bool{}
@@ -121,7 +127,7 @@ func (s Main[T, Spec, Status]) ValidateUpdate(_ context.Context, obj, old runtim
 		}
 		errs = slices.DeleteFunc(errs, func(err *field.Error) bool { return known[err.Error()] })
 	}
-	return append(errs, s.checkSize(updated, &stored)...)
+	return errs
 }
 
 // StatusOnly is the strategy of a kind's status subresource. It writes only the status.

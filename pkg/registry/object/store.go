@@ -34,6 +34,7 @@ type Kind struct {
 		rest.RESTUpdateStrategy
 		rest.RESTDeleteStrategy
 		rest.ResetFieldsStrategy
+		subresourceLimits
 	}
 	// Table prints the columns of kubectl get.
 	Table rest.TableConvertor
@@ -43,6 +44,7 @@ type Kind struct {
 type REST struct {
 	*genericregistry.Store
 	shortNames []string
+	limits     subresourceLimits
 }
 
 var (
@@ -69,7 +71,7 @@ func NewREST(kind Kind, options generic.RESTOptionsGetter) (*REST, error) {
 	if err := store.CompleteWithOptions(&generic.StoreOptions{RESTOptions: options, AttrFunc: kind.Attributes}); err != nil {
 		return nil, fmt.Errorf("store of %s: %w", kind.Resource, err)
 	}
-	return &REST{Store: store, shortNames: kind.ShortNames}, nil
+	return &REST{Store: store, shortNames: kind.ShortNames, limits: kind.Strategy}, nil
 }
 
 // clearKinds removes apiVersion and kind, which the field manager sets on some objects and not on others. Otherwise the store would see a

@@ -2,9 +2,13 @@ package object
 
 import (
 	"context"
+	"reflect"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	genericregistry "k8s.io/apiserver/pkg/registry/generic/registry"
 	"k8s.io/apiserver/pkg/registry/rest"
@@ -16,6 +20,13 @@ import (
 type Subresource struct {
 	store   *genericregistry.Store
 	filters map[fieldpath.APIVersion]fieldpath.Filter
+	limits  subresourceLimits
+}
+
+// subresourceLimits applies the limits of a kind to all its subresources, whatever their strategies check.
+type subresourceLimits interface {
+	CheckSentStatus(obj, old runtime.Object) field.ErrorList
+	CheckSubresourceLimits(ctx context.Context, obj, old runtime.Object) field.ErrorList
 }
 
 var (
@@ -41,7 +52,7 @@ func NewSubresource(main *REST, strategy rest.RESTUpdateStrategy, versions []str
 	for _, version := range versions {
 		filters[fieldpath.APIVersion(version)] = fieldpath.NewIncludeMatcherFilter(matchers...)
 	}
-	return &Subresource{store: &store, filters: filters}
+	return &Subresource{store: &store, filters: filters, limits: main.limits}
 }
 
 // New returns an empty object of the kind.
@@ -63,7 +74,47 @@ func (s *Subresource) Update(ctx context.Context, name string, objInfo rest.Upda
 	if isOwnStatusWrite(ctx) {
 		objInfo = untracked{objInfo}
 	}
+	if !isServer(ctx) {
+		objInfo = limitedStatus{objInfo, s}
+		updateValidation = s.withLimits(updateValidation)
+	}
 	return s.store.Update(ctx, name, objInfo, createValidation, updateValidation, false, options)
+}
+
+// withLimits checks the limits before admission.
+func (s *Subresource) withLimits(admit rest.ValidateObjectUpdateFunc) rest.ValidateObjectUpdateFunc {
+	return func(ctx context.Context, obj, old runtime.Object) error {
+		if errs := s.limits.CheckSubresourceLimits(ctx, obj, old); len(errs) > 0 {
+			return s.invalid(old, errs)
+		}
+		if admit == nil {
+			return nil
+		}
+		return admit(ctx, obj, old)
+	}
+}
+
+// limitedStatus is a write that fails if its status has too many items.
+type limitedStatus struct {
+	rest.UpdatedObjectInfo
+	subresource *Subresource
+}
+
+// UpdatedObject implements rest.UpdatedObjectInfo.
+func (l limitedStatus) UpdatedObject(ctx context.Context, old runtime.Object) (runtime.Object, error) {
+	obj, err := l.UpdatedObjectInfo.UpdatedObject(ctx, old)
+	if err != nil {
+		return nil, err
+	}
+	if errs := l.subresource.limits.CheckSentStatus(obj, old); len(errs) > 0 {
+		return nil, l.subresource.invalid(old, errs)
+	}
+	return obj, nil
+}
+
+func (s *Subresource) invalid(obj runtime.Object, errs field.ErrorList) error {
+	kind := schema.GroupKind{Group: s.store.DefaultQualifiedResource.Group, Kind: reflect.TypeOf(obj).Elem().Name()}
+	return apierrors.NewInvalid(kind, obj.(Object).GetName(), errs)
 }
 
 // ConvertToTable prints the object for kubectl get.

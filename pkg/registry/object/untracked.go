@@ -13,9 +13,14 @@ import (
 
 // isOwnStatusWrite reports whether a controller of the server writes a status.
 func isOwnStatusWrite(ctx context.Context) bool {
-	caller, known := request.UserFrom(ctx)
 	info, parsed := request.RequestInfoFrom(ctx)
-	return known && parsed && caller.GetName() == user.APIServerUser && info.Subresource == "status"
+	return parsed && info.Subresource == "status" && isServer(ctx)
+}
+
+// isServer reports whether the server has sent a request to itself.
+func isServer(ctx context.Context) bool {
+	caller, known := request.UserFrom(ctx)
+	return known && caller.GetName() == user.APIServerUser
 }
 
 // untracked is a write that leaves managedFields as they are. Tracking the fields of a status costs more than the rest of its write, and

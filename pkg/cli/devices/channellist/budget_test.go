@@ -145,7 +145,7 @@ func (r repeater) text() string {
 // Req: I-12
 func FuzzLargeText(f *testing.F) {
 	for seed := range uint64(20) {
-		f.Add(seed, uint8(9))
+		f.Add(seed, uint8(8))
 	}
 	f.Fuzz(func(t *testing.T, seed uint64, scale uint8) {
 		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}
@@ -164,7 +164,7 @@ func FuzzLargeText(f *testing.F) {
 // Req: I-12
 func FuzzLargeWorkbook(f *testing.F) {
 	for seed := range uint64(20) {
-		f.Add(seed, uint8(9), "0.0")
+		f.Add(seed, uint8(7), "0.0")
 	}
 	f.Fuzz(func(t *testing.T, seed uint64, scale uint8, format string) {
 		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}

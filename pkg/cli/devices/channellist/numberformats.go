@@ -97,11 +97,13 @@ func (f *numberFormats) show(value float64, id int) (shown string, err error) {
 			err = errDamaged
 		}
 	}()
-	if len(f.codes[id]) > maxFormatCode {
+	length := len(f.codes[id])
+	if length > maxFormatCode {
 		return "", errDamaged
 	}
 	style, err := f.scratchStyle(id)
-	if err := cmp.Or(err, f.spend(1+len(f.codes[id]), formatByteCost)); err != nil {
+	// excelize parses the format for each cell, and copies a token for each of its characters.
+	if err := cmp.Or(err, f.spend(1+length, formatByteCost+length)); err != nil {
 		return "", err
 	}
 	if err := f.scratch.SetCellFloat(scratchSheet, scratchCell, value, -1, 64); err != nil {

@@ -4,7 +4,7 @@ import type { MachineReview, ReviewedSetting } from './model'
 export function Review({ of }: { of: MachineReview }) {
   const { uuid, serial, macAddresses = [] } = of.identity ?? {}
   return (
-    <section class="review" aria-label="Review">
+    <section class="machine-review" aria-label="Review">
       <h3>The machine gets</h3>
       <dl class="facts">
         <dt>Identity</dt>

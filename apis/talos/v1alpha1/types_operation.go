@@ -74,10 +74,6 @@ type MachineOperation struct {
 	// +optional
 	// +k8s:optional
 	BootID string `json:"bootID,omitempty" protobuf:"bytes,8,opt,name=bootID"`
-	// Effects of the operation on Units and the cluster.
-	// +optional
-	// +k8s:optional
-	Impact *RebootImpact `json:"impact,omitempty" protobuf:"bytes,9,opt,name=impact"`
 	// Effects that a user has accepted.
 	// +optional
 	// +k8s:optional
@@ -108,44 +104,6 @@ type MachineUpgrade struct {
 	// +optional
 	// +k8s:optional
 	Attempt int32 `json:"attempt,omitempty" protobuf:"varint,5,opt,name=attempt"`
-}
-
-// RebootImpact shows what happens while a machine is away.
-type RebootImpact struct {
-	// Name of the machine's Node.
-	// +optional
-	// +k8s:optional
-	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
-	// Active Units whose runtimes or probes move to other nodes without a hold, as
-	// NAMESPACE/NAME. At most 64 are listed.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	MovingUnits []string `json:"movingUnits,omitempty" protobuf:"bytes,2,rep,name=movingUnits"`
-	// Active Units that need this machine, as NAMESPACE/NAME with the reason. At most 64
-	// are listed. The operation waits until they are at rest. With consent, the server holds them.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	BlockingUnits []string `json:"blockingUnits,omitempty" protobuf:"bytes,3,rep,name=blockingUnits"`
-	// Why no HOLD can be sent meanwhile, if there are active Units. The operation waits until
-	// all Units are at rest. With consent, they keep running under their runtimes only.
-	// +optional
-	// +k8s:optional
-	Outage string `json:"outage,omitempty" protobuf:"bytes,4,opt,name=outage"`
-	// Namespaces of the Units that blockingUnits and outage concern. Consent must name them all.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	Namespaces []string `json:"namespaces,omitempty" protobuf:"bytes,5,rep,name=namespaces"`
-	// Whether etcd loses its quorum, so that the Kubernetes API is down.
-	// +optional
-	// +k8s:optional
-	QuorumLoss bool `json:"quorumLoss,omitempty" protobuf:"varint,6,opt,name=quorumLoss"`
-	// Why the server cannot drain the Node.
-	// +optional
-	// +k8s:optional
-	DrainProblem string `json:"drainProblem,omitempty" protobuf:"bytes,7,opt,name=drainProblem"`
 }
 
 // Consent has the effects that a user accepts for one operation.
@@ -236,14 +194,6 @@ type RemovalRequestStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	Kept []string `json:"kept,omitempty" protobuf:"bytes,2,rep,name=kept"`
-	// Why the removal is refused. Only a dry run returns refusals; a request gets an error.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	Refusals []string `json:"refusals,omitempty" protobuf:"bytes,3,rep,name=refusals"`
-	// Effects on Units.
-	// +optional
-	Impact RebootImpact `json:"impact,omitempty" protobuf:"bytes,4,opt,name=impact"`
 	// What the removal would wait for, and its effects. The server refuses a request if a blocker is not overridable.
 	Assessment `json:",inline" protobuf:"bytes,5,opt,name=assessment"`
 }

@@ -248,13 +248,6 @@ type PlannedMachine struct {
 	// +optional
 	// +k8s:optional
 	Image string `json:"image,omitempty" protobuf:"bytes,4,opt,name=image"`
-	// Why the machine cannot be upgraded now.
-	// +optional
-	// +k8s:optional
-	Problem string `json:"problem,omitempty" protobuf:"bytes,5,opt,name=problem"`
-	// Effects of the reboot.
-	// +optional
-	Impact RebootImpact `json:"impact,omitempty" protobuf:"bytes,6,opt,name=impact"`
 	// Effects of the reboot. The machine will wait for its blockers.
 	Assessment `json:",inline" protobuf:"bytes,7,opt,name=assessment"`
 }
@@ -266,11 +259,6 @@ type KubernetesPlan struct {
 	// +k8s:optional
 	// +listType=atomic
 	Steps []string `json:"steps,omitempty" protobuf:"bytes,1,rep,name=steps"`
-	// Findings that stop the upgrade, such as a removed flag, feature gate or API.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	Problems []string `json:"problems,omitempty" protobuf:"bytes,2,rep,name=problems"`
 	// Images that patches set. The upgrade does not change them.
 	// +optional
 	// +k8s:optional

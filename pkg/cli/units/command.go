@@ -279,7 +279,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	if !c.command.Stops() {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
-	toldOf := ""
+	lastProblem := ""
 	// A user at a terminal sees at once that something happens.
 	shown := &terminal.Progress{Out: c.ErrOut, Draws: true, Clock: c.Clock}
 	defer shown.End()
@@ -303,11 +303,11 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		case elapsed >= c.timeout:
 			return nil, c.unknownOutcome(fmt.Sprintf("no answer within %s", c.timeout), err)
 		}
-		if err != nil && err.Error() != toldOf {
-			toldOf = err.Error()
+		if err != nil && err.Error() != lastProblem {
+			lastProblem = err.Error()
 			shown.End()
 			fmt.Fprintf(c.ErrOut,
-				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(toldOf))
+				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(lastProblem))
 			if c.command.Stops() {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}

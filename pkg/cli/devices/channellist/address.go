@@ -37,8 +37,8 @@ var (
 	tablesByDigit  = map[byte]string{'0': "coil", '1': "discrete", '3': "input", '4': "holding"}
 )
 
-// surveyAddresses settles the properties of the whole column of addresses.
-func (p *parser) surveyAddresses() {
+// inspectAddresses settles the properties of the whole column of addresses.
+func (p *parser) inspectAddresses() {
 	c := p.column(columnAddress)
 	for _, row := range p.rows {
 		p.addressUses[c.cell(row)]++

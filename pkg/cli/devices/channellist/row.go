@@ -107,7 +107,7 @@ func lookUp[T any](e *entry, m meaning, words map[string]T, problem string) (T, 
 var unusedName = oneOf("reserved?|reserviert|notused|unused|保留|预留")
 
 func (p *parser) readRows() error {
-	p.surveyAddresses()
+	p.inspectAddresses()
 	p.width = max(len(p.header.cells), commonWidth(p.rows))
 	address := ""
 	for _, row := range p.rows {

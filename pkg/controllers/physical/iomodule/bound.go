@@ -32,7 +32,7 @@ func (c *Controller) assessBound(module *v1alpha1.IOModule) (v assessment, keep 
 		v = conclude(e, nil)
 		v.observedGeneration = module.Generation
 		v.message = explainController(e, name)
-		v.confirmed = e == heartBeats && c.hearts.heard(controller)
+		v.confirmed = e == heartbeatRecent && c.heartbeats.heard(controller)
 	}
 	v.controllerFound = found(e, name, module.Namespace)
 	return v, keep, after
@@ -76,19 +76,19 @@ func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alp
 		return controllerNotFound, 0
 	}
 	if controller.Status.LastAlive == nil {
-		return heartNeverBeat, 0
+		return heartbeatNeverSeen, 0
 	}
 	// The age of a heartbeat from the future is unknown.
-	if age, known := c.hearts.age(controller); known && age < lifePeriod {
-		return heartBeats, lifePeriod - age
+	if age, known := c.heartbeats.age(controller); known && age < lifePeriod {
+		return heartbeatRecent, lifePeriod - age
 	}
 	if remaining := lifePeriod - c.Clock.Now().Sub(c.started()); remaining > 0 && state != v1alpha1.ModuleOffline {
 		if state == v1alpha1.ModuleOnline {
-			return heartBeats, remaining
+			return heartbeatRecent, remaining
 		}
-		return heartAwaited, remaining
+		return heartbeatAwaited, remaining
 	}
-	return heartStopped, 0
+	return heartbeatStopped, 0
 }
 
 func explainController(e evidence, name string) string {
@@ -101,13 +101,13 @@ func explainController(e evidence, name string) string {
 		return fmt.Sprintf("the node of Controller %s is not ready and its probe does not answer", name)
 	case controllerUnprobed:
 		return fmt.Sprintf("Controller %s is a simulation without a node, so no probe can run", name)
-	case heartNeverBeat:
+	case heartbeatNeverSeen:
 		return fmt.Sprintf("Controller %s has sent no heartbeat yet", name)
-	case heartAwaited:
+	case heartbeatAwaited:
 		return fmt.Sprintf("Controller %s has sent no heartbeat since this server started", name)
-	case heartBeats:
+	case heartbeatRecent:
 		return fmt.Sprintf("Controller %s is alive", name)
-	case heartStopped:
+	case heartbeatStopped:
 		return fmt.Sprintf("Controller %s has sent no heartbeat for %s", name, lifePeriod)
 	default:
 		return ""

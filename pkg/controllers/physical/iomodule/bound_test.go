@@ -210,7 +210,7 @@ func TestAgeOfHeartbeat(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		h := newHearts(clock.RealClock{})
+		h := newHeartbeats(clock.RealClock{})
 		h.observe(nil, silent)
 		expect := func(what string, c *v1alpha1.Controller, age time.Duration, known bool) {
 			t.Helper()

@@ -70,7 +70,7 @@ type Controller struct {
 	events *hosted.Events
 
 	assignments *assignments
-	hearts      *hearts
+	heartbeats  *heartbeats
 	paces       *paces
 	connections *connections
 	streams     *streams
@@ -92,7 +92,7 @@ func New(o Options) *Controller {
 		Options:     o,
 		events:      hosted.NewEvents(o.Recorder, o.Clock),
 		assignments: newAssignments(),
-		hearts:      newHearts(o.Clock),
+		heartbeats:  newHeartbeats(o.Clock),
 		paces:       newPaces(o.Clock),
 		connections: newConnections(),
 		unstored:    newUnstored(o.UnstoredChanged),
@@ -190,7 +190,7 @@ func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 }
 
 func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
-	c.hearts.observe(before, after)
+	c.heartbeats.observe(before, after)
 	controller := cmp.Or(after, before)
 	for _, module := range c.Modules.In(controller.Namespace) {
 		if ref := module.Spec.ControllerRef; ref != nil && ref.Name == controller.Name {

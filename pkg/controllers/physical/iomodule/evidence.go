@@ -58,12 +58,12 @@ const (
 	controllerUnprobed
 	// controllerReady: the Controller's probe decides.
 	controllerReady
-	// heartNeverBeat, heartAwaited, heartBeats, heartStopped: status.lastAlive of the simulation Controller is absent, too old but this
-	// server started only now, recent, or too old.
-	heartNeverBeat
-	heartAwaited
-	heartBeats
-	heartStopped
+	// heartbeatNeverSeen, heartbeatAwaited, heartbeatRecent, heartbeatStopped: status.lastAlive of the simulation Controller is absent, too
+	// old but this server started only now, recent, or too old.
+	heartbeatNeverSeen
+	heartbeatAwaited
+	heartbeatRecent
+	heartbeatStopped
 
 	evidences
 )
@@ -100,10 +100,10 @@ var consequences = [evidences]consequence{
 	controllerAwaitingNode: {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonAwaitingNode},
 	controllerNotReady:     {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonControllerNotReady},
 	controllerUnprobed:     {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
-	heartAwaited:           {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
-	heartNeverBeat:         {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
-	heartBeats:             {state: v1alpha1.ModuleOnline, reason: v1alpha1.ReasonControllerAlive, health: v1alpha1.HealthNormal},
-	heartStopped:           {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerSilent, health: v1alpha1.HealthFailure},
+	heartbeatAwaited:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
+	heartbeatNeverSeen:     {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonNeverSeen},
+	heartbeatRecent:        {state: v1alpha1.ModuleOnline, reason: v1alpha1.ReasonControllerAlive, health: v1alpha1.HealthNormal},
+	heartbeatStopped:       {state: v1alpha1.ModuleOffline, reason: v1alpha1.ReasonControllerSilent, health: v1alpha1.HealthFailure},
 }
 
 // probeReason returns the reason of the probe if it is valid, or otherwise.

@@ -68,10 +68,10 @@ func TestStatusForEachEvidence(t *testing.T) {
 		{"Controller without a node", controllerAwaitingNode, nil, unknown, "AwaitingNode", "", metav1.ConditionUnknown},
 		{"node of the Controller not ready", controllerNotReady, nil, unknown, "ControllerNotReady", "", metav1.ConditionUnknown},
 		{"simulated Controller without a probe", controllerUnprobed, nil, unknown, "ProbeUnavailable", "", metav1.ConditionUnknown},
-		{"simulation without any heartbeat", heartNeverBeat, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
-		{"simulation without a heartbeat since the start", heartAwaited, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
-		{"simulation with heartbeats", heartBeats, nil, online, "ControllerAlive", "Normal", metav1.ConditionTrue},
-		{"simulation stopped", heartStopped, nil, offline, "ControllerSilent", "Failure", metav1.ConditionFalse},
+		{"simulation without any heartbeat", heartbeatNeverSeen, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
+		{"simulation without a heartbeat since the start", heartbeatAwaited, nil, unknown, "NeverSeen", "", metav1.ConditionUnknown},
+		{"simulation with heartbeats", heartbeatRecent, nil, online, "ControllerAlive", "Normal", metav1.ConditionTrue},
+		{"simulation stopped", heartbeatStopped, nil, offline, "ControllerSilent", "Failure", metav1.ConditionFalse},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			covered[tc.evidence] = true

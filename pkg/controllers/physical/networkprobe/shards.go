@@ -47,7 +47,7 @@ func assign(items []item, listed map[int][]string) map[string]int {
 		return fill[n]
 	}
 	assigned := make(map[string]int, len(items))
-	var homeless []item
+	var unassigned []item
 	bySize := slices.SortedStableFunc(slices.Values(items), func(a, b item) int { return cmp.Compare(a.size, b.size) })
 	for _, i := range bySize {
 		n, ok := owner[i.name]
@@ -55,14 +55,14 @@ func assign(items []item, listed map[int][]string) map[string]int {
 			n = 1
 		}
 		if !ok || !at(n).add(i) {
-			homeless = append(homeless, i)
+			unassigned = append(unassigned, i)
 			continue
 		}
 		assigned[i.name] = n
 	}
 	// first is the lowest shard that may have room. It avoids a search through all full shards for each new module.
 	first := 1
-	for _, i := range homeless {
+	for _, i := range unassigned {
 		n := first
 		for !at(n).add(i) {
 			if at(n).count >= MaxModules && n == first {

@@ -41,7 +41,7 @@ func (r run) begin(ctx context.Context, m *member) error {
 }
 
 // assessStart returns whether an operation may begin now. A machine in the queue shows only that, and the effects that need consent.
-func (s *survey) assessStart(m *member, kind v1alpha1.OperationType, consent *v1alpha1.Consent) v1alpha1.Assessment {
+func (s *observedState) assessStart(m *member, kind v1alpha1.OperationType, consent *v1alpha1.Consent) v1alpha1.Assessment {
 	assessment := s.assess(m, kind, s.usageOf(m), consent)
 	if blocker := s.queueBlocker(kind); blocker != nil {
 		assessment.Blockers = append([]v1alpha1.Blocker{*blocker}, assessment.OverridableBlockers()...)
@@ -50,7 +50,7 @@ func (s *survey) assessStart(m *member, kind v1alpha1.OperationType, consent *v1
 }
 
 // queueBlocker returns why an operation may not begin now, whatever the state of its machine is. Otherwise it returns nil.
-func (s *survey) queueBlocker(kind v1alpha1.OperationType) *v1alpha1.Blocker {
+func (s *observedState) queueBlocker(kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	if paused := s.cluster.PauseBlocker(); paused != nil {
 		return paused
 	}
@@ -73,7 +73,7 @@ func (s *survey) queueBlocker(kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	return nil
 }
 
-func (s *survey) stoppedBy(machine string) *v1alpha1.Blocker {
+func (s *observedState) stoppedBy(machine string) *v1alpha1.Blocker {
 	object := &v1alpha1.BlockerObject{Kind: "TalosMachine", Namespace: s.cluster.Namespace, Name: machine}
 	return new(newBlocker(v1alpha1.ReasonUpgradeFailed, object, "the upgrade has stopped, because TalosMachine "+machine+" has failed"))
 }
@@ -81,7 +81,7 @@ func (s *survey) stoppedBy(machine string) *v1alpha1.Blocker {
 func hasFailed(op *v1alpha1.MachineOperation) bool { return op.Step == v1alpha1.StepFailed }
 
 // firstUpgrade returns the first machine with an upgrade that matches, or nil.
-func (s *survey) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {
+func (s *observedState) firstUpgrade(matches func(*v1alpha1.MachineOperation) bool) *member {
 	for _, m := range s.members {
 		if op := m.Status.Operation; op != nil && op.Type == v1alpha1.OperationUpgrade && matches(op) {
 			return m

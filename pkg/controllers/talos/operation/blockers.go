@@ -31,7 +31,9 @@ func nodeObject(name string) *v1alpha1.BlockerObject {
 
 // assess returns whether a machine may leave service now. It applies until the moment of the reboot or the removal.
 // usage is the result of usageOf, and consent may be nil.
-func (s *survey) assess(m *member, kind v1alpha1.OperationType, usage evacuation.Usage, consent *v1alpha1.Consent) v1alpha1.Assessment {
+func (s *observedState) assess(
+	m *member, kind v1alpha1.OperationType, usage evacuation.Usage, consent *v1alpha1.Consent,
+) v1alpha1.Assessment {
 	assessment := s.effectsOf(m, kind, usage)
 	assessment.Blockers = slices.Concat(s.clusterBlockers(m, kind), assessment.Blockers)
 	assessment.Accept(consent)
@@ -39,7 +41,7 @@ func (s *survey) assess(m *member, kind v1alpha1.OperationType, usage evacuation
 }
 
 // clusterBlockers returns the blockers that come from the state of the cluster, and not from the effects of an operation.
-func (s *survey) clusterBlockers(m *member, kind v1alpha1.OperationType) []v1alpha1.Blocker {
+func (s *observedState) clusterBlockers(m *member, kind v1alpha1.OperationType) []v1alpha1.Blocker {
 	if kind == v1alpha1.OperationReset || kind == v1alpha1.OperationReplace {
 		return s.removalBlockers(m, kind)
 	}
@@ -55,7 +57,7 @@ func (s *survey) clusterBlockers(m *member, kind v1alpha1.OperationType) []v1alp
 }
 
 // summarize returns the message of an operation that has blockers.
-func (s *survey) summarize(m *member, op *v1alpha1.MachineOperation) string {
+func (s *observedState) summarize(m *member, op *v1alpha1.MachineOperation) string {
 	if final := op.FinalBlockers(); len(final) > 0 {
 		return shortlist.JoinWith(v1alpha1.Messages(final), maxInMessage, "; ")
 	}
@@ -83,7 +85,7 @@ func sameCause(a, b v1alpha1.Blocker) bool {
 }
 
 // strandsServer reports whether the only server is on a Node with a cordon that it cannot undo.
-func (s *survey) strandsServer(m *member) bool {
+func (s *observedState) strandsServer(m *member) bool {
 	if !s.hasOnlyServer(m) {
 		return false
 	}
@@ -95,7 +97,7 @@ func (s *survey) strandsServer(m *member) bool {
 }
 
 // healthBlocker returns why the cluster is not healthy enough for the reboot of a machine, or nil.
-func (s *survey) healthBlocker(m *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
+func (s *observedState) healthBlocker(m *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	const waits = "waits until the cluster is healthy: "
 	// A new configuration may repair a machine. If it is a control plane, the other machines may depend on that.
 	repair := kind != v1alpha1.OperationUpgrade && s.unready(m) != ""
@@ -118,7 +120,7 @@ func (s *survey) healthBlocker(m *member, kind v1alpha1.OperationType) *v1alpha1
 }
 
 // removalBlockers returns why a machine must not be removed from its cluster now.
-func (s *survey) removalBlockers(m *member, kind v1alpha1.OperationType) []v1alpha1.Blocker {
+func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) []v1alpha1.Blocker {
 	var blockers []v1alpha1.Blocker
 	add := func(reason, message string) {
 		blockers = append(blockers, newBlocker(reason, m.BlockerObject(), message))

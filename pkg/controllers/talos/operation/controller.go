@@ -1,8 +1,8 @@
 // Package operation takes running machines out of service: it upgrades Talos, drains a Node for a requested reboot, and resets and
 // replaces machines (L-02, L-03, L-06, L-10). It writes status.operation of TalosMachines and status.upgrade.talos of TalosClusters.
 //
-// A reconcile surveys one cluster, and moves its operations by at most one step. Each step is stored before it begins, and ends when the
-// survey shows its result. So a new leader needs only the stored status to continue.
+// A reconcile observes one cluster, and moves its operations by at most one step. Each step is stored before it begins, and ends when the
+// observation shows its result. So a new leader needs only the stored status to continue.
 package operation
 
 import (

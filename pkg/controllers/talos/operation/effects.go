@@ -20,7 +20,7 @@ const (
 )
 
 // hasOnlyServer reports whether fieldplane's server runs on a machine, and no other replica can take over.
-func (s *survey) hasOnlyServer(m *member) bool {
+func (s *observedState) hasOnlyServer(m *member) bool {
 	here := false
 	for _, pod := range s.servers {
 		switch {
@@ -44,7 +44,7 @@ func isReady(pod *corev1.Pod) bool {
 }
 
 // usageOf returns what a machine does for the plant.
-func (s *survey) usageOf(m *member) evacuation.Usage {
+func (s *observedState) usageOf(m *member) evacuation.Usage {
 	if m.hostNode == "" {
 		return evacuation.Usage{}
 	}
@@ -58,7 +58,7 @@ func (s *survey) usageOf(m *member) evacuation.Usage {
 }
 
 // effectsOf returns what happens while a machine is away, before any consent. usage is the result of usageOf.
-func (s *survey) effectsOf(m *member, kind v1alpha1.OperationType, usage evacuation.Usage) v1alpha1.Assessment {
+func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType, usage evacuation.Usage) v1alpha1.Assessment {
 	var effects v1alpha1.Assessment
 	var required v1alpha1.Consent
 	add := func(effect v1alpha1.Blocker) {
@@ -152,13 +152,13 @@ func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne fu
 }
 
 // losesQuorum reports whether etcd has no quorum while a machine reboots.
-func (s *survey) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
+func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
 	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
 	return reboots && m.controlPlane() && s.bootstrapped() && len(s.controlPlanes()) < redundantMembers
 }
 
 // outageOf returns why no HOLD can be sent while a machine is away, or "".
-func (s *survey) outageOf(m *member, kind v1alpha1.OperationType) string {
+func (s *observedState) outageOf(m *member, kind v1alpha1.OperationType) string {
 	restarts := kind == v1alpha1.OperationRestart
 	stopsAPI := restarts || s.losesQuorum(m, kind)
 	isHostCluster := slices.ContainsFunc(s.members, func(other *member) bool { return other.hostNode != "" })

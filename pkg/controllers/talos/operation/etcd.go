@@ -11,7 +11,7 @@ import (
 )
 
 // etcdPeer returns another control plane whose etcd answers and votes, or nil.
-func (s *survey) etcdPeer(m *member) *member {
+func (s *observedState) etcdPeer(m *member) *member {
 	for _, other := range s.controlPlanes() {
 		if other != m && s.votes(other, other.etcd.Members) {
 			return other
@@ -21,14 +21,14 @@ func (s *survey) etcdPeer(m *member) *member {
 }
 
 // votes reports whether the etcd of a machine answers, and is a member that has a vote. A learner has none.
-func (s *survey) votes(m *member, members []machine.EtcdMember) bool {
+func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
 	own, found := s.etcdMemberOf(m, members)
 	return found && !own.Learner && len(m.etcd.Members) > 0
 }
 
 // etcdMemberOf finds the member of a machine by its host name or address. Addresses move, so a member with the host name of another
 // running machine belongs to that machine.
-func (s *survey) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.EtcdMember, bool) {
+func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.EtcdMember, bool) {
 	names := []string{m.observed.Hostname, m.Status.NodeName}
 	if m.node != nil {
 		names = append(names, m.node.Name)
@@ -51,7 +51,7 @@ func (s *survey) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.
 }
 
 // etcdRefusal returns why etcd needs a machine, or "". etcd must have a quorum before and after the removal.
-func (s *survey) etcdRefusal(m *member) string {
+func (s *observedState) etcdRefusal(m *member) string {
 	noEtcd := !s.bootstrapped() && len(m.etcd.Members) == 0
 	if !m.controlPlane() || noEtcd {
 		return ""
@@ -85,7 +85,7 @@ func (s *survey) etcdRefusal(m *member) string {
 func quorumOf(voters int) int { return voters/2 + 1 }
 
 // handOverLeadership avoids an election in etcd when a control plane leaves. If that fails, etcd elects a leader within seconds.
-func (s *survey) handOverLeadership(ctx context.Context, m *member) {
+func (s *observedState) handOverLeadership(ctx context.Context, m *member) {
 	if len(m.etcd.Members) > 1 {
 		_ = s.call(ctx, m, machine.RoleAdmin, func(session machine.Client) error { return session.ForfeitLeadership(ctx) })
 	}

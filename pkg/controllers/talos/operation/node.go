@@ -24,7 +24,7 @@ const (
 )
 
 // cordon keeps all new pods away from a machine's Node.
-func (s *survey) cordon(ctx context.Context, m *member) error {
+func (s *observedState) cordon(ctx context.Context, m *member) error {
 	if m.node != nil && hasForeignCordon(m.node) {
 		return s.mark(ctx, m, markOnly)
 	}
@@ -36,10 +36,10 @@ func hasForeignCordon(node *corev1.Node) bool {
 }
 
 // release undoes cordon.
-func (s *survey) release(ctx context.Context, m *member) error { return s.mark(ctx, m, "") }
+func (s *observedState) release(ctx context.Context, m *member) error { return s.mark(ctx, m, "") }
 
 // mark sets the label of a machine's Node, and its cordon with it. An empty value removes the label.
-func (s *survey) mark(ctx context.Context, m *member, value string) error {
+func (s *observedState) mark(ctx context.Context, m *member, value string) error {
 	if m.node == nil {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (s *survey) mark(ctx context.Context, m *member, value string) error {
 
 // evict evicts the pods of a machine's Node, except those in keep. It returns the pods that have not left yet, each with the reason.
 // It never overrides a PodDisruptionBudget. began is the start of the drain.
-func (s *survey) evict(ctx context.Context, m *member, began *metav1.Time, keep []types.NamespacedName) ([]string, error) {
+func (s *observedState) evict(ctx context.Context, m *member, began *metav1.Time, keep []types.NamespacedName) ([]string, error) {
 	if m.node == nil {
 		return nil, nil
 	}
@@ -109,7 +109,7 @@ func hasReturned(pod *corev1.Pod, began *metav1.Time) bool {
 }
 
 // evictPod returns why a pod has not left yet, or "".
-func (s *survey) evictPod(ctx context.Context, m *member, pod *corev1.Pod) string {
+func (s *observedState) evictPod(ctx context.Context, m *member, pod *corev1.Pod) string {
 	const terminating = "terminating"
 	switch {
 	case pod.DeletionTimestamp != nil && !m.nodeReady() && s.Clock.Now().After(pod.DeletionTimestamp.Time):
@@ -134,7 +134,7 @@ func (s *survey) evictPod(ctx context.Context, m *member, pod *corev1.Pod) strin
 }
 
 // deleteNode deletes the Node of a machine that has left its cluster.
-func (s *survey) deleteNode(ctx context.Context, m *member) error {
+func (s *observedState) deleteNode(ctx context.Context, m *member) error {
 	if m.node == nil {
 		return nil
 	}

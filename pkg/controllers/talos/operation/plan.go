@@ -14,7 +14,7 @@ import (
 // nothing.
 func PlanUpgrade(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, target string) (v1alpha1.UpgradePlanStatus, error) {
 	var plan v1alpha1.UpgradePlanStatus
-	s, err := o.survey(ctx, cluster)
+	s, err := o.observeCluster(ctx, cluster)
 	if err != nil {
 		return plan, err
 	}
@@ -34,9 +34,9 @@ func PlanUpgrade(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster,
 	return plan, nil
 }
 
-// surveyFor surveys the cluster of a managed machine, and returns that machine.
-func (o Options) surveyFor(ctx context.Context, cluster *v1alpha1.TalosCluster, name string) (*survey, *member, error) {
-	s, err := o.survey(ctx, cluster)
+// observeFor observes the cluster of a managed machine, and returns that machine.
+func (o Options) observeFor(ctx context.Context, cluster *v1alpha1.TalosCluster, name string) (*observedState, *member, error) {
+	s, err := o.observeCluster(ctx, cluster)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -50,7 +50,7 @@ func (o Options) surveyFor(ctx context.Context, cluster *v1alpha1.TalosCluster, 
 
 // CheckReboot returns what a reboot of a machine would wait for without consent, and its effects. It changes nothing.
 func CheckReboot(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, name string) (v1alpha1.Assessment, error) {
-	s, m, err := o.surveyFor(ctx, cluster, name)
+	s, m, err := o.observeFor(ctx, cluster, name)
 	if err != nil {
 		return v1alpha1.Assessment{}, err
 	}
@@ -61,7 +61,7 @@ func CheckReboot(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster,
 func CheckRemoval(
 	ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, name string, kind v1alpha1.OperationType,
 ) (v1alpha1.RemovalRequestStatus, error) {
-	s, m, err := o.surveyFor(ctx, cluster, name)
+	s, m, err := o.observeFor(ctx, cluster, name)
 	if err != nil {
 		return v1alpha1.RemovalRequestStatus{}, err
 	}

@@ -43,7 +43,7 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	return r.fail(ctx, m, op, "the machine is not ready after the reboot. See its conditions Ready and UpToDate")
 }
 
-func (s *survey) consentCovers(m *member, op *v1alpha1.MachineOperation) bool {
+func (s *observedState) consentCovers(m *member, op *v1alpha1.MachineOperation) bool {
 	effects := s.effectsOf(m, op.Type, s.usageOf(m))
 	effects.Accept(op.Consent)
 	return len(effects.Blockers) == 0

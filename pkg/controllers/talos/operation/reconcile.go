@@ -22,7 +22,7 @@ import (
 
 // run is one reconcile.
 type run struct {
-	*survey
+	*observedState
 	// started is the start of the controller.
 	started time.Time
 }
@@ -38,7 +38,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if paused := cluster.PauseBlocker(); paused != nil {
 		return work.Again{}, c.reportPause(ctx, cluster, *paused)
 	}
-	s, err := c.survey(ctx, cluster)
+	s, err := c.observeCluster(ctx, cluster)
 	if problem, ok := errors.AsType[bundleError](err); ok {
 		blocker := newBlocker(problem.reason, cluster.BlockerObject(), problem.message)
 		return work.After(waitingInterval), c.reportStandstill(ctx, cluster, v1alpha1.UpgradeWaiting, blocker)
@@ -47,7 +47,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.Again{}, err
 	}
 
-	r := run{survey: s, started: c.started}
+	r := run{observedState: s, started: c.started}
 	var failures []error
 	for _, phase := range []func(context.Context, *member) error{r.tidy, r.advance, r.begin} {
 		for _, m := range r.members {
@@ -63,7 +63,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 
 // reportPause shows the pause of a cluster in its upgrade, and in the operations that have not begun. It asks no machine.
 func (c *Controller) reportPause(ctx context.Context, cluster *v1alpha1.TalosCluster, paused v1alpha1.Blocker) error {
-	r := run{survey: &survey{Options: c.Options, cluster: cluster}}
+	r := run{observedState: &observedState{Options: c.Options, cluster: cluster}}
 	failures := []error{c.reportStandstill(ctx, cluster, v1alpha1.UpgradePaused, paused)}
 	for _, stored := range machines.Of(work.Key(cluster), c.Machines) {
 		if op := stored.Status.Operation; op != nil && op.Step == v1alpha1.StepWaiting {
@@ -266,7 +266,7 @@ func (r run) show(ctx context.Context, m *member, op *v1alpha1.MachineOperation,
 	return r.store(ctx, m, op)
 }
 
-// store replaces the operation of a machine. It fails if the operation or the machine's spec has changed since the survey, for example
+// store replaces the operation of a machine. It fails if the operation or the machine's spec has changed since the observation, for example
 // because a user has withdrawn consent or approval.
 func (r run) store(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	return r.storeStatus(ctx, m, func(status *v1alpha1.TalosMachineStatus) { status.Operation = op.DeepCopy() })
@@ -300,7 +300,7 @@ func (m *member) matches(other *v1alpha1.TalosMachine) bool {
 		equality.Semantic.DeepEqual(other.Status.Operation, m.Status.Operation)
 }
 
-// isCurrent reports whether no user has changed the cluster, the machine or its consent since the survey, which can take minutes.
+// isCurrent reports whether no user has changed the cluster, the machine or its consent since the observation, which can take minutes.
 func (r run) isCurrent(ctx context.Context, m *member) (bool, error) {
 	cluster, err := r.LiveCluster(ctx, r.cluster.Namespace, r.cluster.Name)
 	if cluster == nil || cluster.Generation != r.cluster.Generation {

@@ -66,7 +66,7 @@ func (r run) waitToErase(ctx context.Context, m *member, op *v1alpha1.MachineOpe
 }
 
 // hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
-func (s *survey) hasLeft(m *member) bool {
+func (s *observedState) hasLeft(m *member) bool {
 	if peer := s.etcdPeer(m); peer != nil && m.controlPlane() {
 		if _, found := s.etcdMemberOf(m, peer.etcd.Members); found {
 			return false
@@ -116,7 +116,7 @@ func (r run) erase(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 	case isRefusal(err):
 		return r.fail(ctx, m, op, "the machine refuses the reset: "+machines.Explain(err, r.bundle))
 	}
-	return nil // The next survey shows the result.
+	return nil // The next observation shows the result.
 }
 
 // forget makes a machine like one that was just discovered. It withdraws the approval first, or the server would install it again.

@@ -204,7 +204,7 @@ func TestServerDoesNotRebootOnCordonedNode(t *testing.T) {
 }
 
 // Req: L-03
-func TestConsentWithdrawnDuringSurveyHoldsNoUnit(t *testing.T) {
+func TestConsentWithdrawnDuringObservationHoldsNoUnit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 1, midTalos)
 		s.addUnit("mixer", 2, "no other node")
@@ -262,7 +262,7 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
 				s.pass(time.Hour)
 				s.node(2).Recover(machine.OpApply)
-				// The survey is slower than the other controller.
+				// The observation is slower than the other controller.
 				s.locked(func() { s.connectTime = 2 * time.Minute })
 				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
 			}

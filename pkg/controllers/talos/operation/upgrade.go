@@ -32,7 +32,7 @@ func installsAtReboot(talosVersion string) bool {
 }
 
 // imageFor returns the installer image that upgrades a machine. The error explains why there is none.
-func (s *survey) imageFor(ctx context.Context, m *member, target string) (string, error) {
+func (s *observedState) imageFor(ctx context.Context, m *member, target string) (string, error) {
 	if m.silence != "" {
 		return "", errors.New("the machine does not answer")
 	}
@@ -112,7 +112,7 @@ func sameStep(a, b *v1alpha1.MachineOperation) bool {
 }
 
 // bootID returns the current boot id of a machine. Its error is a message for users.
-func (s *survey) bootID(ctx context.Context, m *member) (id string, err error) {
+func (s *observedState) bootID(ctx context.Context, m *member) (id string, err error) {
 	err = s.call(ctx, m, machine.RoleAdmin, func(session machine.Client) (err error) {
 		id, err = session.BootID(ctx)
 		return err
@@ -140,7 +140,7 @@ func (r run) rebootForUpgrade(ctx context.Context, m *member, op *v1alpha1.Machi
 	if isRefusal(err) {
 		return r.fail(ctx, m, op, "the machine refuses the upgrade: "+machines.Explain(err, r.bundle))
 	}
-	return nil // The next survey shows the result.
+	return nil // The next observation shows the result.
 }
 
 // isRefusal reports whether a machine has answered a request with an error that a repetition would not remove.
@@ -187,7 +187,7 @@ func (r run) checkFormerVersion(ctx context.Context, m *member, op *v1alpha1.Mac
 	case boot == op.BootID:
 		return nil
 	}
-	// The machine may have rebooted after the survey.
+	// The machine may have rebooted after the observation.
 	if r.observe(ctx, m); m.observed.TalosVersion == "" || m.observed.TalosVersion == op.Upgrade.TalosVersion {
 		return nil
 	}

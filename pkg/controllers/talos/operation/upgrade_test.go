@@ -252,7 +252,7 @@ func TestLostMachineStopsTheUpgradeUntilItReturns(t *testing.T) {
 				s.start()
 				var before []int
 				arm(s, func() {
-					// The survey cannot see a failure in the moment between the stored step and the reboot.
+					// The observation cannot see a failure in the moment between the stored step and the reboot.
 					before = s.reboots()
 					if s.operation(1).Step == v1alpha1.StepRebooting {
 						before = []int{1}

@@ -46,8 +46,8 @@ type feedbackReads struct {
 	last map[*values.Device]feedbackRead
 }
 
-// start starts the reads that are due. They end with the epoch of the mandate.
-func (r *feedbackReads) start(ctx context.Context, m mandate, p *plan, readAfter time.Time) {
+// start starts the reads that are due. They end with the epoch of the control mode.
+func (r *feedbackReads) start(ctx context.Context, m controlMode, p *plan, readAfter time.Time) {
 	feedback := r.options.Conditions.Feedback()
 	now := r.options.Clock.Now()
 	r.mu.Lock()
@@ -76,11 +76,11 @@ func (r *feedbackReads) start(ctx context.Context, m mandate, p *plan, readAfter
 func (o *Outputs) followFeedback(ctx context.Context) {
 	reads := &feedbackReads{options: o.options, last: map[*values.Device]feedbackRead{}}
 	defer reads.running.Wait()
-	changed, cancel := o.mandates.Subscribe()
+	changed, cancel := o.controlModes.Subscribe()
 	defer cancel()
 	var reported runtimeapi.Equipment
 	for ctx.Err() == nil {
-		m := o.mandate()
+		m := o.controlMode()
 		p := o.plan.Load()
 		now := o.stops.assess(m, p)
 		if now.round != nil {

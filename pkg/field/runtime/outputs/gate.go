@@ -40,8 +40,8 @@ func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-// mandate is what the runtime may do at one moment. Its parts are replaced but never changed.
-type mandate struct {
+// controlMode is what the runtime may do at one moment. Its parts are replaced but never changed.
+type controlMode struct {
 	*epoch
 	// order is the current order, or nil. fresh is true if it came since the program started.
 	order *runtimeapi.Order
@@ -61,31 +61,31 @@ type mandate struct {
 	sequencing
 }
 
-func (m mandate) holds() bool { return m.permission == allowHoldValues }
+func (m controlMode) holds() bool { return m.permission == allowHoldValues }
 
 // names reports whether the order names a pod as the writer.
-func (m mandate) names(pod string) bool { return m.order != nil && m.order.Writer == pod }
+func (m controlMode) names(pod string) bool { return m.order != nil && m.order.Writer == pod }
 
 // isWriter reports whether a pod is in charge, as far as it knows.
-func (m mandate) isWriter(pod string) bool { return m.names(pod) && !m.stoodDown }
+func (m controlMode) isWriter(pod string) bool { return m.names(pod) && !m.stoodDown }
 
 // Gate decides what may be written, from the orders of the server and the runtime's own hold.
 type Gate struct {
 	options   *Options
 	setpoints *setpoints
 	started   time.Time
-	// mandates notifies of each new mandate.
-	mandates notify.Broadcaster
+	// controlModes notifies of each new control mode.
+	controlModes notify.Broadcaster
 
 	// orderMu serializes changes of the order and the latch, including the state file.
 	orderMu sync.Mutex
 	// saved is the state in the file, or empty if it is unknown.
 	saved State
 
-	// mu orders writes and changes of the mandate: a write is admitted under mu, immediately before the driver gets it. Never hold it while
-	// waiting for a device or the disk.
+	// mu orders writes and changes of the control mode: a write is admitted under mu, immediately before the driver gets it. Never hold it
+	// while waiting for a device or the disk.
 	mu      sync.Mutex
-	current mandate
+	current controlMode
 	unit    configfile.Unit
 	// inFlight counts the writes that drivers have not finished, by epoch.
 	inFlight map[*epoch]int
@@ -95,7 +95,7 @@ type Gate struct {
 func newGate(o *Options, s *setpoints) *Gate {
 	g := &Gate{options: o, setpoints: s, started: o.Clock.Now(), inFlight: map[*epoch]int{}}
 	// Count the start as a contact, so that a new runtime does not hold the Unit before its first order.
-	g.current = mandate{stored: true, lastContact: g.started}
+	g.current = controlMode{stored: true, lastContact: g.started}
 	state, err := o.State.Load()
 	if err != nil {
 		o.Metrics.StateErrors.Inc()
@@ -105,7 +105,7 @@ func newGate(o *Options, s *setpoints) *Gate {
 		o.Log.Info("Loaded the previous order", "state", state.Order.State, "revision", state.Order.Revision, "latched", state.Latch != nil)
 	}
 	o.Store.SetBeforeHold(state.BeforeHold)
-	g.update(func(m *mandate) {
+	g.update(func(m *controlMode) {
 		m.order = state.Order
 		m.latch = state.Latch
 	})
@@ -114,20 +114,20 @@ func newGate(o *Options, s *setpoints) *Gate {
 
 // setConfig sets the config whose sequences are executed from now on.
 func (g *Gate) setConfig(c *config.Config) {
-	g.update(func(m *mandate) { m.config = c })
+	g.update(func(m *controlMode) { m.config = c })
 	g.options.Conditions.Changes.Notify()
 }
 
-func (g *Gate) mandate() mandate {
+func (g *Gate) controlMode() controlMode {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.current
 }
 
-// update changes the mandate. If that changes what may be written, it begins an epoch and cancels the writes of the former one.
-func (g *Gate) update(change func(*mandate)) {
+// update changes the control mode. If that changes what may be written, it begins an epoch and cancels the writes of the former one.
+func (g *Gate) update(change func(*controlMode)) {
 	defer g.options.Changes.Notify()
-	defer g.mandates.Notify()
+	defer g.controlModes.Notify()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	m := &g.current
@@ -153,7 +153,7 @@ func (g *Gate) update(change func(*mandate)) {
 	m.epoch = next
 }
 
-func (g *Gate) schedule(before mandate, m *mandate) {
+func (g *Gate) schedule(before controlMode, m *controlMode) {
 	m.schedule(before, g.options.PodUID, len(g.setpoints.listOverwritten()) > 0, g.options.Clock.Now())
 }
 
@@ -205,19 +205,19 @@ func (g *Gate) await(ctx context.Context, limit time.Duration, done func() bool)
 }
 
 // State returns the state in the current order, or "".
-func (g *Gate) State() isa88.State { return ptr.Deref(g.mandate().order, runtimeapi.Order{}).State }
+func (g *Gate) State() isa88.State { return ptr.Deref(g.controlMode().order, runtimeapi.Order{}).State }
 
 // IsWriter reports whether the current order names this pod as the writer.
-func (g *Gate) IsWriter() bool { return g.mandate().names(g.options.PodUID) }
+func (g *Gate) IsWriter() bool { return g.controlMode().names(g.options.PodUID) }
 
 // StoodDown reports whether another runtime has taken over.
-func (g *Gate) StoodDown() bool { return g.mandate().stoodDown }
+func (g *Gate) StoodDown() bool { return g.controlMode().stoodDown }
 
 // Uptime returns the time since the program started.
 func (g *Gate) Uptime() time.Duration { return g.options.Clock.Since(g.started) }
 
 // SinceOrder returns the time since the last order, or since the program started.
-func (g *Gate) SinceOrder() time.Duration { return g.options.Clock.Since(g.mandate().lastContact) }
+func (g *Gate) SinceOrder() time.Duration { return g.options.Clock.Since(g.controlMode().lastContact) }
 
 // Standing is what the runtime knows about its Unit and about its own role.
 type Standing struct {
@@ -233,7 +233,7 @@ type Standing struct {
 
 // standing returns the present standing without SafeState.
 func (g *Gate) standing() Standing {
-	m := g.mandate()
+	m := g.controlMode()
 	if m.order == nil {
 		return Standing{}
 	}

@@ -21,7 +21,7 @@ func (g *Gate) supervise(ctx context.Context) {
 	defer cancel()
 	for g.options.Conditions.Wait(ctx, tick, changed) {
 		g.latchIfDue()
-		if m := g.mandate(); m.executes() && m.endsFor(g.options.Clock.Now()) > lastSteps {
+		if m := g.controlMode(); m.executes() && m.endsFor(g.options.Clock.Now()) > lastSteps {
 			g.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
 		}
 	}
@@ -30,14 +30,14 @@ func (g *Gate) supervise(ctx context.Context) {
 func (g *Gate) latchIfDue() {
 	g.orderMu.Lock()
 	defer g.orderMu.Unlock()
-	m := g.mandate()
+	m := g.controlMode()
 	if latch := g.nextLatch(m); latch != m.latch {
 		g.commit(State{Order: m.order, Latch: latch}, m.fresh)
 	}
 }
 
-// nextLatch judges the conditions for a mandate, and returns its latch or a new one. The caller holds orderMu.
-func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
+// nextLatch judges the conditions for a control mode, and returns its latch or a new one. The caller holds orderMu.
+func (g *Gate) nextLatch(m controlMode) *runtimeapi.Latch {
 	verdict := g.options.Conditions.Judge(m.observedState())
 	var latch *runtimeapi.Latch
 	// Only the writer has outputs to hold.
@@ -73,7 +73,7 @@ func (g *Gate) nextLatch(m mandate) *runtimeapi.Latch {
 }
 
 // holdable reports whether an interlock or a lost device holds the Unit now.
-func (m mandate) holdable() bool {
+func (m controlMode) holdable() bool {
 	switch m.goal {
 	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
 		return m.executes() || m.failedToStart()
@@ -85,7 +85,7 @@ func (m mandate) holdable() bool {
 // causeOfLatch returns a latch without ID and time, or nil. failed are the required devices that have failed.
 // While the server is in contact, it decides what a failed device means.
 // A program that was asked to end holds the Unit if it has no contact, or if it gets no successor in time.
-func (m mandate) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
+func (m controlMode) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
 	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.order.Bypassed(i.Name, now) })
 	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.SuccessorLimit
 	switch {
@@ -125,7 +125,7 @@ func (g *Gate) requestEnd() {
 }
 
 // endsFor returns the time since the program was asked to end, or 0.
-func (m mandate) endsFor(now time.Time) time.Duration {
+func (m controlMode) endsFor(now time.Time) time.Duration {
 	if m.endRequested.IsZero() {
 		return 0
 	}

@@ -28,7 +28,7 @@ func (g *Gate) PutOrder(ctx context.Context, o runtimeapi.Order) *wire.Error {
 func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 	g.orderMu.Lock()
 	defer g.orderMu.Unlock()
-	previous := g.mandate()
+	previous := g.controlMode()
 	if refusal := cmp.Or(g.checkUnit(o.UID), checkOrder(o, previous.order)); refusal != nil {
 		return refusal
 	}
@@ -58,7 +58,7 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 		g.options.Log.Info("Order", "state", o.State, "revision", o.Revision, "episode", o.Episode)
 	}
 	// An interlock that is tripped now must hold the Unit before the order allows any write.
-	current := g.mandate()
+	current := g.controlMode()
 	next := current
 	next.order = &o
 	next.latch = latch
@@ -69,20 +69,20 @@ func (g *Gate) accept(o runtimeapi.Order) *wire.Error {
 }
 
 // takeOver continues the work of the former writer, with the first order that names this pod.
-func (g *Gate) takeOver(o runtimeapi.Order, previous mandate) {
+func (g *Gate) takeOver(o runtimeapi.Order, previous controlMode) {
 	var former runtimeapi.FormerDelays
 	if json.Unmarshal([]byte(o.Delays), &former) == nil {
 		g.options.Conditions.Continue(former)
 	}
 	// A program without an earlier order may have restarted in the sequence.
 	if o.Handover && previous.fresh {
-		g.update(func(m *mandate) { m.handedOver = true })
+		g.update(func(m *controlMode) { m.handedOver = true })
 		g.setpoints.recordHandover(g.options.Clock.Now())
 	}
 }
 
 // stepsOf returns the steps of a sequence in the present config.
-func (m mandate) stepsOf(name v1alpha1.SequenceName) []v1alpha1.Step {
+func (m controlMode) stepsOf(name v1alpha1.SequenceName) []v1alpha1.Step {
 	if m.config == nil {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (g *Gate) recordContact(heard time.Duration) {
 // afterwards. If the disk fails, the runtime continues: executing an order is more important than remembering it. The caller holds orderMu.
 func (g *Gate) commit(s State, fresh bool) {
 	activate := func(stored bool) {
-		g.update(func(m *mandate) {
+		g.update(func(m *controlMode) {
 			m.order = s.Order
 			m.latch = s.Latch
 			m.fresh = fresh
@@ -174,7 +174,7 @@ func (g *Gate) SetUnit(unit configfile.Unit) {
 
 	g.orderMu.Lock()
 	defer g.orderMu.Unlock()
-	if order := g.mandate().order; order != nil && order.UID != unit.UID {
+	if order := g.controlMode().order; order != nil && order.UID != unit.UID {
 		g.options.Log.Info("Ignoring the stored order of another Unit", "uid", order.UID)
 		g.options.Store.SetBeforeHold(nil)
 		g.commit(State{}, false)
@@ -184,5 +184,5 @@ func (g *Gate) SetUnit(unit configfile.Unit) {
 // standDown forbids all writes until the program ends.
 func (g *Gate) standDown(writer string) {
 	g.options.Log.Info("Another runtime takes over; this one stands down", "pod", g.options.PodUID, "writer", writer)
-	g.update(func(m *mandate) { m.stoodDown = true })
+	g.update(func(m *controlMode) { m.stoodDown = true })
 }

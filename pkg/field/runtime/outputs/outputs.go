@@ -139,7 +139,7 @@ func (o *Outputs) observe(readings []values.Reading) {
 
 // Report returns a report with the order and the state of the outputs.
 func (o *Outputs) Report() runtimeapi.Report {
-	m := o.mandate()
+	m := o.controlMode()
 	p := o.plan.Load()
 	drained := o.drained()
 	report := runtimeapi.Report{
@@ -193,7 +193,7 @@ func (o *Outputs) Standing() Standing {
 // Alarms returns an alarm for each output that shows another value than it should, and one if the equipment does not stop.
 func (o *Outputs) Alarms() []runtimeapi.Alarm {
 	all := o.setpoints.alarms()
-	m := o.mandate()
+	m := o.controlMode()
 	if alarm := o.stops.assess(m, o.plan.Load()).alarm; alarm != nil {
 		all = append(all, *alarm)
 	}
@@ -218,7 +218,7 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 
 // mayEnd reports whether the Unit is at rest, another runtime is the writer, or the equipment is in its safe state.
 func (o *Outputs) mayEnd() bool {
-	m := o.mandate()
+	m := o.controlMode()
 	if !m.isWriter(o.options.PodUID) || !isa88.Active(m.order.State) {
 		return true
 	}

@@ -19,8 +19,8 @@ type permissive struct {
 	config *config.Config
 }
 
-// resultFor returns the result if it answers the order of a mandate, or nil. p may be nil.
-func (p *permissive) resultFor(m mandate) *runtimeapi.Permissive {
+// resultFor returns the result if it answers the order of a control mode, or nil. p may be nil.
+func (p *permissive) resultFor(m controlMode) *runtimeapi.Permissive {
 	if p == nil || m.order == nil || p.Check != m.order.Check || p.config != m.config {
 		return nil
 	}
@@ -29,11 +29,11 @@ func (p *permissive) resultFor(m mandate) *runtimeapi.Permissive {
 
 // answerChecks checks the permissive while the order asks for that, until ctx ends.
 func (o *Outputs) answerChecks(ctx context.Context) {
-	ordered, cancel := o.mandates.Subscribe()
+	ordered, cancel := o.controlModes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
 		wait := idleWait
-		if m := o.mandate(); m.fresh && m.order.Check != "" && m.isWriter(o.options.PodUID) {
+		if m := o.controlMode(); m.fresh && m.order.Check != "" && m.isWriter(o.options.PodUID) {
 			result := runtimeapi.Permissive{Check: m.order.Check, Blockers: o.checkPermissive(ctx, m)}
 			o.permissive.Store(&permissive{result, m.config})
 			o.options.Changes.Notify()
@@ -46,7 +46,7 @@ func (o *Outputs) answerChecks(ctx context.Context) {
 }
 
 // checkPermissive reads the tags of all conditions, and returns why the Unit must not start.
-func (o *Outputs) checkPermissive(ctx context.Context, m mandate) []runtimeapi.PermissiveBlocker {
+func (o *Outputs) checkPermissive(ctx context.Context, m controlMode) []runtimeapi.PermissiveBlocker {
 	began := o.options.Clock.Now()
 	bypassed := func(interlock string) bool { return m.order.Bypassed(interlock, began) }
 	var reads sync.WaitGroup

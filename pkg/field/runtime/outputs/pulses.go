@@ -35,7 +35,7 @@ func pulseOf(remaining []v1alpha1.Step) *pulse {
 }
 
 // recordPulse records whether remaining[0], which writes a command, has begun or ended a pulse.
-func (s *stops) recordPulse(m mandate, remaining []v1alpha1.Step, result writeResult) {
+func (s *stops) recordPulse(m controlMode, remaining []v1alpha1.Step, result writeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tag := remaining[0].Write.Tag
@@ -49,7 +49,7 @@ func (s *stops) recordPulse(m mandate, remaining []v1alpha1.Step, result writeRe
 }
 
 // assumePulses assumes that a former runtime has begun each pulse. The caller holds the lock.
-func (s *stops) assumePulses(m mandate, p *plan) {
+func (s *stops) assumePulses(m controlMode, p *plan) {
 	for _, name := range v1alpha1.SequenceNames() {
 		steps := p.config.Logic.Sequences.Steps(name)
 		for i, module := range commandedModules(p.config, steps) {
@@ -98,7 +98,7 @@ func (s *stops) duePulses(p *plan) (due []*pulse, open bool) {
 }
 
 // recordEnd records an attempt to end a pulse.
-func (s *stops) recordEnd(m mandate, p *plan, begun *pulse, result writeResult) {
+func (s *stops) recordEnd(m controlMode, p *plan, begun *pulse, result writeResult) {
 	defer s.options.Changes.Notify()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +115,7 @@ func (s *stops) recordEnd(m mandate, p *plan, begun *pulse, result writeResult) 
 }
 
 // endPulses tries to end the pulses that are due. It reports whether any pulse was open.
-func (o *Outputs) endPulses(ctx context.Context, m mandate) bool {
+func (o *Outputs) endPulses(ctx context.Context, m controlMode) bool {
 	p := o.plan.Load()
 	due, open := o.stops.duePulses(p)
 	for _, begun := range due {

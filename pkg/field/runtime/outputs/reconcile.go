@@ -22,7 +22,7 @@ type work struct {
 	paths paths
 }
 
-func (w *writer) dueWork(m mandate) work {
+func (w *writer) dueWork(m controlMode) work {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var due work
@@ -48,7 +48,7 @@ func (w *writer) dueWork(m mandate) work {
 }
 
 // reconcile does the work that is due on the first path that reaches the device. It returns the time until its next call.
-func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) time.Duration {
+func (w *writer) reconcile(ctx context.Context, d *values.Device, m controlMode) time.Duration {
 	due := w.dueWork(m)
 	if !m.holds() || !m.stored || due.none {
 		return idleWait
@@ -65,7 +65,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 	errs := map[route]error{}
 	for _, r := range due.paths.routes(d) {
 		errs[r] = w.onRoute(ctx, d, r, func(path driver.Device) error {
-			return attempt{writer: w, target: target{device: d, path: path, epoch: m.epoch}, mandate: m}.run(ctx)
+			return attempt{writer: w, target: target{device: d, path: path, epoch: m.epoch}, controlMode: m}.run(ctx)
 		})
 		if ctx.Err() != nil {
 			return tick
@@ -84,7 +84,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m mandate) tim
 }
 
 // recordAttempt records that the hold values were tried, unless that was interrupted.
-func (w *writer) recordAttempt(ctx context.Context, m mandate) {
+func (w *writer) recordAttempt(ctx context.Context, m controlMode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if ctx.Err() == nil && w.hold.epoch == m.number && (m.order.Command == "" || m.order.Command == w.hold.command) {
@@ -103,9 +103,9 @@ func (w *writer) recordReached(r route, started time.Time) {
 
 // attempt is one try to do the due work on one path. Its errors mean that the path does not reach the device.
 type attempt struct {
-	writer  *writer
-	target  target
-	mandate mandate
+	writer      *writer
+	target      target
+	controlMode controlMode
 }
 
 // onRoute calls use with the path of a route.
@@ -116,7 +116,7 @@ func (w *writer) onRoute(ctx context.Context, d *values.Device, r route, use fun
 		return device.ErrStalled
 	case r == usualRoute:
 		return use(d.Driver)
-	case !w.turn.awaitProbe(ctx, w.options.Clock):
+	case !w.lock.awaitProbe(ctx, w.options.Clock):
 		return ctx.Err()
 	default:
 		return d.OnOtherPath(use)
@@ -127,7 +127,7 @@ func (w *writer) onRoute(ctx context.Context, d *values.Device, r route, use fun
 func (a attempt) run(ctx context.Context) error {
 	d := a.target.device
 	first := driver.ForHold(ctx)
-	due := a.writer.dueWork(a.mandate)
+	due := a.writer.dueWork(a.controlMode)
 	if len(due.writes) > 0 || d.State().Failing {
 		if err := d.Verify(first, a.target.path); err != nil {
 			return err
@@ -141,14 +141,14 @@ func (a attempt) run(ctx context.Context) error {
 		if err := a.read(first, due.observed); err != nil {
 			return err
 		}
-		due = a.writer.dueWork(a.mandate)
+		due = a.writer.dueWork(a.controlMode)
 	}
 	for _, t := range due.writes {
 		if err := a.write(first, t); err != nil {
 			return err
 		}
 	}
-	due = a.writer.dueWork(a.mandate)
+	due = a.writer.dueWork(a.controlMode)
 	if due.urgent || d.State().Failing {
 		ctx = first
 	}
@@ -220,7 +220,7 @@ func (a attempt) record(tags []*config.Tag, change func(*output)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, t := range tags {
-		if o := w.byKey[t.TagKey]; o != nil && o.tag.SameHold(t) && w.hold.epoch == a.mandate.number {
+		if o := w.byKey[t.TagKey]; o != nil && o.tag.SameHold(t) && w.hold.epoch == a.controlMode.number {
 			change(o)
 		}
 	}

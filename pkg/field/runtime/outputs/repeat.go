@@ -8,7 +8,7 @@ import (
 )
 
 // sendDueCommands ends pulses and repeats stop commands if that is due. It returns the time until its next call.
-func (o *Outputs) sendDueCommands(ctx context.Context, m mandate) time.Duration {
+func (o *Outputs) sendDueCommands(ctx context.Context, m controlMode) time.Duration {
 	if !m.isWriter(o.options.PodUID) || !m.stored {
 		return idleWait
 	}
@@ -27,7 +27,7 @@ func (o *Outputs) sendDueCommands(ctx context.Context, m mandate) time.Duration 
 
 // repeat makes one repetition for the modules in due. After a failed command, its device gets no later one. A later command may depend on
 // it, as a strobe depends on its code.
-func (o *Outputs) repeat(ctx context.Context, m mandate, r *round, due map[string]int) {
+func (o *Outputs) repeat(ctx context.Context, m controlMode, r *round, due map[string]int) {
 	first := slices.Min(slices.Collect(maps.Values(due)))
 	for i := first; i < len(r.steps) && len(due) > 0 && ctx.Err() == nil; i++ {
 		if r.steps[i].Write == nil {

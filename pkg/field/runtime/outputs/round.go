@@ -32,7 +32,7 @@ func commandedModules(c *config.Config, steps []v1alpha1.Step) []string {
 }
 
 // commandsEquipment reports whether the Unit has stop commands.
-func (m mandate) commandsEquipment() bool {
+func (m controlMode) commandsEquipment() bool {
 	return stopPlan{modules: commandedModules(m.config, m.stepsOf(v1alpha1.SequenceHold))}.hasCommands()
 }
 
@@ -46,7 +46,7 @@ type stopPlan struct {
 	skipped []string
 }
 
-func stopPlanOf(m mandate, c *config.Config) stopPlan {
+func stopPlanOf(m controlMode, c *config.Config) stopPlan {
 	p := stopPlan{steps: c.Logic.Sequences.Steps(stopSequence(m.goal))}
 	p.modules = commandedModules(c, p.steps)
 	p.addresses = make([]string, len(p.steps))
@@ -113,7 +113,7 @@ type round struct {
 }
 
 // newRound returns a round in which all commands are due.
-func newRound(m mandate, p stopPlan, now time.Time) *round {
+func newRound(m controlMode, p stopPlan, now time.Time) *round {
 	r := &round{
 		goalNumber: m.goalNumber, command: m.order.Command, revision: m.order.Revision,
 		stopPlan: p, deliveries: map[string]*delivery{}, since: now, wroteAt: now,
@@ -146,7 +146,7 @@ func (r *round) edited(p stopPlan, now time.Time) *round {
 }
 
 // creditSequence records what the sequence of the goal has already done.
-func (r *round) creditSequence(m mandate, c *config.Config, now time.Time) {
+func (r *round) creditSequence(m controlMode, c *config.Config, now time.Time) {
 	e := m.execution
 	if e == nil || e.goalNumber != m.goalNumber {
 		e = &execution{}

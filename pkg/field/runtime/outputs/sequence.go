@@ -18,7 +18,7 @@ const (
 	refusalExpired   = "it did not begin within 10s of the command"
 )
 
-// sequencing is the part of a mandate that decides about steps.
+// sequencing is the part of a control mode that decides about steps.
 type sequencing struct {
 	// goal is the sequence that the order or the latch asks for, or "". It also stays in the state after the sequence.
 	goal v1alpha1.SequenceName
@@ -94,8 +94,9 @@ func goalOf(order *runtimeapi.Order, latch *runtimeapi.Latch) (goal v1alpha1.Seq
 	}
 }
 
-// schedule ends and begins sequences after a change of the mandate. overwritten is true if a former runtime seems to have held the Unit.
-func (m *mandate) schedule(before mandate, pod string, overwritten bool, now time.Time) {
+// schedule ends and begins sequences after a change of the control mode. overwritten is true if a former runtime seems to have held the
+// Unit.
+func (m *controlMode) schedule(before controlMode, pod string, overwritten bool, now time.Time) {
 	goal, byLatch := goalOf(m.order, m.latch)
 	if goal != m.goal {
 		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.order.State != isa88.Held
@@ -131,7 +132,7 @@ func (m *mandate) schedule(before mandate, pod string, overwritten bool, now tim
 }
 
 // begin begins the sequence of the goal, or fails it if it is refused.
-func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
+func (m *controlMode) begin(steps []v1alpha1.Step, now time.Time) {
 	m.due = false
 	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps, goalNumber: m.goalNumber}
 	if m.refusal != "" {
@@ -142,7 +143,7 @@ func (m *mandate) begin(steps []v1alpha1.Step, now time.Time) {
 }
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
-func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten bool, now time.Time) string {
+func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, overwritten bool, now time.Time) string {
 	wasWriter := m.handedOver || (before.fresh && before.names(pod))
 	// Only a runtime completes a run. So an order to complete is the work of another one.
 	sawBegin := wasWriter && m.goal != v1alpha1.SequenceComplete
@@ -165,15 +166,15 @@ func (m *mandate) refusalAfter(before mandate, pod string, byLatch, overwritten 
 }
 
 // inherited reports whether the state began before this runtime was in charge.
-func (m *mandate) inherited() bool { return m.refusal == refusalInherited }
+func (m *controlMode) inherited() bool { return m.refusal == refusalInherited }
 
 // arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
-func (m *mandate) arrivedLate() bool {
+func (m *controlMode) arrivedLate() bool {
 	return m.inherited() && isa88.Holds(m.order.State) && !isa88.Transient(m.order.State)
 }
 
 // policy returns what may be written.
-func (m *mandate) policy(pod string) writePolicy {
+func (m *controlMode) policy(pod string) writePolicy {
 	switch {
 	case m.stoodDown:
 		return writePolicy{}
@@ -190,7 +191,7 @@ func (m *mandate) policy(pod string) writePolicy {
 }
 
 // observedState returns the state as the runtime knows it, which can be ahead of the server.
-func (m *mandate) observedState() isa88.State {
+func (m *controlMode) observedState() isa88.State {
 	switch {
 	case m.order == nil:
 		return ""

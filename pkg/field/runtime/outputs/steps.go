@@ -30,10 +30,10 @@ var errNoRecentOrder = errors.New("the runtime has no recent order of the server
 
 // runSequences executes each sequence that the gate begins, and the stop commands after it, until ctx ends.
 func (o *Outputs) runSequences(ctx context.Context) {
-	ordered, cancel := o.mandates.Subscribe()
+	ordered, cancel := o.controlModes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
-		m := o.mandate()
+		m := o.controlMode()
 		during, end := m.bind(ctx)
 		switch {
 		case m.permission == allowSteps && m.stored:
@@ -48,15 +48,15 @@ func (o *Outputs) runSequences(ctx context.Context) {
 }
 
 // awaitHoldValues lets a stop sequence begin when each hold value was tried.
-func (o *Outputs) awaitHoldValues(ctx context.Context, m mandate) {
+func (o *Outputs) awaitHoldValues(ctx context.Context, m controlMode) {
 	o.await(ctx, firstAttempts, func() bool {
 		return !slices.ContainsFunc(o.Report().Outstanding, func(w runtimeapi.HoldWrite) bool { return w.Reason == "" })
 	})
-	o.update(func(current *mandate) { current.afterHold = current.afterHold && current.epoch != m.epoch })
+	o.update(func(current *controlMode) { current.afterHold = current.afterHold && current.epoch != m.epoch })
 }
 
-// execute executes the steps of a mandate. Unless ctx ends, it ends the mandate's epoch.
-func (o *Outputs) execute(ctx context.Context, m mandate) {
+// execute executes the steps of a control mode. Unless ctx ends, it ends the control mode's epoch.
+func (o *Outputs) execute(ctx context.Context, m controlMode) {
 	// A user's value or a step of an interrupted sequence must not arrive after the first step.
 	o.await(ctx, DrainTime, o.drained)
 	o.endPulses(ctx, m)
@@ -101,7 +101,7 @@ func (o *Outputs) execute(ctx context.Context, m mandate) {
 // advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before. failedWrite may be nil.
 func (g *Gate) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
 	var status v1alpha1.SequenceStatus
-	g.update(func(m *mandate) {
+	g.update(func(m *controlMode) {
 		if current = m.epoch == e; current {
 			m.execution = m.execution.advanced(phase, step, message, g.options.Clock.Now())
 			m.execution.failedWrite = failedWrite
@@ -140,7 +140,7 @@ func stepRoutes(d *values.Device, forHold bool) []route {
 }
 
 // writeStep executes remaining[0], which must be a write. It tries another path only if the value has certainly not been sent.
-func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.SequenceName, remaining []v1alpha1.Step) writeResult {
+func (o *Outputs) writeStep(ctx context.Context, m controlMode, sequence v1alpha1.SequenceName, remaining []v1alpha1.Step) writeResult {
 	step := remaining[0].Write
 	p := o.plan.Load()
 	t, d, err := p.source(step.Tag)
@@ -191,7 +191,7 @@ func (o *Outputs) writeStep(ctx context.Context, m mandate, sequence v1alpha1.Se
 }
 
 // stepTime returns how long a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
-func stepTime(d *values.Device, m mandate) time.Duration {
+func stepTime(d *values.Device, m controlMode) time.Duration {
 	if knownLost(d) && m.executes() {
 		return 2 * driver.MinHoldTimeout
 	}
@@ -237,7 +237,7 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 // allowsMotion reports whether the order allows the steps of a sequence that may set equipment in motion.
 // A sequence that stops needs only to know that no other runtime has replaced this one. So it also runs during a move or an upgrade.
 func (g *Gate) allowsMotion(sequence v1alpha1.SequenceName) bool {
-	m := g.mandate()
+	m := g.controlMode()
 	age := g.options.Clock.Since(m.lastContact)
 	if sequence.EndsWithHoldValues() {
 		return m.fresh && m.order.IsWriter(g.options.PodUID, age)

@@ -69,11 +69,11 @@ func summarize(feedback []conditions.Feedback) summary {
 }
 
 // assess compares the goal with what is observed now. Reports, alarms and the loop all call it, so a claim expires even if the loop hangs.
-func (s *stops) assess(m mandate, p *plan) assessment {
+func (s *stops) assess(m controlMode, p *plan) assessment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.round != nil && m.goalNumber < s.round.goalNumber {
-		// The caller's mandate is outdated.
+		// The caller's control mode is outdated.
 		return s.pending()
 	}
 	if !m.goal.EndsWithHoldValues() {
@@ -104,7 +104,7 @@ func (s *stops) pending() assessment {
 }
 
 // follow begins a round for a new goal or a repeated command, and adapts it to an edit.
-func (s *stops) follow(m mandate, p *plan, commands stopPlan) {
+func (s *stops) follow(m controlMode, p *plan, commands stopPlan) {
 	now := s.options.Clock.Now()
 	switch former := s.round; {
 	case former == nil || former.goalNumber != m.goalNumber:
@@ -132,7 +132,7 @@ func (s *stops) follow(m mandate, p *plan, commands stopPlan) {
 	}
 }
 
-func (s *stops) begin(m mandate, commands stopPlan, now time.Time) {
+func (s *stops) begin(m controlMode, commands stopPlan, now time.Time) {
 	s.round = newRound(m, commands, now)
 	for _, open := range s.pulses {
 		open.delivery = delivery{owed: true, needed: true}

@@ -20,7 +20,7 @@ import (
 // Write writes users' values. It refuses the whole request unless the current order allows users' values. Otherwise each write has its own
 // result. Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
-	m := o.mandate()
+	m := o.controlMode()
 	if refusal := cmp.Or(o.checkUnit(request.UID), o.checkWriteRequest(request, m)); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal
 	}
@@ -58,7 +58,7 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 }
 
 // checkWriteRequest returns why users may not write now, or nil.
-func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m mandate) *wire.Error {
+func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m controlMode) *wire.Error {
 	switch {
 	case m.latch != nil && m.latch.Interlock != nil:
 		return conflict("interlock %s holds the Unit: %s", m.latch.Interlock.Name, m.latch.Interlock.Message)

@@ -95,7 +95,7 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 //
 // The last two do not apply to a device that is out of service.
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit. The caller holds the lock.
-func (w *writer) supervises(m mandate) bool {
+func (w *writer) supervises(m controlMode) bool {
 	s := w.device.State()
 	lost := s.Lost() && s.Failing
 	if !m.fresh || !m.isWriter(w.options.PodUID) || lost || w.device.Exchanged() != nil {
@@ -117,7 +117,7 @@ func (w *writer) supervises(m mandate) bool {
 }
 
 // feedWatchdogs writes the watchdog that is due first. It returns the time until its next call.
-func (w *writer) feedWatchdogs(ctx context.Context, d *values.Device, m mandate) time.Duration {
+func (w *writer) feedWatchdogs(ctx context.Context, d *values.Device, m controlMode) time.Duration {
 	w.mu.Lock()
 	if len(w.watchdogs) == 0 {
 		w.mu.Unlock()

@@ -116,7 +116,7 @@ func (r writeResult) outcome() string {
 	return cmp.Or(r.problem().reason, "Done")
 }
 
-// write writes one value in engineering units when it is its turn, if the epoch and the tag are still current then.
+// write writes one value in engineering units when it has the lock, if the epoch and the tag are still current then.
 func (w *writer) write(ctx context.Context, to target, kind string, t *config.Tag, text string) (result writeResult) {
 	defer func() { w.options.Metrics.Writes.WithLabelValues(kind, result.outcome()).Inc() }()
 	if t.Problem != "" {
@@ -135,11 +135,11 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 	sentAt := w.options.Clock.Now()
 	w.gate.setpoints.recordSending(t, raw, sentAt)
 	err = to.device.Try(ctx, 0, func(ctx context.Context) error {
-		// A driver that hangs keeps the turn, so that it cannot overtake a later write.
+		// A driver that hangs keeps the lock, so that it cannot overtake a later write.
 		defer done()
 		err := to.path.Write(ctx, channel, raw)
 		if (kind == kindUser || kind == kindStep) && to.device.Module().Shared && driver.MaybeDone(err) {
-			w.turn.probeBusyUntil.Store(ptr.To(sentAt.Add(max(probeWriteTime, to.device.CallTime(0)))))
+			w.lock.probeBusyUntil.Store(ptr.To(sentAt.Add(max(probeWriteTime, to.device.CallTime(0)))))
 		}
 		if kind == kindUser && err == nil {
 			w.gate.setpoints.recordAccepted(t, raw, w.options.Clock.Now())
@@ -147,7 +147,7 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 		return err
 	})
 	if errors.Is(err, device.ErrStalled) {
-		w.turn.stuck.Store(true)
+		w.lock.stuck.Store(true)
 	}
 	if err == nil {
 		w.options.Store.RecordWritten(t.TagKey, raw)
@@ -155,9 +155,9 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 	return resultOf(err)
 }
 
-// begin takes the turn for a write and registers it with the gate. done undoes both.
+// begin takes the lock for a write and registers it with the gate. done undoes both.
 func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func(), err error) {
-	if !w.turn.acquire(ctx, w.options.Clock, to.device.CallTime(0)) {
+	if !w.lock.acquire(ctx, w.options.Clock, to.device.CallTime(0)) {
 		if to.epoch.ctx.Err() != nil {
 			return nil, errSuperseded
 		}
@@ -168,11 +168,11 @@ func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func
 	if current := w.config.Tag(t.TagKey); w.device == to.device && current != nil && current.SameHold(t) {
 		if finish, ok := w.gate.admit(to.epoch, to.needsContact); ok {
 			return func() {
-				w.turn.release()
+				w.lock.release()
 				finish()
 			}, nil
 		}
 	}
-	w.turn.release()
+	w.lock.release()
 	return nil, errSuperseded
 }

@@ -47,7 +47,7 @@ type writer struct {
 	gate    *Gate
 	stops   *stops
 	options *Options
-	turn    turn
+	lock    writeLock
 	// wake notifies the loops of a new config and of written hold values.
 	wake notify.Broadcaster
 	// cancel ends the loops. It is nil while they do not run.
@@ -82,7 +82,7 @@ type hold struct {
 }
 
 func newWriter(g *Gate, s *stops) *writer {
-	return &writer{gate: g, stops: s, options: g.options, turn: turn{token: make(chan struct{}, 1)}}
+	return &writer{gate: g, stops: s, options: g.options, lock: writeLock{token: make(chan struct{}, 1)}}
 }
 
 // apply sets the tags of a new config. held are those with a hold value. An output keeps its history if it is the same on the same device.
@@ -153,13 +153,13 @@ func (w *writer) stopLoops() {
 }
 
 // loop calls step after each change, and after the time that step returns.
-func (w *writer) loop(ctx context.Context, d *values.Device, step func(context.Context, *values.Device, mandate) time.Duration) {
-	ordered, unsubscribe := w.gate.mandates.Subscribe()
+func (w *writer) loop(ctx context.Context, d *values.Device, step func(context.Context, *values.Device, controlMode) time.Duration) {
+	ordered, unsubscribe := w.gate.controlModes.Subscribe()
 	defer unsubscribe()
 	woken, cancel := w.wake.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
-		m := w.gate.mandate()
+		m := w.gate.controlMode()
 		during, end := m.bind(ctx)
 		timer := w.options.Clock.NewTimer(step(during, d, m))
 		end()
@@ -195,7 +195,7 @@ func describeDifference(t *config.Tag, wanted string, raw any) string {
 }
 
 // compareAll yields the comparison of each output in the declared order, or nothing unless the Unit holds. The caller holds the lock.
-func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
+func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 	return func(yield func(*output, comparison) bool) {
 		w.catchUp(m)
 		if !m.holds() {
@@ -237,9 +237,9 @@ func (w *writer) compareAll(m mandate) iter.Seq2[*output, comparison] {
 
 // catchUp records a new hold, a repeated command, and a device that has reconnected, runs again or was exchanged.
 // The caller holds the lock.
-func (w *writer) catchUp(m mandate) {
+func (w *writer) catchUp(m controlMode) {
 	order := ptr.Deref(m.order, runtimeapi.Order{})
-	// The caller's mandate may be older than one that the writer has seen.
+	// The caller's control mode may be older than one that the writer has seen.
 	repeated := m.number == w.hold.epoch && order.Revision >= w.hold.revision && order.Command != "" && order.Command != w.hold.command
 	begins := m.number > w.hold.epoch || repeated
 	if begins {
@@ -286,7 +286,7 @@ func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfS
 func (o *output) writeOnce() bool { return o.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
 // report adds the module's outputs and watchdogs to a report.
-func (w *writer) report(m mandate, report *runtimeapi.Report) {
+func (w *writer) report(m controlMode, report *runtimeapi.Report) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for o, c := range w.compareAll(m) {
@@ -333,7 +333,7 @@ func entryOf(t *config.Tag, p problem) runtimeapi.HoldWrite {
 }
 
 // alarms returns an alarm for each output that differs.
-func (w *writer) alarms(m mandate) []runtimeapi.Alarm {
+func (w *writer) alarms(m controlMode) []runtimeapi.Alarm {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var all []runtimeapi.Alarm

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// observers is the number of machines that a survey asks at the same time.
+	// observers is the number of machines that an observation asks at the same time.
 	observers = 16
 	// observeTimeout bounds the questions to one machine.
 	observeTimeout = 15 * time.Second
@@ -47,8 +47,8 @@ func ConnectKubernetes(
 	return kubernetes.NewForConfig(config)
 }
 
-// survey is the observed state of a cluster.
-type survey struct {
+// observedState is what a reconcile has read of a cluster.
+type observedState struct {
 	Options
 	cluster *v1alpha1.TalosCluster
 	bundle  *secrets.Bundle
@@ -91,7 +91,7 @@ func (m *member) version() string { return cmp.Or(m.observed.TalosVersion, m.Sta
 func (m *member) nodeReady() bool { return m.node != nil && machines.NodeReady(m.node) }
 
 // unready returns why a machine is not ready, or "". Without etcd no machine becomes ready, so it only has to run.
-func (s *survey) unready(m *member) string {
+func (s *observedState) unready(m *member) string {
 	switch {
 	case m.silence != "":
 		return "TalosMachine " + m.Name + " does not answer"
@@ -105,10 +105,10 @@ func (s *survey) unready(m *member) string {
 	return ""
 }
 
-func (s *survey) bootstrapped() bool { return machines.Bootstrapped(s.cluster) }
+func (s *observedState) bootstrapped() bool { return machines.Bootstrapped(s.cluster) }
 
 // controlPlanes returns the managed control planes.
-func (s *survey) controlPlanes() []*member {
+func (s *observedState) controlPlanes() []*member {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.managed() || !m.controlPlane() })
 }
 
@@ -117,8 +117,8 @@ type bundleError struct{ reason, message string }
 
 func (e bundleError) Error() string { return e.message }
 
-// survey asks the machines of a cluster, its Kubernetes API and the host cluster.
-func (o Options) survey(ctx context.Context, cluster *v1alpha1.TalosCluster) (*survey, error) {
+// observeCluster asks the machines of a cluster, its Kubernetes API and the host cluster.
+func (o Options) observeCluster(ctx context.Context, cluster *v1alpha1.TalosCluster) (*observedState, error) {
 	// An empty cache would look like a plant without Units.
 	if !o.Plant.Synced() || !o.HostNodes.HasSynced() {
 		return nil, errors.New("the server has not read all Units and Nodes yet")
@@ -134,7 +134,7 @@ func (o Options) survey(ctx context.Context, cluster *v1alpha1.TalosCluster) (*s
 	if err != nil {
 		return nil, err
 	}
-	s := &survey{Options: o, cluster: cluster, bundle: loaded}
+	s := &observedState{Options: o, cluster: cluster, bundle: loaded}
 	for _, stored := range all {
 		if m := (&member{TalosMachine: stored}); m.managed() || m.Status.Operation != nil {
 			s.members = append(s.members, m)
@@ -153,7 +153,7 @@ func (o Options) survey(ctx context.Context, cluster *v1alpha1.TalosCluster) (*s
 }
 
 // rank orders the machines: control planes, workers, and last the server's own machine.
-func (s *survey) rank(m *member) int {
+func (s *observedState) rank(m *member) int {
 	const controlPlane, worker, server = 0, 1, 2
 	switch {
 	case s.hasOnlyServer(m):
@@ -178,7 +178,7 @@ func (o Options) liveMachines(ctx context.Context, cluster *v1alpha1.TalosCluste
 	return out, nil
 }
 
-func (s *survey) observe(ctx context.Context, m *member) {
+func (s *observedState) observe(ctx context.Context, m *member) {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
 	m.etcd = machines.SilentEtcd(m.Name)
@@ -195,7 +195,7 @@ func (s *survey) observe(ctx context.Context, m *member) {
 }
 
 // call runs do in a session with a machine that has proven its identity.
-func (s *survey) call(ctx context.Context, m *member, role machine.Role, do func(machine.Client) error) error {
+func (s *observedState) call(ctx context.Context, m *member, role machine.Role, do func(machine.Client) error) error {
 	session, err := machines.Connect(ctx, s.Dial, m.TalosMachine, machine.Access{Bundle: s.bundle, Role: role})
 	if err != nil {
 		return err
@@ -205,7 +205,7 @@ func (s *survey) call(ctx context.Context, m *member, role machine.Role, do func
 }
 
 // findNodes finds the Node of each machine.
-func (s *survey) findNodes(ctx context.Context) {
+func (s *observedState) findNodes(ctx context.Context) {
 	var stored []*v1alpha1.TalosMachine
 	for _, m := range s.members {
 		stored = append(stored, m.TalosMachine)
@@ -235,7 +235,7 @@ func (s *survey) findNodes(ctx context.Context) {
 	}
 }
 
-func (s *survey) listNodes(ctx context.Context, members []*v1alpha1.TalosMachine) ([]*corev1.Node, error) {
+func (s *observedState) listNodes(ctx context.Context, members []*v1alpha1.TalosMachine) ([]*corev1.Node, error) {
 	client, err := s.Connect(ctx, s.cluster, members, s.bundle, s.Clock.Now())
 	if err != nil {
 		return nil, err
@@ -253,11 +253,11 @@ func (s *survey) listNodes(ctx context.Context, members []*v1alpha1.TalosMachine
 }
 
 // explain returns the text of an error of the managed cluster's Kubernetes API.
-func (s *survey) explain(err error) string {
+func (s *observedState) explain(err error) string {
 	return notice.Stable(notice.Redacted(err.Error(), s.bundle))
 }
 
 // command returns a command of the plugin that a user can copy.
-func (s *survey) command(arguments string) string {
+func (s *observedState) command(arguments string) string {
 	return "kubectl fieldplane -n " + s.cluster.Namespace + " " + arguments
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// hearts records when each status.lastAlive was first seen. A lastAlive in the future, from a wrong clock, must not keep a dead Controller
-// alive.
-type hearts struct {
+// heartbeats records when each status.lastAlive was first seen. A lastAlive in the future, from a wrong clock, must not keep a dead
+// Controller alive.
+type heartbeats struct {
 	clock clock.PassiveClock
 
 	mu          sync.Mutex
-	controllers map[types.NamespacedName]heart
+	controllers map[types.NamespacedName]lastHeartbeat
 }
 
-type heart struct {
+type lastHeartbeat struct {
 	uid types.UID
 	// beat is the last lastAlive, or zero.
 	beat time.Time
@@ -30,12 +30,12 @@ type heart struct {
 	heard bool
 }
 
-func newHearts(c clock.PassiveClock) *hearts {
-	return &hearts{clock: c, controllers: map[types.NamespacedName]heart{}}
+func newHeartbeats(c clock.PassiveClock) *heartbeats {
+	return &heartbeats{clock: c, controllers: map[types.NamespacedName]lastHeartbeat{}}
 }
 
 // observe handles an event of the informer. Before or after may be nil.
-func (h *hearts) observe(before, after *v1alpha1.Controller) {
+func (h *heartbeats) observe(before, after *v1alpha1.Controller) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -47,7 +47,7 @@ func (h *hearts) observe(before, after *v1alpha1.Controller) {
 }
 
 // age returns the age of the last heartbeat. It is unknown for a heartbeat from the future that existed when this process started.
-func (h *hearts) age(controller *v1alpha1.Controller) (age time.Duration, known bool) {
+func (h *heartbeats) age(controller *v1alpha1.Controller) (age time.Duration, known bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	last := h.see(controller)
@@ -58,14 +58,14 @@ func (h *hearts) age(controller *v1alpha1.Controller) (age time.Duration, known 
 }
 
 // heard reports whether the last heartbeat arrived while this process ran.
-func (h *hearts) heard(controller *v1alpha1.Controller) bool {
+func (h *heartbeats) heard(controller *v1alpha1.Controller) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.see(controller).heard
 }
 
 // see records a new heartbeat.
-func (h *hearts) see(controller *v1alpha1.Controller) heart {
+func (h *heartbeats) see(controller *v1alpha1.Controller) lastHeartbeat {
 	key := work.Key(controller)
 	var beat time.Time
 	if controller.Status.LastAlive != nil {
@@ -75,7 +75,7 @@ func (h *hearts) see(controller *v1alpha1.Controller) heart {
 	if known && previous.uid == controller.UID && previous.beat.Equal(beat) {
 		return previous
 	}
-	last := heart{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: known && previous.uid == controller.UID}
+	last := lastHeartbeat{uid: controller.UID, beat: beat, seen: h.clock.Now(), heard: known && previous.uid == controller.UID}
 	h.controllers[key] = last
 	return last
 }

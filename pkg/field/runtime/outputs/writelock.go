@@ -10,9 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 )
 
-// turn makes sure that a module's device gets one write at a time, in order.
-type turn struct {
-	// token has one element while a write has the turn.
+// writeLock makes sure that a module's device gets one write at a time, in order.
+type writeLock struct {
+	// token has one element while a write has the lock.
 	token chan struct{}
 	// stuck is true if the driver hangs in a write.
 	stuck atomic.Bool
@@ -20,11 +20,11 @@ type turn struct {
 	probeBusyUntil atomic.Pointer[time.Time]
 }
 
-// acquire waits for the turn. It does not wait for a driver that hangs: many waiting requests would block writes to other devices.
-func (t *turn) acquire(ctx context.Context, c clock.Clock, timeout time.Duration) bool {
-	if t.stuck.Load() {
+// acquire waits for the lock. It does not wait for a driver that hangs: many waiting requests would block writes to other devices.
+func (l *writeLock) acquire(ctx context.Context, c clock.Clock, timeout time.Duration) bool {
+	if l.stuck.Load() {
 		select {
-		case t.token <- struct{}{}:
+		case l.token <- struct{}{}:
 			return true
 		default:
 			return false
@@ -33,7 +33,7 @@ func (t *turn) acquire(ctx context.Context, c clock.Clock, timeout time.Duration
 	timer := c.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case t.token <- struct{}{}:
+	case l.token <- struct{}{}:
 		return true
 	case <-ctx.Done():
 	case <-timer.C():
@@ -41,18 +41,18 @@ func (t *turn) acquire(ctx context.Context, c clock.Clock, timeout time.Duration
 	return false
 }
 
-// release ends the turn.
-func (t *turn) release() {
-	t.stuck.Store(false)
-	<-t.token
+// release frees the lock.
+func (l *writeLock) release() {
+	l.stuck.Store(false)
+	<-l.token
 }
 
 // awaitProbe waits until no user's value can arrive through the probe after a write on the other path. It returns false if ctx has ended.
-func (t *turn) awaitProbe(ctx context.Context, c clock.Clock) bool {
+func (l *writeLock) awaitProbe(ctx context.Context, c clock.Clock) bool {
 	// A canceled write returns at once, and only then sets the time.
-	if t.acquire(ctx, c, probeWriteTime) {
-		t.release()
+	if l.acquire(ctx, c, probeWriteTime) {
+		l.release()
 	}
-	until := t.probeBusyUntil.Load()
+	until := l.probeBusyUntil.Load()
 	return until == nil || notify.Wait(ctx, c, until.Sub(c.Now()), nil)
 }

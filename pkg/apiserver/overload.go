@@ -72,7 +72,10 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 // writesObject reports whether a user's request writes an object.
 func writesObject(r *http.Request) bool {
 	info, ok := request.RequestInfoFrom(r.Context())
-	if !ok || !info.IsResourceRequest || info.Verb != "create" && info.Verb != "update" && info.Verb != "patch" {
+	if !ok || !info.IsResourceRequest {
+		return false
+	}
+	if info.Verb != "create" && info.Verb != "update" && info.Verb != "patch" {
 		return false
 	}
 	return !isLoopback(r)

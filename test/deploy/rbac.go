@@ -142,7 +142,7 @@ func granted(rule rbacv1.PolicyRule, right right) []string {
 func Grants(rule rbacv1.PolicyRule, group, resource, verb string) bool {
 	_, subresource, isSub := strings.Cut(resource, "/")
 	return matches(rule.APIGroups, group) && matches(rule.Verbs, verb) &&
-		(matches(rule.Resources, resource) || isSub && slices.Contains(rule.Resources, "*/"+subresource))
+		(matches(rule.Resources, resource) || (isSub && slices.Contains(rule.Resources, "*/"+subresource)))
 }
 
 func matches(list []string, wanted string) bool {

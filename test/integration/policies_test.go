@@ -296,7 +296,7 @@ func TestWebhookIsCalledOnceWithTheUserName(t *testing.T) {
 	for _, k := range kinds() {
 		harness.Within(policyTimeout).Until(t, func() string {
 			err := dryCreate(t, k, m.namespace, "forbidden")
-			if !apierrors.IsForbidden(err) && !apierrors.IsBadRequest(err) || !strings.Contains(err.Error(), "the webhook says no") {
+			if (!apierrors.IsForbidden(err) && !apierrors.IsBadRequest(err)) || !strings.Contains(err.Error(), "the webhook says no") {
 				return k.kind + " is not refused: " + errorText(err)
 			}
 			return ""

@@ -193,7 +193,7 @@ func TestDiscoveryRequestUsesItsOwnSubresource(t *testing.T) {
 	harness.Within(5*time.Second).Until(t, func() string {
 		// The server accepts two requests per second. Typed clients repeat a third one by themselves, kubectl does not.
 		output, err := env.Kubectl(t, body, "create", "--raw", path, "-f", "-")
-		if err != nil && !strings.Contains(output, "TooManyRequests") || err == nil && !strings.Contains(output, "requestedAt") {
+		if (err != nil && !strings.Contains(output, "TooManyRequests")) || (err == nil && !strings.Contains(output, "requestedAt")) {
 			t.Fatalf("kubectl says %s", output)
 		} else if err != nil {
 			return output

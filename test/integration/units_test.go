@@ -482,7 +482,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 			t.Fatalf("the watch shows %s %s", event.Type, toJSON(event.Object))
 		}
 		for _, tag := range event.Object.(*v1alpha1.UnitTags).Items {
-			shown = shown || tag.Name == "speed" && tag.Value != nil && *tag.Value == "7.5"
+			shown = shown || (tag.Name == "speed" && tag.Value != nil && *tag.Value == "7.5")
 		}
 	}
 

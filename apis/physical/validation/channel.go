@@ -72,7 +72,9 @@ func validateChannelNames(channels []physical.Channel, profiled bool, path *fiel
 			continue
 		}
 		from := byName[name]
-		if from == nil && !profiled || from != nil && (from.ScaleFrom != "" || !driver.DataType(from.DataType).Integer()) {
+		unknown := from == nil && !profiled
+		unfit := from != nil && (from.ScaleFrom != "" || !driver.DataType(from.DataType).Integer())
+		if unknown || unfit {
 			errs = append(errs, field.Invalid(at.Child("scaleFrom"), name,
 				"must be the name of another channel, with an integer dataType and without scaleFrom"))
 		}

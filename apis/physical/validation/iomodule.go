@@ -44,7 +44,8 @@ func ValidateIOModuleStatusUpdate(module, _ *physical.IOModule) field.ErrorList 
 // nil for a new module.
 func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) field.ErrorList {
 	outOfService := module.Spec.OutOfService
-	if outOfService == nil || stored != nil && equality.Semantic.DeepEqual(stored.Spec.OutOfService, outOfService) {
+	unchanged := stored != nil && equality.Semantic.DeepEqual(stored.Spec.OutOfService, outOfService)
+	if outOfService == nil || unchanged {
 		return nil
 	}
 	path := field.NewPath("spec", "outOfService", "until")

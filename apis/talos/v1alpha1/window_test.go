@@ -33,7 +33,7 @@ func TestWindowIsOpenForItsDuration(t *testing.T) {
 		open := false
 		for at := now.In(zone); now.Sub(at) < window.Duration.Duration; at = at.Add(-time.Minute) {
 			onDay := window.Days == nil || slices.Contains(window.Days, Weekday(at.Weekday().String()))
-			open = open || onDay && at.Format(WindowStartLayout) == window.Start
+			open = open || (onDay && at.Format(WindowStartLayout) == window.Start)
 		}
 		assert.Equal(t, open, clusterWith(window).UpgradeBlocker(now) == nil, "%+v at %s", window, now)
 	}

@@ -89,7 +89,7 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		return err
 	}
 	action := classify(stored, machine, a.GetSubresource(), labels)
-	if action.kind == nothing || action.kind == moving && p.mayMove(ctx, a) {
+	if action.kind == nothing || (action.kind == moving && p.mayMove(ctx, a)) {
 		return nil
 	}
 
@@ -114,8 +114,8 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		warnOfOperation(ctx, machine)
 	}
 	// Check this after the permission, because the error contains details of the machine.
-	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware &&
-		(action.kind == approving || action.kind == altering && stored.Spec.AcceptSharedHardware) {
+	withdraws := action.kind == altering && stored.Spec.AcceptSharedHardware
+	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware && (action.kind == approving || withdraws) {
 		return refuse(shared + "; check which machine it is, then approve it with spec.acceptSharedHardware: true")
 	}
 	if action.kind != approving || a.IsDryRun() {

@@ -31,7 +31,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		fields := harmfulChanges(stored, cluster)
 		// The server pauses upgrades after a restore of its store.
 		pausesUpgrades := cluster.Spec.Upgrade.Paused && slices.Equal(fields, []string{"spec.upgrade.paused"})
-		if len(fields) == 0 || pausesUpgrades && p.server.Is(a.GetUserInfo()) {
+		if len(fields) == 0 || (pausesUpgrades && p.server.Is(a.GetUserInfo())) {
 			return nil
 		}
 		action = "change " + strings.Join(fields, ", ") + " of "

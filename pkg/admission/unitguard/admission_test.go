@@ -56,7 +56,7 @@ func (r *reviewer) Authorize(_ context.Context, a authorizer.Attributes) (author
 	if a.GetVerb() == r.denied {
 		return authorizer.DecisionNoOpinion, "", nil
 	}
-	if slices.Contains(r.may, "") || a.GetName() != "" && slices.Contains(r.may, a.GetName()) {
+	if slices.Contains(r.may, "") || (a.GetName() != "" && slices.Contains(r.may, a.GetName())) {
 		return authorizer.DecisionAllow, "", nil
 	}
 	return authorizer.DecisionNoOpinion, "", nil
@@ -403,7 +403,7 @@ func TestEditsOfActiveUnitsNeedOverride(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/in %q", w.name, state), func(t *testing.T) {
 				w, objects := w.in(physical.UnitState(state))
 				drives := w.drives() && (state == isa88.Stopped || state == isa88.Aborted || state == isa88.Complete)
-				needed := w.needs != "" && isa88.Active(state) || drives
+				needed := (w.needs != "" && isa88.Active(state)) || drives
 				for _, tc := range []struct {
 					name string
 					reviewer

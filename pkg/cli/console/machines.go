@@ -78,12 +78,14 @@ func machineRows(s *snapshot) []MachineRow {
 		rows = withFindings(rows, s, s.talosClusters[name])
 	}
 	rank := func(row MachineRow) int {
+		needsCommand := row.Operation != nil && row.Operation.Command != ""
+		operationFailed := row.Operation != nil && row.Operation.Failed
 		switch {
 		case row.WaitsFor == WaitsForApproval:
 			return 0
-		case row.Failed || row.Dead || row.Operation != nil && row.Operation.Failed:
+		case row.Failed || row.Dead || operationFailed:
 			return 1
-		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "" || row.Operation != nil && row.Operation.Command != "":
+		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "" || needsCommand:
 			return 2
 		case row.Operation != nil:
 			return 3

@@ -39,7 +39,8 @@ type permissions map[right]grant
 // allow reports whether the user has a right on an object. Without a name, only a right on all objects counts.
 func (p permissions) allow(r right, name string) bool {
 	granted := p[r]
-	return granted.all || name != "" && slices.Contains(granted.names, name)
+	named := name != "" && slices.Contains(granted.names, name)
+	return granted.all || named
 }
 
 // allowCommand reports whether the user may send a command to a Unit.

@@ -141,8 +141,9 @@ func tagReference(name string) physical.TagReference {
 }
 
 func keyRank(tag physical.TagValue, declared declaration) int {
+	hasRange := declared.Low != nil && declared.High != nil
 	switch {
-	case declared.Alarm != nil || declared.Low != nil && declared.High != nil:
+	case declared.Alarm != nil || hasRange:
 		return 0
 	case declared.Low != nil || declared.High != nil:
 		return 1

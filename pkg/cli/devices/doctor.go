@@ -64,7 +64,8 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 		table.Add(terminal.Span{Text: f.check.String()}, terminal.Span{Text: string(f.result), Tone: tone}, terminal.Span{Text: detail})
 	}
 	env.PrintTable(table, false)
-	if failed != nil && len(findings) > 0 && (failed.check == checkValue || mayBeQuirk(module) && err != nil) {
+	suspectsQuirk := err != nil && mayBeQuirk(module)
+	if failed != nil && len(findings) > 0 && (failed.check == checkValue || suspectsQuirk) {
 		failed.detail = findings[0].Evidence
 		failed.advice = findings[0].Remedy
 		findings = findings[1:]

@@ -421,7 +421,7 @@ func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHa
 	if hardware != nil {
 		disks = hardware.Disks
 	}
-	if install == nil || install.Disk == "" && install.DiskSelector == nil {
+	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
 		return terminal.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}

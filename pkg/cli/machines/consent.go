@@ -47,7 +47,8 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 	cmd := newMachineCommand(env, machineCommand{
 		name: "consent", short: "Accept the effects of a machine's upgrade, reboot or reset", long: consentLong, example: consentExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
-			return awaitsConsent(machine.Status.Operation) || machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
+			hasConsent := machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
+			return awaitsConsent(machine.Status.Operation) || hasConsent
 		},
 		check: command.check,
 		run: func(ctx context.Context, t connection.Target, machine string) error {

@@ -123,7 +123,8 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 		emphasis = terminal.Warning
 	}
 	for _, upgrade := range UpgradesOf(cluster) {
-		if rank == 0 || reason != "" && !upgrade.Failed() || upgrade.Phase == v1alpha1.UpgradeComplete {
+		outranked := reason != "" && !upgrade.Failed()
+		if rank == 0 || outranked || upgrade.Phase == v1alpha1.UpgradeComplete {
 			continue
 		}
 		reason = string(v1alpha1.OperationUpgrade) + string(upgrade.Phase)

@@ -94,7 +94,7 @@ func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec
 		versions.TalosVersion = wanted
 	}
 	kubernetes := progressOfKubernetes(cluster)
-	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || kubernetes != nil && !sameVersion(kubernetes.Version, wanted) {
+	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || (kubernetes != nil && !sameVersion(kubernetes.Version, wanted)) {
 		versions.KubernetesVersion = wanted
 	}
 	return versions

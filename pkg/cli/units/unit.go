@@ -27,7 +27,9 @@ func ParseUnit(form string, args []string) (string, error) {
 		name = args[0]
 	}
 	resource, group, _ := strings.Cut(strings.ToLower(kind), ".")
-	if group != "" && group != v1alpha1.GroupName || resource != "unit" && resource != "units" && resource != "un" {
+	otherGroup := group != "" && group != v1alpha1.GroupName
+	otherResource := resource != "unit" && resource != "units" && resource != "un"
+	if otherGroup || otherResource {
 		return "", terminal.NewError(fmt.Sprintf("the command needs a Unit, not %q", kind), form)
 	}
 	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {

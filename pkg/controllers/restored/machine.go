@@ -40,7 +40,8 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 
 // unacted reports whether the server would configure or update the machine because of an approval in the snapshot.
 func unacted(m *v1alpha1.TalosMachine, mark Mark) bool {
-	if !ptr.Deref(m.Spec.Approved, false) || m.Status.Approval != nil && mark.since(m, &m.Status.Approval.Time) {
+	approvedSince := m.Status.Approval != nil && mark.since(m, &m.Status.Approval.Time)
+	if !ptr.Deref(m.Spec.Approved, false) || approvedSince {
 		return false
 	}
 	if m.Status.Configuration == nil || m.Status.Configuration.AppliedAt == nil {

@@ -22,7 +22,9 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
 	if problem != nil {
-		if problem.Field == "channel" && r.Declared == nil || problem.Field == "scaleFrom" && r.Exponent == nil {
+		unknownChannel := problem.Field == "channel" && r.Declared == nil
+		unknownExponent := problem.Field == "scaleFrom" && r.Exponent == nil
+		if unknownChannel || unknownExponent {
 			if names := c.nearest(fmt.Sprint(problem.BadValue)); len(names) > 0 {
 				problem.Detail += "; similar names: " + strings.Join(names, ", ")
 			}
@@ -31,13 +33,15 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		return field.ErrorList{problem}
 	}
 	declared := r.Declared
+	writesReadOnly := declared != nil && declared.Access == v1alpha1.AccessRead && t.writes()
+	readsWriteOnly := declared != nil && declared.Access == v1alpha1.AccessWrite && t.reads()
 	switch {
 	case declared == nil && c.module.Protocol == v1alpha1.ProtocolSimulation:
 		return field.ErrorList{
 			field.Invalid(path.Child("address"), tag.Address,
 				"must be the address of a channel that the IOModule declares: a simulation has no others"),
 		}
-	case declared != nil && (declared.Access == v1alpha1.AccessRead && t.writes() || declared.Access == v1alpha1.AccessWrite && t.reads()):
+	case declared != nil && (writesReadOnly || readsWriteOnly):
 		return field.ErrorList{
 			field.Invalid(path.Child("access"), r.Access,
 				fmt.Sprintf("must be %s, because the IOModule declares channel %s so", declared.Access, declared.Name)),
@@ -171,7 +175,8 @@ func (c Channels) checkValue(r *Resolved, text string, path *field.Path) field.E
 	if err != nil {
 		rule = err.Error()
 	}
-	if err != nil || dataType == "" && notNumber != nil {
+	untypedText := dataType == "" && notNumber != nil
+	if err != nil || untypedText {
 		for _, number := range slices.Sorted(maps.Keys(r.Texts)) {
 			if strings.EqualFold(r.Texts[number], text) {
 				rule = fmt.Sprintf("is the text for %s: write %s", number, number)

@@ -182,7 +182,8 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 		for _, output := range t.written[key] {
 			others := 0
 			for _, other := range t.writers[output.location] {
-				if other.controlModule == output.controlModule && other.tag == output.tag || !output.conflictsWith(other) {
+				sameTag := other.controlModule == output.controlModule && other.tag == output.tag
+				if sameTag || !output.conflictsWith(other) {
 					continue
 				}
 				// Do not count own tags, so that they cannot hide those of others.

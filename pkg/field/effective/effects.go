@@ -315,7 +315,8 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 		affected := func(module string) bool {
 			_, edited := newModules[module]
 			// The deletion of another module on the line only frees the line.
-			return edited || after != nil && onLines[module]
+			sharesLine := after != nil && onLines[module]
+			return edited || sharesLine
 		}
 		e.onTags = append(e.onTags, func(key runtimeapi.TagKey) []string {
 			if key.ControlModule != user.Name || !slices.ContainsFunc(modulesOfTag(user, key.Name), affected) {

@@ -24,7 +24,7 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 				return false
 			}
 			owner := other.writer().Unit
-			return byAge(other, o) < 0 || owner != unit.Name && inUse(owner)
+			return byAge(other, o) < 0 || (owner != unit.Name && inUse(owner))
 		})
 	})
 }

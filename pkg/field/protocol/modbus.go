@@ -96,7 +96,8 @@ func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DevicePro
 	merged := *spec.Modbus
 	shared := profile.Modbus
 	merged.WordOrder = cmp.Or(merged.WordOrder, shared.WordOrder)
-	merged.CloseAfterPoll = merged.CloseAfterPoll || shared.CloseAfterPoll && merged.ConnectDelay == nil
+	inheritsClose := shared.CloseAfterPoll && merged.ConnectDelay == nil
+	merged.CloseAfterPoll = merged.CloseAfterPoll || inheritsClose
 	merged.MaxConnections = cmp.Or(merged.MaxConnections, shared.MaxConnections)
 	if shared.Addressing == v1alpha1.ModbusAddressingReference {
 		merged.Addressing = shared.Addressing // It allows both notations.

@@ -251,7 +251,7 @@ func TestApplyOwnsOnlyFieldsOfItsResource(t *testing.T) {
 				}
 				for path := range all.Leaves().All() {
 					name := member(path)
-					if !strings.Contains(name, ".") || subresource == "" && strings.HasPrefix(name, "metadata.") {
+					if !strings.Contains(name, ".") || (subresource == "" && strings.HasPrefix(name, "metadata.")) {
 						continue
 					}
 					assert.Equal(t, written(k, subresource)(name), owned[name], "/%s in %s", subresource, version)

@@ -83,7 +83,7 @@ func isComplete(raw *talosv1alpha1.Config) bool {
 
 // installOf returns nil if the section selects no disk. If it has both a selector and a path, the path becomes a patch.
 func installOf(section *talosv1alpha1.InstallConfig) *v1alpha1.MachineInstall {
-	if section == nil || section.InstallDisk == "" && section.InstallDiskSelector == nil {
+	if section == nil || (section.InstallDisk == "" && section.InstallDiskSelector == nil) {
 		return nil
 	}
 	install := &v1alpha1.MachineInstall{Wipe: ptr.Deref(section.InstallWipe, false)}
@@ -148,5 +148,6 @@ func checkPatchable(m *member, changes []change) error {
 // sharesHardware reports whether two machines have the same serial number or MAC address.
 func (m *member) sharesHardware(other *member) bool {
 	sameMAC := slices.ContainsFunc(m.Identity.MACs, func(mac string) bool { return slices.Contains(other.Identity.MACs, mac) })
-	return m != other && (sameMAC || m.Identity.Serial != "" && m.Identity.Serial == other.Identity.Serial)
+	sameSerial := m.Identity.Serial != "" && m.Identity.Serial == other.Identity.Serial
+	return m != other && (sameMAC || sameSerial)
 }

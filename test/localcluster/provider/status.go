@@ -94,7 +94,7 @@ func phase(init, main []containerState) corev1.PodPhase {
 	everRan := false
 	for _, s := range main {
 		allFinal = allFinal && s.final
-		failed = failed || s.current.Terminated != nil && s.current.Terminated.ExitCode != 0
+		failed = failed || (s.current.Terminated != nil && s.current.Terminated.ExitCode != 0)
 		everRan = everRan || s.current.Running != nil || s.current.Terminated != nil || s.last.Terminated != nil
 	}
 	switch {

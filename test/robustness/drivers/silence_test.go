@@ -22,7 +22,7 @@ func (s site) poll(client driver.Device, channels []driver.Channel, silent []int
 	<-next
 	for point, sample := range samples {
 		named := sample.Status.Bad() && !sample.Err.Answered && strings.Contains(sample.Err.Error(), channels[point].Address)
-		if named != slices.Contains(silent, point) || !named && sample.Value != int16(point) {
+		if named != slices.Contains(silent, point) || (!named && sample.Value != int16(point)) {
 			return fmt.Errorf("silent points %v, point %d: %+v", silent, point, sample)
 		}
 	}
@@ -78,7 +78,7 @@ func TestSilentAddressesDoNotHideOthers(t *testing.T) {
 			for range 3 {
 				started = time.Now()
 				_, err := client.Read(s.within(callTime), channels)
-				if took := time.Since(started); err == nil || !s.viaProbe && took > time.Second {
+				if took := time.Since(started); err == nil || (!s.viaProbe && took > time.Second) {
 					s.Errorf("dead device: have %v after %s, want an error after one timeout", err, took)
 				}
 			}

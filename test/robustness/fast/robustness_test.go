@@ -51,7 +51,7 @@ func TestMain(m *testing.M) {
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64
-	for ; time.Since(began) < *duration || *duration == 0 && count < *seeds; count++ {
+	for ; time.Since(began) < *duration || (*duration == 0 && count < *seeds); count++ {
 		seed := *firstSeed + count
 		shrinks := *shrink && !t.Failed()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -73,7 +73,8 @@ func (e *entry) checkRemarks() {
 		return
 	}
 	factor, _, source := e.source(columnFactor)
-	hasFactor := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" || factor != "" && (source == nil || source.unclear)
+	unclearFactor := factor != "" && (source == nil || source.unclear)
+	hasFactor := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" || unclearFactor
 	for _, c := range e.columns {
 		if c.meaning != columnName && c.meaning != columnRemark {
 			continue

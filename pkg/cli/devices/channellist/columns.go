@@ -231,7 +231,8 @@ func (p *parser) recognize(c *column) {
 	if len(candidates) > 1 {
 		candidates = slices.DeleteFunc(candidates, func(m meaning) bool {
 			return !slices.ContainsFunc(c.values, func(cell string) bool {
-				return m.fits(cell) || m == columnType && p.typeAnswers[cell] != ""
+				answered := m == columnType && p.typeAnswers[cell] != ""
+				return m.fits(cell) || answered
 			})
 		})
 	}
@@ -318,7 +319,9 @@ func (p *parser) doubtAbout(c *column) string {
 		if err != nil {
 			return header == "sf"
 		}
-		return !explicit && (f <= 0 || f > 1 || header == "sf" || f != 1 && (header == "gain" || strings.Contains(c.header, "/")))
+		mayDivide := f != 1 && (header == "gain" || strings.Contains(c.header, "/"))
+		isFraction := f > 0 && f <= 1
+		return !explicit && (!isFraction || header == "sf" || mayDivide)
 	}
 	switch {
 	case c.meaning == columnFactor && slices.ContainsFunc(c.values, unclearFactor),

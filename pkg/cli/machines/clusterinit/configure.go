@@ -161,7 +161,8 @@ func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, e
 func (r *run) checkIdentity(read maintenance.Hardware) error {
 	id := inventory.Identity(read)
 	usable := inventory.Equal(inventory.Stored(id), id)
-	if id.Strong() || usable && r.request.AcceptWeakIdentity {
+	accepted := usable && r.request.AcceptWeakIdentity
+	if id.Strong() || accepted {
 		return nil
 	}
 	advice := terminal.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."

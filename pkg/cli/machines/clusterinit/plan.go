@@ -206,7 +206,8 @@ func chooseLink(r Request, links []v1alpha1.MachineLink) (string, error) {
 	var macs []string
 	for _, link := range links {
 		named := r.Link == link.Name || strings.EqualFold(r.Link, link.PermanentMAC)
-		if link.PermanentMAC != "" && (named || r.Link == "" && link.Up) {
+		candidate := r.Link == "" && link.Up
+		if link.PermanentMAC != "" && (named || candidate) {
 			macs = append(macs, link.PermanentMAC)
 		}
 	}

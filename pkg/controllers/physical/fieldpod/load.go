@@ -24,7 +24,8 @@ func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpe
 	for tag := range config.AllTags(specs) {
 		load.Tags++
 		spec := specs[tag.IOModule]
-		if spec == nil || tag.Access == v1alpha1.AccessWrite && !tag.Watchdog {
+		noTraffic := tag.Access == v1alpha1.AccessWrite && !tag.Watchdog
+		if spec == nil || noTraffic {
 			continue
 		}
 		period := periodOf(tag.Period)

@@ -153,7 +153,7 @@ func (o Objects) Annotate(ctx context.Context, pod *corev1.Pod, key, value strin
 // RetirePod deletes a pod that is no longer needed. If its node is lost, it does not wait for the kubelet.
 func (o Objects) RetirePod(ctx context.Context, nodes caches.Nodes, pod *corev1.Pod, reason string) error {
 	node, err := NodeOf(ctx, o.Host, nodes, pod)
-	if err != nil || !node.Lost && pod.DeletionTimestamp != nil {
+	if err != nil || (!node.Lost && pod.DeletionTimestamp != nil) {
 		return err
 	}
 	return o.DeletePod(ctx, pod, node.Lost, reason)

@@ -86,7 +86,7 @@ func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1
 		otherNode := finalNode(other)
 		return otherNode != "" && otherNode != node
 	}
-	if node == "" || slices.Contains(hosted.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere) {
+	if node == "" || (slices.Contains(hosted.Destinations(p.Nodes, probe), node) && !slices.ContainsFunc(active, elsewhere)) {
 		return ""
 	}
 	return fmt.Sprintf("probe %s cannot move: %s has no free connection for a check, and only node %s is known to reach it",

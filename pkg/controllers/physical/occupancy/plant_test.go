@@ -374,7 +374,7 @@ func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 		used := false
 		for _, pod := range []*corev1.Pod{s.runtime, s.probe} {
 			there := pod.Spec.NodeName == "old"
-			used = used || there && isa88.Active(unitState)
+			used = used || (there && isa88.Active(unitState))
 			returns := len(s.new.Spec.Taints) > 0 || fieldpod.IsOurs(pod, fieldpod.Controller)
 			kept := there && (isa88.Active(unitState) || returns)
 			assert.Equal(t, kept, slices.Contains(usage.Pods, work.Key(pod)), "%d: %s", n, pod.Name)

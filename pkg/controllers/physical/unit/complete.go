@@ -25,7 +25,8 @@ func (d *draft) completeState() {
 	}
 	// A runtime that never gets its plan must not keep the Unit from coming to rest. SafeState stays False.
 	overdue := meta.IsStatusConditionTrue(d.status.Conditions, v1alpha1.ConditionTransientStateTimeout)
-	if isa88.Holds(next) && (d.awaitsPlan() && !overdue || !d.reportsOnHold()) {
+	waitsForPlan := d.awaitsPlan() && !overdue
+	if isa88.Holds(next) && (waitsForPlan || !d.reportsOnHold()) {
 		return
 	}
 	if next == isa88.Running && !d.mayRun() {

@@ -198,7 +198,8 @@ func (c *Controller) addUrgent(units []types.NamespacedName) {
 func (c *Controller) moduleChanged(before, after metav1.Object) {
 	former, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
-	if former == nil && current == nil || watch.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current)) {
+	otherKind := former == nil && current == nil
+	if otherKind || (watch.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current))) {
 		return
 	}
 	module := current

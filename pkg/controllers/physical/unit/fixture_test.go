@@ -230,7 +230,7 @@ func (p *plant) check(from, to *v1alpha1.Unit) {
 	if was == is {
 		return
 	}
-	if is != isa88.Running && is != isa88.Restarting || was == isa88.Restarting {
+	if (is != isa88.Running && is != isa88.Restarting) || was == isa88.Restarting {
 		return
 	}
 	c := from.Status.LastCommand

@@ -63,8 +63,9 @@ func (f *failures) take(unit types.NamespacedName) (since time.Time, found bool)
 // noteFailure records the failure of a module for the Units that it will hold.
 func (c *Controller) noteFailure(former, current *v1alpha1.IOModule) {
 	state := current.Status.State
-	if former != nil && former.Status.State == state || state != v1alpha1.ModuleFault && state != v1alpha1.ModuleOffline ||
-		current.Spec.OutOfServiceAt(c.timers.wall()) {
+	unchanged := former != nil && former.Status.State == state
+	notFailed := state != v1alpha1.ModuleFault && state != v1alpha1.ModuleOffline
+	if unchanged || notFailed || current.Spec.OutOfServiceAt(c.timers.wall()) {
 		return
 	}
 	since := c.Evidence.Detected(work.Key(current))

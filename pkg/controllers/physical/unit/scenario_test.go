@@ -280,7 +280,7 @@ func (s *scene) tellRuntimes(order runtimeapi.Order) (changed bool) {
 			changed = true
 		}
 		former := r.Report.Order
-		if !r.InContact || former != nil && *former == order {
+		if !r.InContact || (former != nil && *former == order) {
 			continue
 		}
 		changed = true

@@ -130,5 +130,6 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	report := d.runtime.report
 	// A runtime whose pod is being deleted may end before the last step.
 	mayExecute := report.IsWriter && report.Order != nil && !report.Order.Contested && !d.runtime.terminating
-	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || effective.HasSteps(d.unit, next) && !mayExecute
+	stepsMustWait := effective.HasSteps(d.unit, next) && !mayExecute
+	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || stepsMustWait
 }

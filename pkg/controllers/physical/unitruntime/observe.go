@@ -115,6 +115,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		}
 		hasSuccessor := i < len(pods)-1
 		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
+		isLate := s.slow == nil && urgent && overdue
 		switch {
 		case lost:
 			s.replace(pod, loss)
@@ -126,7 +127,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		case s.slow == nil && hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "":
 			// The slow successor is gone, and its node may be the only one.
 			s.replace(pod, replacement{causeUnschedulable, fmt.Sprintf("pod %s finds no node", pod.Name)})
-		case s.slow == nil && urgent && overdue && (hasSuccessor || c.quota.allows(unit, c.Clock.Now())):
+		case isLate && (hasSuccessor || c.quota.allows(unit, c.Clock.Now())):
 			s.replace(pod, replacement{causeOverdue, fmt.Sprintf("pod %s does not answer", pod.Name)})
 			if pod.UID != unit.Status.RuntimePodUID {
 				s.slow = pod

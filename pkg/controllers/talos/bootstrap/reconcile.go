@@ -23,7 +23,7 @@ func completed(cluster *v1alpha1.TalosCluster) bool {
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	cached := c.Clusters.ByKey(key)
 	if cached == nil || !cached.DeletionTimestamp.IsZero() ||
-		completed(cached) && meta.IsStatusConditionTrue(cached.Status.Conditions, v1alpha1.ConditionBootstrapped) {
+		(completed(cached) && meta.IsStatusConditionTrue(cached.Status.Conditions, v1alpha1.ConditionBootstrapped)) {
 		return work.Again{}, nil // It does not exist, or is bootstrapped.
 	}
 	// Read the objects live: a bootstrap cannot be undone.

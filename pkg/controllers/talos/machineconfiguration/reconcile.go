@@ -177,7 +177,7 @@ func approvedBefore(a, b *v1alpha1.TalosMachine) bool {
 	second := b.Status.Approval
 	switch {
 	case first == nil || second == nil:
-		return first != nil || second == nil && a.Name < b.Name
+		return first != nil || (second == nil && a.Name < b.Name)
 	case first.Time.Equal(&second.Time):
 		return a.Name < b.Name
 	}

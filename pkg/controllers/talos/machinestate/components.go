@@ -31,7 +31,8 @@ type nodeState struct {
 func (in input) needsNode() bool {
 	configured := in.observed.summary.Version(render.Kubelet)
 	seen := ptr.Deref(in.machine.Status.Components, v1alpha1.KubernetesComponents{}).Kubelet
-	return machines.Bootstrapped(in.cluster) && configured != "" && seen != configured && (seen != "" || render.Upgrading(in.cluster))
+	expected := seen != "" || render.Upgrading(in.cluster)
+	return machines.Bootstrapped(in.cluster) && configured != "" && seen != configured && expected
 }
 
 // readNode reads the machine's Node from the Kubernetes API of its cluster.
@@ -117,7 +118,8 @@ func (d *decision) awaitedComponent() string {
 	for _, component := range render.Components() {
 		configured := d.observed.summary.Version(component)
 		last := *component.In(&seen)
-		if configured == "" || last == configured || last == "" && !render.Upgrading(d.cluster) {
+		notNeeded := last == "" && !render.Upgrading(d.cluster)
+		if configured == "" || last == configured || notNeeded {
 			continue
 		}
 		message := fmt.Sprintf("the machine has the configuration, but %s %s does not run yet", component, configured)

@@ -72,9 +72,12 @@ func (d *decision) updateApplied(u *v1alpha1.MachineUpdate) {
 	if d.now.Sub(u.AppliedAt.Time) < minHealthyTime {
 		return
 	}
-	healthy := d.observed.healthy() && d.awaitedComponent() == "" || d.observed.steady() && !machines.Bootstrapped(d.cluster)
+	ready := d.observed.healthy() && d.awaitedComponent() == ""
+	awaitsBootstrap := d.observed.steady() && !machines.Bootstrapped(d.cluster)
+	healthy := ready || awaitsBootstrap
 	// The next update may repair an unhealthy machine. The other machines wait for it.
-	if healthy || d.desired.hash != "" && d.desired.hash != u.Hash {
+	superseded := d.desired.hash != "" && d.desired.hash != u.Hash
+	if healthy || superseded {
 		d.status.Update = nil
 	}
 }
@@ -86,7 +89,8 @@ func (d *decision) updateNotApplied(u *v1alpha1.MachineUpdate) {
 		d.rebootSettles(u)
 	case u.AppliedAt != nil && d.status.ConfigHash == u.Hash:
 		// The machine ran it and was changed later. That is drift.
-		if (d.desired.hash != "" && d.desired.hash != u.Hash || d.driftAccepted()) && d.now.Sub(u.AppliedAt.Time) >= minHealthyTime {
+		replaced := d.desired.hash != "" && d.desired.hash != u.Hash
+		if (replaced || d.driftAccepted()) && d.now.Sub(u.AppliedAt.Time) >= minHealthyTime {
 			d.status.Update = nil
 		}
 	case d.observed.steady() && d.now.Sub(u.IntendedAt.Time) >= settleTime:

@@ -121,8 +121,9 @@ func (o Options) storeProgress(ctx context.Context, cluster *v1alpha1.TalosClust
 	_, err = machines.UpdateStatus(ctx, o.Client.TalosV1alpha1().TalosClusters(cluster.Namespace), fieldManager, latest,
 		func(latest *v1alpha1.TalosCluster) (bool, error) {
 			former := progressOf(latest)
+			nothingToStore := progress.Version == "" && former == nil
 			switch {
-			case latest.UID != cluster.UID || latest.Generation != cluster.Generation || progress.Version == "" && former == nil:
+			case latest.UID != cluster.UID || latest.Generation != cluster.Generation || nothingToStore:
 				return false, nil
 			case progress.Version == "":
 				latest.Status.Upgrade.Talos = nil

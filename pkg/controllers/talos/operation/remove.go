@@ -44,7 +44,8 @@ func (r run) remove(ctx context.Context, m *member, op *v1alpha1.MachineOperatio
 			return r.leaveEtcd(ctx, m, op, peer, own.ID)
 		}
 	}
-	erased := m.inMaintenance || m.silence != "" && meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
+	lastSeenInMaintenance := m.silence != "" && meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
+	erased := m.inMaintenance || lastSeenInMaintenance
 	if op.Type == v1alpha1.OperationReset && !erased {
 		return r.erase(ctx, m, op)
 	}

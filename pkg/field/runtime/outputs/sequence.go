@@ -116,7 +116,8 @@ func (m *controlMode) schedule(before controlMode, pod string, overwritten bool,
 	}
 	steps := m.stepsOf(goal)
 	// The writer may still execute the hold sequence after STOP.
-	writerHasSteps := len(steps) > 0 || goal == v1alpha1.SequenceStop && len(m.stepsOf(v1alpha1.SequenceHold)) > 0
+	finishesHold := goal == v1alpha1.SequenceStop && len(m.stepsOf(v1alpha1.SequenceHold)) > 0
+	writerHasSteps := len(steps) > 0 || finishesHold
 	switch {
 	case !byLatch && (!isa88.Transient(m.order.State) || m.order.Steps == runtimeapi.StepsNone):
 		m.due = false

@@ -188,7 +188,9 @@ func (s *setpoints) observeFeedback(state isa88.State, feedback []conditions.Fee
 		formerLives := s.doubled || now.Before(s.doubledUntil)
 		// After a planned move, the former runtime has already looked.
 		atTakeover := !s.looked && s.handedOverAt.IsZero()
-		if (s.ran && formerLives) || (atTakeover && (formerLives || s.doubtful)) {
+		whileRunning := s.ran && formerLives
+		beforeTakeover := atTakeover && (formerLives || s.doubtful)
+		if whileRunning || beforeTakeover {
 			s.addOverwritten(feedback[0].Tag)
 		}
 		s.ran = false

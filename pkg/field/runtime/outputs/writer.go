@@ -107,7 +107,8 @@ func (w *writer) apply(set *values.Set, module string, tags, held []*config.Tag)
 	w.byKey = map[runtimeapi.TagKey]*output{}
 	for _, t := range held {
 		o := former[t.TagKey]
-		if o == nil || !o.tag.SameHold(t) || o.tag.Access != t.Access || otherWrites && o.dependsOnRequest() {
+		unchanged := o != nil && o.tag.SameHold(t) && o.tag.Access == t.Access
+		if !unchanged || (otherWrites && o.dependsOnRequest()) {
 			o = &output{}
 		}
 		o.tag = t

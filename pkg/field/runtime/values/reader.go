@@ -164,7 +164,8 @@ func (r *reader) now() time.Time { return r.options.Clock.Now() }
 // state is due, if a read beside has failed, or if no tag was due for a probe period.
 func (r *reader) round(ctx context.Context) {
 	failing := r.State().Failing
-	if failing || r.beside.failed || r.reportsState() && !r.now().Before(r.stateDue) {
+	checkDue := r.reportsState() && !r.now().Before(r.stateDue)
+	if failing || r.beside.failed || checkDue {
 		if !r.check(ctx) && (r.State().Failing || ctx.Err() != nil) {
 			return
 		}
@@ -254,7 +255,8 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 func (r *reader) recordRead(read *groupRead) {
 	g := read.group
 	err := read.err
-	g.slow = r.Slow(len(read.batch.Channels), read.ended.Sub(read.started)) || g.slow && err != nil
+	staysSlow := g.slow && err != nil
+	g.slow = r.Slow(len(read.batch.Channels), read.ended.Sub(read.started)) || staysSlow
 	failure := readError(read.samples, err)
 	g.failedAt = time.Time{}
 	if failure != nil {
@@ -324,7 +326,8 @@ func (r *reader) readConditions(ctx context.Context, path driver.Device) {
 // deviceAnswered reports whether samples prove that the device itself answered.
 func deviceAnswered(samples []driver.Sample) bool {
 	for _, s := range samples {
-		if !s.Status.Bad() || s.Err != nil && s.Err.Answered {
+		refused := s.Err != nil && s.Err.Answered
+		if !s.Status.Bad() || refused {
 			return true
 		}
 	}

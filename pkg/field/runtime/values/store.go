@@ -191,7 +191,8 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 	now := s.clock.Now()
 	for i, t := range tags {
 		c := s.cellOf(t)
-		if c == nil || c.source != from || c.tag != t && !c.tag.SameValue(t) || at.Before(c.answeredAt) {
+		sameTag := c != nil && (c.tag == t || c.tag.SameValue(t))
+		if !sameTag || c.source != from || at.Before(c.answeredAt) {
 			continue
 		}
 		value, change := c.setSample(&samples[i], at)

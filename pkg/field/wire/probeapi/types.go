@@ -60,7 +60,8 @@ type ModuleState struct {
 
 // Equal reports whether two states are equal. Time zones do not matter.
 func (s ModuleState) Equal(o ModuleState) bool {
-	identities := s.Identity == o.Identity || s.Identity != nil && o.Identity != nil && *s.Identity == *o.Identity
+	equalValues := s.Identity != nil && o.Identity != nil && *s.Identity == *o.Identity
+	identities := s.Identity == o.Identity || equalValues
 	certificates := thumbprint(s.Certificate) == thumbprint(o.Certificate)
 	times := s.Since.Equal(o.Since) && s.MeasuredAt.Equal(o.MeasuredAt)
 	s.Identity = o.Identity

@@ -291,7 +291,8 @@ type Alarm struct {
 // CanReplace reports whether the runtime can take over from another one of the Unit without a gap: it reaches every device that the other
 // reaches, it has decided all interlocks, and the other does not execute steps.
 func (r Report) CanReplace(other Report) bool {
-	if len(r.UndecidedInterlocks) > 0 || other.Sequence != nil && other.Sequence.Phase == v1alpha1.SequenceRunning {
+	executes := other.Sequence != nil && other.Sequence.Phase == v1alpha1.SequenceRunning
+	if len(r.UndecidedInterlocks) > 0 || executes {
 		return false
 	}
 	connected := map[string]bool{}

@@ -128,8 +128,9 @@ func (c *Command) submit(
 // startsWithoutSteps reports whether a command is a START or RESTART that leaves all outputs as they are.
 func startsWithoutSteps(unit *physical.Unit, command physical.UnitCommandName) bool {
 	sequences := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
-	return command == physical.CommandStart && len(sequences.Start) == 0 ||
-		command == physical.CommandRestart && len(sequences.Restart) == 0
+	plainStart := command == physical.CommandStart && len(sequences.Start) == 0
+	plainRestart := command == physical.CommandRestart && len(sequences.Restart) == 0
+	return plainStart || plainRestart
 }
 
 // atHoldValues returns the tags that still have their hold values. It returns none if the runtime does not respond within a second.

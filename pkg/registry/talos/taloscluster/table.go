@@ -128,7 +128,7 @@ func upgrade(status *talos.ClusterUpgradeStatus) string {
 	name := "Talos"
 	shown := status.Talos
 	if !unfinished(shown) ||
-		unfinished(status.Kubernetes) && shown.Phase == talos.UpgradeWaiting && status.Kubernetes.Phase != talos.UpgradeWaiting {
+		(unfinished(status.Kubernetes) && shown.Phase == talos.UpgradeWaiting && status.Kubernetes.Phase != talos.UpgradeWaiting) {
 		name = "Kubernetes"
 		shown = status.Kubernetes
 	}

@@ -40,7 +40,8 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 		}
 	}
 	// A new decision resolves the condition.
-	if isApproved && !wasApproved || machine.Spec.Rejected != nil {
+	newlyApproved := isApproved && !wasApproved
+	if newlyApproved || machine.Spec.Rejected != nil {
 		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
 	}
 	if isApproved && !wasApproved && meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {

@@ -279,7 +279,7 @@ func TestConsentByTypeAndStep(t *testing.T) {
 			err := w.consent(earlier, consent)
 			want := operation.DeepCopy()
 			early := slices.Contains([]talos.OperationStep{"Waiting", "Installing", "Draining"}, operation.Step)
-			if early && (operation.Type == "Upgrade" || operation.Type == "Reboot" || operation.Type == "Reset" && consent.SkipDrain) {
+			if early && (operation.Type == "Upgrade" || operation.Type == "Reboot" || (operation.Type == "Reset" && consent.SkipDrain)) {
 				assert.NoError(t, err, consent)
 				want.Consent = consent.DeepCopy()
 				want.Consent.User = "ada"

@@ -94,8 +94,8 @@ func newTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine] {
 func reason(m *talos.TalosMachine) string {
 	problem := mainProblem(m)
 	operation := m.Status.Operation
-	if operation == nil || !talos.IsApproved(m) ||
-		operation.Step == talos.StepWaiting && problem != "" && problem != talos.ConditionRebootRequired {
+	otherProblem := problem != "" && problem != talos.ConditionRebootRequired
+	if operation == nil || !talos.IsApproved(m) || (operation.Step == talos.StepWaiting && otherProblem) {
 		return problem
 	}
 	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)

@@ -218,8 +218,6 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MaintenanceWindowApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("NodeTaint"):
 		return &applyconfigurationtalosv1alpha1.NodeTaintApplyConfiguration{}
-	case talosv1alpha1.SchemeGroupVersion.WithKind("RebootImpact"):
-		return &applyconfigurationtalosv1alpha1.RebootImpactApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedPatch"):
 		return &applyconfigurationtalosv1alpha1.ReviewedPatchApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedSetting"):

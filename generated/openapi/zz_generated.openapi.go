@@ -146,7 +146,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref),
 		talosv1alpha1.NodeTaint{}.OpenAPIModelName():              schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref),
 		talosv1alpha1.PlannedMachine{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref),
-		talosv1alpha1.RebootImpact{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_RebootImpact(ref),
 		talosv1alpha1.RebootRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref),
 		talosv1alpha1.RebootRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref),
 		talosv1alpha1.RebootRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref),
@@ -6658,25 +6657,6 @@ func schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref common.ReferenceCa
 							},
 						},
 					},
-					"problems": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Findings that stop the upgrade, such as a removed flag, feature gate or API.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
 					"pinnedImages": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -7361,12 +7341,6 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 							Format:      "",
 						},
 					},
-					"impact": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Effects of the operation on Units and the cluster.",
-							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
-						},
-					},
 					"consent": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Effects that a user has accepted.",
@@ -7420,7 +7394,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7844,20 +7818,6 @@ func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCa
 							Format:      "",
 						},
 					},
-					"problem": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the machine cannot be upgraded now.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"impact": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Effects of the reboot.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
-						},
-					},
 					"blockers": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -7905,105 +7865,7 @@ func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCa
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
-	}
-}
-
-func schema_fieldplane_apis_talos_v1alpha1_RebootImpact(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "RebootImpact shows what happens while a machine is away.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"nodeName": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the machine's Node.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"movingUnits": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Active Units whose runtimes or probes move to other nodes without a hold, as NAMESPACE/NAME. At most 64 are listed.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"blockingUnits": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Active Units that need this machine, as NAMESPACE/NAME with the reason. At most 64 are listed. The operation waits until they are at rest. With consent, the server holds them.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"outage": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why no HOLD can be sent meanwhile, if there are active Units. The operation waits until all Units are at rest. With consent, they keep running under their runtimes only.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"namespaces": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Namespaces of the Units that blockingUnits and outage concern. Consent must name them all.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"quorumLoss": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Whether etcd loses its quorum, so that the Kubernetes API is down.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"drainProblem": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the server cannot drain the Node.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-			},
-		},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName()},
 	}
 }
 
@@ -8269,32 +8131,6 @@ func schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref common.Refer
 							},
 						},
 					},
-					"refusals": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the removal is refused. Only a dry run returns refusals; a request gets an error.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"impact": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Effects on Units.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(talosv1alpha1.RebootImpact{}.OpenAPIModelName()),
-						},
-					},
 					"blockers": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -8341,7 +8177,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RemovalRequestStatus(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.RebootImpact{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName()},
 	}
 }
 

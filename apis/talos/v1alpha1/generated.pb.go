@@ -104,8 +104,6 @@ func (m *NodeTaint) Reset() { *m = NodeTaint{} }
 
 func (m *PlannedMachine) Reset() { *m = PlannedMachine{} }
 
-func (m *RebootImpact) Reset() { *m = RebootImpact{} }
-
 func (m *RebootRequest) Reset() { *m = RebootRequest{} }
 
 func (m *RebootRequestSpec) Reset() { *m = RebootRequestSpec{} }
@@ -1421,15 +1419,6 @@ func (m *KubernetesPlan) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			dAtA[i] = 0x1a
 		}
 	}
-	if len(m.Problems) > 0 {
-		for iNdEx := len(m.Problems) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Problems[iNdEx])
-			copy(dAtA[i:], m.Problems[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.Problems[iNdEx])))
-			i--
-			dAtA[i] = 0x12
-		}
-	}
 	if len(m.Steps) > 0 {
 		for iNdEx := len(m.Steps) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Steps[iNdEx])
@@ -2048,18 +2037,6 @@ func (m *MachineOperation) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x52
 	}
-	if m.Impact != nil {
-		{
-			size, err := m.Impact.MarshalToSizedBuffer(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = encodeVarintGenerated(dAtA, i, uint64(size))
-		}
-		i--
-		dAtA[i] = 0x4a
-	}
 	i -= len(m.BootID)
 	copy(dAtA[i:], m.BootID)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BootID)))
@@ -2577,21 +2554,6 @@ func (m *PlannedMachine) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x3a
-	{
-		size, err := m.Impact.MarshalToSizedBuffer(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = encodeVarintGenerated(dAtA, i, uint64(size))
-	}
-	i--
-	dAtA[i] = 0x32
-	i -= len(m.Problem)
-	copy(dAtA[i:], m.Problem)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Problem)))
-	i--
-	dAtA[i] = 0x2a
 	i -= len(m.Image)
 	copy(dAtA[i:], m.Image)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Image)))
@@ -2610,79 +2572,6 @@ func (m *PlannedMachine) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i -= len(m.Name)
 	copy(dAtA[i:], m.Name)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0xa
-	return len(dAtA) - i, nil
-}
-
-func (m *RebootImpact) Marshal() (dAtA []byte, err error) {
-	size := m.Size()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBuffer(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *RebootImpact) MarshalTo(dAtA []byte) (int, error) {
-	size := m.Size()
-	return m.MarshalToSizedBuffer(dAtA[:size])
-}
-
-func (m *RebootImpact) MarshalToSizedBuffer(dAtA []byte) (int, error) {
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	i -= len(m.DrainProblem)
-	copy(dAtA[i:], m.DrainProblem)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.DrainProblem)))
-	i--
-	dAtA[i] = 0x3a
-	i--
-	if m.QuorumLoss {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x30
-	if len(m.Namespaces) > 0 {
-		for iNdEx := len(m.Namespaces) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Namespaces[iNdEx])
-			copy(dAtA[i:], m.Namespaces[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.Namespaces[iNdEx])))
-			i--
-			dAtA[i] = 0x2a
-		}
-	}
-	i -= len(m.Outage)
-	copy(dAtA[i:], m.Outage)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Outage)))
-	i--
-	dAtA[i] = 0x22
-	if len(m.BlockingUnits) > 0 {
-		for iNdEx := len(m.BlockingUnits) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.BlockingUnits[iNdEx])
-			copy(dAtA[i:], m.BlockingUnits[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.BlockingUnits[iNdEx])))
-			i--
-			dAtA[i] = 0x1a
-		}
-	}
-	if len(m.MovingUnits) > 0 {
-		for iNdEx := len(m.MovingUnits) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.MovingUnits[iNdEx])
-			copy(dAtA[i:], m.MovingUnits[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.MovingUnits[iNdEx])))
-			i--
-			dAtA[i] = 0x12
-		}
-	}
-	i -= len(m.NodeName)
-	copy(dAtA[i:], m.NodeName)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.NodeName)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -2938,25 +2827,6 @@ func (m *RemovalRequestStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x2a
-	{
-		size, err := m.Impact.MarshalToSizedBuffer(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = encodeVarintGenerated(dAtA, i, uint64(size))
-	}
-	i--
-	dAtA[i] = 0x22
-	if len(m.Refusals) > 0 {
-		for iNdEx := len(m.Refusals) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Refusals[iNdEx])
-			copy(dAtA[i:], m.Refusals[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.Refusals[iNdEx])))
-			i--
-			dAtA[i] = 0x1a
-		}
-	}
 	if len(m.Kept) > 0 {
 		for iNdEx := len(m.Kept) - 1; iNdEx >= 0; iNdEx-- {
 			i -= len(m.Kept[iNdEx])
@@ -4837,12 +4707,6 @@ func (m *KubernetesPlan) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	if len(m.Problems) > 0 {
-		for _, s := range m.Problems {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
 	if len(m.PinnedImages) > 0 {
 		for _, s := range m.PinnedImages {
 			l = len(s)
@@ -5100,10 +4964,6 @@ func (m *MachineOperation) Size() (n int) {
 	}
 	l = len(m.BootID)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Impact != nil {
-		l = m.Impact.Size()
-		n += 1 + l + sovGenerated(uint64(l))
-	}
 	if m.Consent != nil {
 		l = m.Consent.Size()
 		n += 1 + l + sovGenerated(uint64(l))
@@ -5285,45 +5145,7 @@ func (m *PlannedMachine) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Image)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Problem)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = m.Impact.Size()
-	n += 1 + l + sovGenerated(uint64(l))
 	l = m.Assessment.Size()
-	n += 1 + l + sovGenerated(uint64(l))
-	return n
-}
-
-func (m *RebootImpact) Size() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.NodeName)
-	n += 1 + l + sovGenerated(uint64(l))
-	if len(m.MovingUnits) > 0 {
-		for _, s := range m.MovingUnits {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
-	if len(m.BlockingUnits) > 0 {
-		for _, s := range m.BlockingUnits {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
-	l = len(m.Outage)
-	n += 1 + l + sovGenerated(uint64(l))
-	if len(m.Namespaces) > 0 {
-		for _, s := range m.Namespaces {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
-	n += 2
-	l = len(m.DrainProblem)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -5416,14 +5238,6 @@ func (m *RemovalRequestStatus) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	if len(m.Refusals) > 0 {
-		for _, s := range m.Refusals {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
-	l = m.Impact.Size()
-	n += 1 + l + sovGenerated(uint64(l))
 	l = m.Assessment.Size()
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
@@ -6261,7 +6075,6 @@ func (this *KubernetesPlan) String() string {
 	}
 	s := strings.Join([]string{`&KubernetesPlan{`,
 		`Steps:` + fmt.Sprintf("%v", this.Steps) + `,`,
-		`Problems:` + fmt.Sprintf("%v", this.Problems) + `,`,
 		`PinnedImages:` + fmt.Sprintf("%v", this.PinnedImages) + `,`,
 		`Manifests:` + fmt.Sprintf("%v", this.Manifests) + `,`,
 		`}`,
@@ -6436,7 +6249,6 @@ func (this *MachineOperation) String() string {
 		`RequestedBy:` + fmt.Sprintf("%v", this.RequestedBy) + `,`,
 		`Upgrade:` + strings.Replace(this.Upgrade.String(), "MachineUpgrade", "MachineUpgrade", 1) + `,`,
 		`BootID:` + fmt.Sprintf("%v", this.BootID) + `,`,
-		`Impact:` + strings.Replace(this.Impact.String(), "RebootImpact", "RebootImpact", 1) + `,`,
 		`Consent:` + strings.Replace(this.Consent.String(), "Consent", "Consent", 1) + `,`,
 		`Assessment:` + strings.Replace(strings.Replace(this.Assessment.String(), "Assessment", "Assessment", 1), `&`, ``, 1) + `,`,
 		`}`,
@@ -6564,25 +6376,7 @@ func (this *PlannedMachine) String() string {
 		`Role:` + fmt.Sprintf("%v", this.Role) + `,`,
 		`TalosVersion:` + fmt.Sprintf("%v", this.TalosVersion) + `,`,
 		`Image:` + fmt.Sprintf("%v", this.Image) + `,`,
-		`Problem:` + fmt.Sprintf("%v", this.Problem) + `,`,
-		`Impact:` + strings.Replace(strings.Replace(this.Impact.String(), "RebootImpact", "RebootImpact", 1), `&`, ``, 1) + `,`,
 		`Assessment:` + strings.Replace(strings.Replace(this.Assessment.String(), "Assessment", "Assessment", 1), `&`, ``, 1) + `,`,
-		`}`,
-	}, "")
-	return s
-}
-func (this *RebootImpact) String() string {
-	if this == nil {
-		return "nil"
-	}
-	s := strings.Join([]string{`&RebootImpact{`,
-		`NodeName:` + fmt.Sprintf("%v", this.NodeName) + `,`,
-		`MovingUnits:` + fmt.Sprintf("%v", this.MovingUnits) + `,`,
-		`BlockingUnits:` + fmt.Sprintf("%v", this.BlockingUnits) + `,`,
-		`Outage:` + fmt.Sprintf("%v", this.Outage) + `,`,
-		`Namespaces:` + fmt.Sprintf("%v", this.Namespaces) + `,`,
-		`QuorumLoss:` + fmt.Sprintf("%v", this.QuorumLoss) + `,`,
-		`DrainProblem:` + fmt.Sprintf("%v", this.DrainProblem) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -6651,8 +6445,6 @@ func (this *RemovalRequestStatus) String() string {
 	s := strings.Join([]string{`&RemovalRequestStatus{`,
 		`Erased:` + fmt.Sprintf("%v", this.Erased) + `,`,
 		`Kept:` + fmt.Sprintf("%v", this.Kept) + `,`,
-		`Refusals:` + fmt.Sprintf("%v", this.Refusals) + `,`,
-		`Impact:` + strings.Replace(strings.Replace(this.Impact.String(), "RebootImpact", "RebootImpact", 1), `&`, ``, 1) + `,`,
 		`Assessment:` + strings.Replace(strings.Replace(this.Assessment.String(), "Assessment", "Assessment", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
@@ -11024,38 +10816,6 @@ func (m *KubernetesPlan) Unmarshal(dAtA []byte) error {
 			}
 			m.Steps = append(m.Steps, string(dAtA[iNdEx:postIndex]))
 			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Problems", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Problems = append(m.Problems, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field PinnedImages", wireType)
@@ -13409,42 +13169,6 @@ func (m *MachineOperation) Unmarshal(dAtA []byte) error {
 			}
 			m.BootID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 9:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Impact", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.Impact == nil {
-				m.Impact = &RebootImpact{}
-			}
-			if err := m.Impact.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 10:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Consent", wireType)
@@ -15129,71 +14853,6 @@ func (m *PlannedMachine) Unmarshal(dAtA []byte) error {
 			}
 			m.Image = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 5:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Problem", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Problem = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 6:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Impact", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if err := m.Impact.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 7:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Assessment", wireType)
@@ -15226,268 +14885,6 @@ func (m *PlannedMachine) Unmarshal(dAtA []byte) error {
 			if err := m.Assessment.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
-			iNdEx = postIndex
-		default:
-			iNdEx = preIndex
-			skippy, err := skipGenerated(dAtA[iNdEx:])
-			if err != nil {
-				return err
-			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			iNdEx += skippy
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *RebootImpact) Unmarshal(dAtA []byte) error {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return ErrIntOverflowGenerated
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
-		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: RebootImpact: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: RebootImpact: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
-		switch fieldNum {
-		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field NodeName", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.NodeName = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field MovingUnits", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.MovingUnits = append(m.MovingUnits, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 3:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field BlockingUnits", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.BlockingUnits = append(m.BlockingUnits, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 4:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Outage", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Outage = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 5:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Namespaces", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Namespaces = append(m.Namespaces, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 6:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field QuorumLoss", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.QuorumLoss = bool(v != 0)
-		case 7:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field DrainProblem", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.DrainProblem = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -16235,71 +15632,6 @@ func (m *RemovalRequestStatus) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Kept = append(m.Kept, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 3:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Refusals", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Refusals = append(m.Refusals, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
-		case 4:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Impact", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if err := m.Impact.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
 			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {

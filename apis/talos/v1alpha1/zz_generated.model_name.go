@@ -226,11 +226,6 @@ func (in PlannedMachine) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in RebootImpact) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in RebootRequest) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootRequest"
 }

@@ -2013,9 +2013,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: createdAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: impact
-      type:
-        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact
     - name: message
       type:
         scalar: string
@@ -2185,39 +2182,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: value
       type:
         scalar: string
-- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.RebootImpact
-  map:
-    fields:
-    - name: blockingUnits
-      type:
-        list:
-          elementType:
-            scalar: string
-          elementRelationship: atomic
-    - name: drainProblem
-      type:
-        scalar: string
-    - name: movingUnits
-      type:
-        list:
-          elementType:
-            scalar: string
-          elementRelationship: atomic
-    - name: namespaces
-      type:
-        list:
-          elementType:
-            scalar: string
-          elementRelationship: atomic
-    - name: nodeName
-      type:
-        scalar: string
-    - name: outage
-      type:
-        scalar: string
-    - name: quorumLoss
-      type:
-        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
   map:
     fields:

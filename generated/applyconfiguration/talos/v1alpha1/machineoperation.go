@@ -28,8 +28,6 @@ type MachineOperationApplyConfiguration struct {
 	Upgrade *MachineUpgradeApplyConfiguration `json:"upgrade,omitempty"`
 	// Boot id of the machine's kernel before the reboot.
 	BootID *string `json:"bootID,omitempty"`
-	// Effects of the operation on Units and the cluster.
-	Impact *RebootImpactApplyConfiguration `json:"impact,omitempty"`
 	// Effects that a user has accepted.
 	Consent *ConsentApplyConfiguration `json:"consent,omitempty"`
 	// What the operation waits for, and its effects.
@@ -103,14 +101,6 @@ func (b *MachineOperationApplyConfiguration) WithUpgrade(value *MachineUpgradeAp
 // If called multiple times, the BootID field is set to the value of the last call.
 func (b *MachineOperationApplyConfiguration) WithBootID(value string) *MachineOperationApplyConfiguration {
 	b.BootID = &value
-	return b
-}
-
-// WithImpact sets the Impact field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Impact field is set to the value of the last call.
-func (b *MachineOperationApplyConfiguration) WithImpact(value *RebootImpactApplyConfiguration) *MachineOperationApplyConfiguration {
-	b.Impact = value
 	return b
 }
 

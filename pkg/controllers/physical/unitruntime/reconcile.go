@@ -118,6 +118,9 @@ func (c *Controller) ensureRuntime(
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(config.file))
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
 	metav1.SetMetaDataLabel(&want.ObjectMeta, fieldpod.UnitUIDLabel, string(unit.UID))
+	if delay := c.firstPodDelay(unit); len(pods) == 0 && delay > 0 {
+		return delay, nil, nil
+	}
 	after, podProblem, err := c.ensurePods(ctx, unit, pods, s, want)
 	if p.reason == "" {
 		p = podProblem

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -64,6 +65,39 @@ func (c *cluster) refuseLarge(refusal error) {
 		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
 		return fieldpod.SizeOf(pod) > fieldpod.Smallest, nil, refusal
 	})
+}
+
+// Req: P-15
+func TestFirstPodWaitsForTheControlModules(t *testing.T) {
+	for name, tc := range map[string]struct {
+		status v1alpha1.UnitStatus
+		waits  bool
+	}{
+		"new":            {waits: true},
+		"with a command": {status: v1alpha1.UnitStatus{LastCommand: &v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStop}}},
+		"pod is lost":    {status: v1alpha1.UnitStatus{RuntimePodUID: "former"}},
+	} {
+		p := newPlant(t)
+		hasPod := func() bool {
+			p.settle("mixer")
+			pods, err := p.host.CoreV1().Pods(ns).List(t.Context(), metav1.ListOptions{})
+			require.NoError(t, err)
+			return len(pods.Items) > 0
+		}
+		unit := unitNamed("mixer")
+		unit.Status = tc.status
+		unit.CreationTimestamp = metav1.NewTime(p.clock.Now())
+		p.put(unit, modbusModule("drive", "tcp://192.0.2.1", 0))
+		for i := range 5 {
+			tank := controlModule(fmt.Sprint("tank-", i), "mixer", "drive")
+			tank.CreationTimestamp = metav1.NewTime(p.clock.Now())
+			p.put(tank)
+			p.clock.Step(settleTime / 2)
+			assert.Equal(t, !tc.waits, hasPod(), name)
+		}
+		p.clock.Step(settleTime / 2)
+		assert.True(t, hasPod(), name)
+	}
 }
 
 // Req: P-15

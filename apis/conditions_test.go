@@ -82,7 +82,7 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 		`Condition\{\s*Type: +`,
 		`StatusCondition\w*\([^,()]+, `,
 	}, "|") + `)"([A-Z]\w+)"`)
-	kubernetesReasons := []string{"Evicted"}
+	kubernetesReasons := []string{"Evicted", "OOMKilled"}
 
 	for _, folder := range []string{"cli", "controllers", "field/effective", "registry", "talos"} {
 		err := filepath.WalkDir("../pkg/"+folder, func(path string, _ fs.DirEntry, err error) error {

@@ -66,7 +66,7 @@ func longPlant() []runtime.Object {
 				ControlModule: "carbonation-flow-meter",
 				Name:          "volume-flow-behind-degasser-0",
 				Priority:      physical.AlarmMedium,
-				Since:         plugintest.Ago(12 * time.Minute),
+				RaisedAt:      plugintest.Ago(12 * time.Minute),
 				Message:       "below 1450.25 hl/h",
 				Response: "Open the bypass valve V7 of the degasser, " +
 					"then call the shift leader and check the strainer in front of the pump",

@@ -423,7 +423,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	require.NotEmpty(t, tags.UID)
 	require.Equal(t, "level", tags.Items[0].Name)
 	require.Equal(t, "speed", tags.Items[1].Name)
-	require.NotNil(t, tags.Items[1].SourceTime)
+	require.NotNil(t, tags.Items[1].SourceTimestamp)
 	require.Equal(t, "tank", tags.Items[1].IOModule)
 
 	page, err := units.ListTags(t.Context(), "mixer", v1alpha1.TagListOptions{Limit: 1})
@@ -475,7 +475,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	assert.Equal(t, v1alpha1.WriteDone, record.Outcome)
 	assert.NotEmpty(t, record.Actor)
 	assert.Equal(t, "trial", record.Reason)
-	assert.NotNil(t, record.Time)
+	assert.NotNil(t, record.RequestedAt)
 	for shown := false; !shown; {
 		event := nextEvent(t, watcher)
 		if event.Type != watch.Modified && event.Type != watch.Bookmark {

@@ -207,7 +207,7 @@ type SequenceStatus struct {
 	// When the step began or the sequence ended, by the runtime's clock.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,6,opt,name=since"`
+	ChangedAt *metav1.Time `json:"changedAt,omitempty" protobuf:"bytes,6,opt,name=changedAt"`
 }
 
 // TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.
@@ -222,5 +222,5 @@ type TrippedInterlock struct {
 	// When it tripped.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,3,opt,name=since"`
+	TrippedAt *metav1.Time `json:"trippedAt,omitempty" protobuf:"bytes,3,opt,name=trippedAt"`
 }

@@ -134,7 +134,7 @@ type TagValue struct {
 	// A watch does not report later reads with the same result.
 	// +optional
 	// +k8s:optional
-	SourceTime *metav1.MicroTime `json:"sourceTime,omitempty" protobuf:"bytes,8,opt,name=sourceTime"`
+	SourceTimestamp *metav1.MicroTime `json:"sourceTimestamp,omitempty" protobuf:"bytes,8,opt,name=sourceTimestamp"`
 	// IOModule that has the tag's channel.
 	// +optional
 	// +k8s:optional
@@ -173,7 +173,7 @@ type TagValue struct {
 // TagInterval summarizes the values of a tag in 10 seconds.
 type TagInterval struct {
 	// When the interval began.
-	Time metav1.Time `json:"time" protobuf:"bytes,1,opt,name=time"`
+	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,1,opt,name=startedAt"`
 	// Lowest value, in engineering units.
 	Min float64 `json:"min" protobuf:"fixed64,2,opt,name=min"`
 	// Highest value, in engineering units.

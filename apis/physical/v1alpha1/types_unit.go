@@ -298,10 +298,10 @@ type UnitAlarm struct {
 	// +optional
 	// +k8s:optional
 	Response string `json:"response,omitempty" protobuf:"bytes,5,opt,name=response"`
-	// Since when the value is outside the limit.
+	// When the alarm began.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,6,opt,name=since"`
+	RaisedAt *metav1.Time `json:"raisedAt,omitempty" protobuf:"bytes,6,opt,name=raisedAt"`
 	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
 	// +optional
 	// +k8s:optional
@@ -321,10 +321,10 @@ type OverriddenModule struct {
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,3,opt,name=state,casttype=ModuleState"`
-	// Since when the module was in that state.
+	// When the module entered that state.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,4,opt,name=since"`
+	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,4,opt,name=lastTransitionTime"`
 }
 
 // HoldCause is the cause of a hold.
@@ -359,7 +359,7 @@ type UnitHold struct {
 	// When the hold began.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,3,opt,name=since"`
+	StartedAt *metav1.Time `json:"startedAt,omitempty" protobuf:"bytes,3,opt,name=startedAt"`
 	// State of the Unit before the hold.
 	// +optional
 	// +k8s:optional
@@ -386,7 +386,7 @@ type UnitHoldCause struct {
 	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
 	// When the server detected it.
 	// +k8s:optional
-	At *metav1.Time `json:"at,omitempty" protobuf:"bytes,3,opt,name=at"`
+	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,3,opt,name=detectedAt"`
 	// Cause in a sentence.
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
@@ -446,7 +446,7 @@ type UnitCommandRecord struct {
 	// When the server accepted the command.
 	// +optional
 	// +k8s:optional
-	Time *metav1.Time `json:"time,omitempty" protobuf:"bytes,5,opt,name=time"`
+	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,5,opt,name=requestedAt"`
 	// Accepted, Done, Refused, Superseded or Expired.
 	// +optional
 	// +k8s:optional
@@ -520,7 +520,7 @@ type TagWriteRecord struct {
 	// When the write was recorded.
 	// +optional
 	// +k8s:optional
-	Time *metav1.MicroTime `json:"time,omitempty" protobuf:"bytes,5,opt,name=time"`
+	RequestedAt *metav1.MicroTime `json:"requestedAt,omitempty" protobuf:"bytes,5,opt,name=requestedAt"`
 	// Pending, Done, Refused or Uncertain.
 	// +optional
 	// +k8s:optional

@@ -345,7 +345,7 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 				candidate.What = "works again. The Units that it held wait for RESTART."
 			}
 			alarm := sharedAlarm("recovered/"+cause, candidate)
-			alarm.since(hold.Since)
+			alarm.since(hold.StartedAt)
 			a.affects(alarm, name, priorityMedium)
 		}
 		a.addBypasses(unit, now)
@@ -422,7 +422,7 @@ func (a *alarms) holdAlarms(s *snapshot, unit *physical.Unit, held bool) []Alarm
 	}
 	for _, cause := range unit.Status.Hold.Causes {
 		if cause.Cause == physical.HoldCauseSystem && cause.Object == physical.ObjectHoldPlan {
-			add("edit/"+cause.Message, sentence(cause.Message), "Check the edit and the equipment, then "+restartAdvice(unit), cause.At)
+			add("edit/"+cause.Message, sentence(cause.Message), "Check the edit and the equipment, then "+restartAdvice(unit), cause.DetectedAt)
 		}
 	}
 	return all

@@ -116,7 +116,7 @@ func tagAlarms(alarms ...string) func(*physical.Unit) {
 				Message:       rest[:end],
 				Priority:      physical.AlarmPriority(rest[end+1:]),
 				Response:      "close valve V7",
-				Since:         plugintest.Ago(2 * time.Minute),
+				RaisedAt:      plugintest.Ago(2 * time.Minute),
 			})
 		}
 		u.Status.AlarmCount = int32(len(u.Status.Alarms))

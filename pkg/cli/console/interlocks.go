@@ -68,10 +68,10 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 		alarm := Alarm{Priority: priorityHigh, Todo: "Remove the cause, then " + restartAdvice(unit)}
 		if cause != nil {
 			alarm.What = "Held by " + cause.Message + "."
-			alarm.Since = milliseconds(cause.At)
+			alarm.Since = milliseconds(cause.DetectedAt)
 		} else {
 			alarm.What = fmt.Sprintf("Held by interlock %s: %s.", interlock.Name, interlock.Trip.Message)
-			alarm.Since = milliseconds(interlock.Trip.Since)
+			alarm.Since = milliseconds(interlock.Trip.TrippedAt)
 		}
 		// An interlock that is not armed does not show whether its cause is gone.
 		if cause != nil && (interlock.State == units.InterlockClear || interlock.Bypass != nil) {
@@ -83,7 +83,7 @@ func (a *alarms) addInterlocks(s *snapshot, unit *physical.Unit, now time.Time) 
 	cause := causeOfInterlock(unit, physical.ObjectCompleteWhen)
 	if when := unit.Spec.CompleteWhen; cause != nil && when != nil && a.ofDevice(s, unit, when.Tag) == nil {
 		a.addOfUnit(unit, "interlock/"+cause.Object, Alarm{
-			Priority: priorityHigh, What: "Held by " + cause.Message + ".", Since: milliseconds(cause.At),
+			Priority: priorityHigh, What: "Held by " + cause.Message + ".", Since: milliseconds(cause.DetectedAt),
 			Todo: "Check the measurement of " + when.Tag + ", then " + restartAdvice(unit),
 		})
 	}

@@ -75,19 +75,19 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 	s := plantOf(
 		mixer("mixing", plugintest.HeldByFault("pump"), func(u *physical.Unit) {
 			u.Status.Hold.Causes = []physical.UnitHoldCause{{
-				Cause:   physical.HoldCauseDevice,
-				Object:  "pump",
-				At:      plugintest.Ago(5 * time.Minute),
-				Message: "pump is Fault (Timeout)",
+				Cause:      physical.HoldCauseDevice,
+				Object:     "pump",
+				DetectedAt: plugintest.Ago(5 * time.Minute),
+				Message:    "pump is Fault (Timeout)",
 			}}
 			plugintest.Blocked(physical.UnitBlocker{Reason: physical.ReasonModuleFault, Object: "pump", Overridable: true})(u)
 			u.Status.LastCommand = &physical.UnitCommandRecord{
-				Warnings: []physical.CommandWarning{{Message: "active alarms"}},
-				Command:  physical.CommandStart,
-				Actor:    "alice",
-				Reason:   "batch 4711",
-				Time:     plugintest.Ago(time.Hour),
-				Outcome:  physical.CommandDone,
+				Warnings:    []physical.CommandWarning{{Message: "active alarms"}},
+				Command:     physical.CommandStart,
+				Actor:       "alice",
+				Reason:      "batch 4711",
+				RequestedAt: plugintest.Ago(time.Hour),
+				Outcome:     physical.CommandDone,
 			}
 		}), wire("mixing", "pump", "mixer"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("mixer", "192.0.2.2:502", physical.ModuleOnline, "Connected"),

@@ -47,7 +47,7 @@ func sequenceOf(unit *physical.Unit) *Sequence {
 		Name:    string(status.Name),
 		Failed:  status.Phase == physical.SequenceFailed,
 		Current: int(status.Step),
-		Since:   milliseconds(status.Since),
+		Since:   milliseconds(status.ChangedAt),
 		Steps:   stepsOf(units.StepsOf(unit, status)),
 	}
 }
@@ -87,7 +87,7 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 			priority = priorityMedium
 		}
 		a.addOfUnit(unit, "sequence", Alarm{
-			Priority: priority, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.Since),
+			Priority: priority, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.ChangedAt),
 			Todo: units.CheckAfterSequence,
 		})
 	}
@@ -97,7 +97,7 @@ func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
 	for _, cause := range unit.Status.Hold.Causes {
 		if cause.Cause == physical.HoldCauseSequence {
 			a.addOfUnit(unit, "sequence/"+cause.Object, Alarm{
-				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.At),
+				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.DetectedAt),
 				Todo: "Check the equipment, then " + restartAdvice(unit),
 			})
 		}

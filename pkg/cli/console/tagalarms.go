@@ -52,7 +52,7 @@ func (a *alarms) addTags(s *snapshot) {
 				}
 				alarm = shared[key]
 			}
-			alarm.since(active.Since)
+			alarm.since(active.RaisedAt)
 			a.affects(alarm, name, alarm.Priority)
 		}
 		if cause := a.mostUrgent(name); cause != nil {
@@ -89,7 +89,7 @@ func tagAlarm(unit string, active *physical.UnitAlarm) *Alarm {
 		Subject:  tag,
 		What:     predicate(active),
 		Todo:     sentence(active.Response),
-		Since:    milliseconds(active.Since),
+		Since:    milliseconds(active.RaisedAt),
 		Link:     "unit/" + unit,
 	}
 }

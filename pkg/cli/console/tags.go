@@ -69,8 +69,8 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		v.Problem = qualityProblem(tag.Quality, tag.Status, tag.Reason)
 		v.Status = tag.Status
 		v.Message = tag.Message
-		if tag.SourceTime != nil {
-			v.At = tag.SourceTime.UnixMilli()
+		if tag.SourceTimestamp != nil {
+			v.At = tag.SourceTimestamp.UnixMilli()
 		}
 	} else if declared.Alarm == nil || declared.Alarm.When != physical.AlarmWhileRunning || unit.Status.State == physical.UnitRunning {
 		v.Outside = outside(v.Value, cmp.Or(v.AlarmLow, v.Low), cmp.Or(v.AlarmHigh, v.High))

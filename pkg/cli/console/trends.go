@@ -31,7 +31,7 @@ func readTrends(
 		for _, tag := range read.Items {
 			trend := make([]Interval, len(tag.Trend))
 			for i, one := range tag.Trend {
-				trend[i] = Interval{float64(one.Time.Add(-ahead).UnixMilli()), one.Min, one.Max, one.Last}
+				trend[i] = Interval{float64(one.StartedAt.Add(-ahead).UnixMilli()), one.Min, one.Max, one.Last}
 			}
 			trends[tag.ControlModule+"/"+tag.Name] = trend
 		}
@@ -44,7 +44,7 @@ func readTrends(
 func clockDifference(tags []physical.TagValue, now time.Time) time.Duration {
 	for _, tag := range tags {
 		if tag.Quality == physical.QualityGood && len(tag.Trend) > 0 {
-			ahead := tag.Trend[len(tag.Trend)-1].Time.Sub(now).Round(runtimeapi.TrendInterval)
+			ahead := tag.Trend[len(tag.Trend)-1].StartedAt.Sub(now).Round(runtimeapi.TrendInterval)
 			if ahead.Abs() > 2*runtimeapi.TrendInterval {
 				return ahead
 			}

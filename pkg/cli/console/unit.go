@@ -208,7 +208,7 @@ func historyOf(unit *physical.Unit) []HistoryEntry {
 	if hold := status.Hold; hold != nil {
 		for _, cause := range hold.Causes {
 			if cause.Cause != physical.HoldCauseOperator {
-				add(milliseconds(cmp.Or(cause.At, hold.Since)), true,
+				add(milliseconds(cmp.Or(cause.DetectedAt, hold.StartedAt)), true,
 					cmp.Or(cause.Message, strings.TrimSpace(string(cause.Cause)+" "+cause.Object)))
 			}
 		}
@@ -229,19 +229,19 @@ func historyOf(unit *physical.Unit) []HistoryEntry {
 				outcome += ": " + record.Message
 			}
 		}
-		add(milliseconds(record.Time), record.Outcome == physical.CommandRefused, string(record.Command),
+		add(milliseconds(record.RequestedAt), record.Outcome == physical.CommandRefused, string(record.Command),
 			"by "+record.Actor+reason, outcome)
 		for _, warning := range record.Warnings {
-			add(milliseconds(record.Time), true, "Warning:", warning.Message)
+			add(milliseconds(record.RequestedAt), true, "Warning:", warning.Message)
 		}
 	}
 	for _, write := range status.Writes {
-		if write.Time != nil {
+		if write.RequestedAt != nil {
 			outcome := ""
 			if write.Outcome != physical.WriteDone {
 				outcome = "– " + strings.ToLower(string(write.Outcome)) + strings.TrimSuffix(": "+write.Message, ": ")
 			}
-			add(write.Time.UnixMilli(), write.Outcome == physical.WriteRefused, write.ControlModule+"/"+write.Name, "=", write.Value,
+			add(write.RequestedAt.UnixMilli(), write.Outcome == physical.WriteRefused, write.ControlModule+"/"+write.Name, "=", write.Value,
 				"by "+write.Actor, outcome)
 		}
 	}

@@ -74,7 +74,7 @@ func ailing() []runtime.Object {
 					Name:          "level",
 					Message:       "below 20 %",
 					Priority:      physical.AlarmMedium,
-					Since:         plugintest.Ago(5 * time.Minute),
+					RaisedAt:      plugintest.Ago(5 * time.Minute),
 					Response:      "Open valve V7.",
 				},
 			}
@@ -84,7 +84,7 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", "plc-1"),
 			func(u *physical.Unit) {
 				u.Status.LastCommand = &physical.UnitCommandRecord{
-					Command: physical.CommandRestart, Actor: "bob", Time: plugintest.Ago(time.Minute), Outcome: physical.CommandAccepted,
+					Command: physical.CommandRestart, Actor: "bob", RequestedAt: plugintest.Ago(time.Minute), Outcome: physical.CommandAccepted,
 				}
 			}),
 		unit("d-unsure", plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionUnknown, "ModuleUnknown", "plc-9"),
@@ -108,7 +108,7 @@ func ailing() []runtime.Object {
 					Name:          "temperature",
 					Message:       "above 80 °C\x1b",
 					Priority:      physical.AlarmHigh,
-					Since:         plugintest.Ago(time.Minute),
+					RaisedAt:      plugintest.Ago(time.Minute),
 					Response:      "Stop the Unit.",
 				},
 			}

@@ -53,11 +53,11 @@ func TestStartingCommandsShowUnitFirst(t *testing.T) {
 		plugintest.UnitCondition(v1alpha1.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", "plc-1 is Fault\x1b"),
 		func(u *v1alpha1.Unit) {
 			u.Status.LastCommand = &v1alpha1.UnitCommandRecord{
-				Command: v1alpha1.CommandRestart,
-				Actor:   "bob",
-				Time:    plugintest.Ago(time.Minute),
-				Outcome: v1alpha1.CommandRefused,
-				Message: "plc-1 is Fault",
+				Command:     v1alpha1.CommandRestart,
+				Actor:       "bob",
+				RequestedAt: plugintest.Ago(time.Minute),
+				Outcome:     v1alpha1.CommandRefused,
+				Message:     "plc-1 is Fault",
 			}
 		})).AnswerUnits(plugintest.Done(v1alpha1.UnitRestarting), nil, nil)
 	s.NoTerminal = true

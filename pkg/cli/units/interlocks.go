@@ -64,8 +64,8 @@ func UnresolvedReferences(unit *v1alpha1.Unit) *metav1.Condition {
 
 // describe returns a text such as "tripped 5m ago: tank/level is 93 %, above 90", without the bypass.
 func (i Interlock) describe(now time.Time) string {
-	if i.Trip != nil && i.Trip.Since != nil {
-		return fmt.Sprintf("%s %s ago: %s", i.State, terminal.Age(now, *i.Trip.Since), i.Trip.Message)
+	if i.Trip != nil && i.Trip.TrippedAt != nil {
+		return fmt.Sprintf("%s %s ago: %s", i.State, terminal.Age(now, *i.Trip.TrippedAt), i.Trip.Message)
 	}
 	if i.Trip != nil {
 		return i.State + ": " + i.Trip.Message

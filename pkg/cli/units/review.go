@@ -85,8 +85,8 @@ func describeCondition(unit *v1alpha1.Unit, kind string) string {
 
 func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 	line := fmt.Sprintf("%s of %s", record.Command, record.Actor)
-	if record.Time != nil {
-		line += ", " + terminal.Age(now, *record.Time) + " ago"
+	if record.RequestedAt != nil {
+		line += ", " + terminal.Age(now, *record.RequestedAt) + " ago"
 	}
 	line += ": " + string(record.Outcome)
 	if record.Message != "" && record.Outcome != v1alpha1.CommandDone {

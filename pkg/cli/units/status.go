@@ -90,7 +90,7 @@ func AlarmRow(unit *v1alpha1.Unit, alarm *v1alpha1.UnitAlarm, now time.Time) ter
 	return terminal.Row{Rank: alarm.Priority.Rank(), Cells: []terminal.Span{
 		{Text: unit.Name},
 		{Text: string(alarm.Priority), Tone: tone},
-		{Text: terminal.Since(now, alarm.Since)},
+		{Text: terminal.Since(now, alarm.RaisedAt)},
 		{Text: alarm.Message},
 		{Text: alarm.Response},
 	}}

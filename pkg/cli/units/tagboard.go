@@ -139,8 +139,8 @@ func (b *tagBoard) values(keys []v1alpha1.TagReference) []v1alpha1.TagValue {
 	values := make([]v1alpha1.TagValue, len(keys))
 	for i, key := range keys {
 		values[i] = b.tags[key]
-		if tag := &values[i]; tag.Quality == v1alpha1.QualityGood && tag.SourceTime.Before(b.observedAt) {
-			tag.SourceTime = b.observedAt
+		if tag := &values[i]; tag.Quality == v1alpha1.QualityGood && tag.SourceTimestamp.Before(b.observedAt) {
+			tag.SourceTimestamp = b.observedAt
 		}
 	}
 	return values

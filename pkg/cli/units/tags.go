@@ -342,16 +342,16 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 
 // tagAge returns the age of a value. A device's clock may be ahead.
 func tagAge(tag *v1alpha1.TagValue, now time.Time) string {
-	if tag.SourceTime == nil || tag.SourceTime.IsZero() {
+	if tag.SourceTimestamp == nil || tag.SourceTimestamp.IsZero() {
 		return ""
 	}
-	switch since := now.Sub(tag.SourceTime.Time); {
+	switch since := now.Sub(tag.SourceTimestamp.Time); {
 	case since < -time.Second:
-		return "in " + terminal.Age(tag.SourceTime.Time, metav1.NewTime(now))
+		return "in " + terminal.Age(tag.SourceTimestamp.Time, metav1.NewTime(now))
 	case since < 0:
 		return "0s"
 	default:
-		return terminal.Age(now, metav1.NewTime(tag.SourceTime.Time))
+		return terminal.Age(now, metav1.NewTime(tag.SourceTimestamp.Time))
 	}
 }
 

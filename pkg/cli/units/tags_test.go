@@ -337,7 +337,7 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		later := plugintest.Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.SourceTime = ptr.To(metav1.NewMicroTime(plugintest.Now()))
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(plugintest.Now()))
 		})
 		w.Send(stream, watch.Modified, changedTags(later))
 		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
@@ -469,7 +469,7 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		for range routineEnd / streamQuiet {
-			w.Tick(streamQuiet + time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+			w.Tick(streamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		}
 		shown := w.Out.String()
 		stream.Stop()

@@ -30,8 +30,8 @@ func newTrendPrinter(tags []v1alpha1.TagValue, since time.Duration, now time.Tim
 	p := trendPrinter{since, now}
 	// The clock of this computer may be behind.
 	for i := range tags {
-		if trend := tags[i].Trend; len(trend) > 0 && trend[len(trend)-1].Time.After(p.end) {
-			p.end = trend[len(trend)-1].Time.Time
+		if trend := tags[i].Trend; len(trend) > 0 && trend[len(trend)-1].StartedAt.After(p.end) {
+			p.end = trend[len(trend)-1].StartedAt.Time
 		}
 	}
 	return p
@@ -112,7 +112,7 @@ func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string 
 	line := []rune(strings.Repeat(string(noLevel), cells))
 	low, high := rangeOf(trend)
 	for _, interval := range trend {
-		age := p.end.Sub(interval.Time.Time)
+		age := p.end.Sub(interval.StartedAt.Time)
 		if age >= p.since+runtimeapi.TrendInterval {
 			continue
 		}
@@ -131,7 +131,7 @@ func (p trendPrinter) sparkline(trend []v1alpha1.TagInterval, cells int) string 
 func (p trendPrinter) explainNewTrends(tags []v1alpha1.TagValue) string {
 	count := 0
 	for i := range tags {
-		if trend := tags[i].Trend; len(trend) > 0 && p.end.Sub(trend[0].Time.Time) < 2*runtimeapi.TrendInterval {
+		if trend := tags[i].Trend; len(trend) > 0 && p.end.Sub(trend[0].StartedAt.Time) < 2*runtimeapi.TrendInterval {
 			count++
 		}
 	}

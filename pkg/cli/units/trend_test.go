@@ -25,7 +25,7 @@ func trendOf(values ...float64) []v1alpha1.TagInterval {
 			continue
 		}
 		began := plugintest.Now().Add(-3*time.Second - time.Duration(len(values)-1-i)*runtimeapi.TrendInterval)
-		trend = append(trend, v1alpha1.TagInterval{Time: metav1.NewTime(began), Min: value - 0.5, Max: value + 0.5, Last: value})
+		trend = append(trend, v1alpha1.TagInterval{StartedAt: metav1.NewTime(began), Min: value - 0.5, Max: value + 0.5, Last: value})
 	}
 	return trend
 }

@@ -141,10 +141,10 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				before.Status.Hold = &physical.UnitHold{
 					Cause:         physical.HoldCauseDevice,
 					Modules:       []string{"plc"},
-					Since:         &earlier,
+					StartedAt:     &earlier,
 					PreviousState: physical.UnitRunning,
 					Episode:       "former",
-					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", At: &earlier}},
+					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", DetectedAt: &earlier}},
 				}
 			}
 			before.Status.Overridden = []physical.OverriddenModule{{Module: "plc"}}
@@ -154,7 +154,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			wanted := before.DeepCopy().Status
 			wantEvents := 1
 			restored := physical.UnitHoldCause{
-				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, At: ptr.To(metav1.NewTime(now)), Message: explained,
+				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, DetectedAt: ptr.To(metav1.NewTime(now)), Message: explained,
 			}
 			wanted.RestoreID = "restore-1"
 			switch rule {
@@ -165,7 +165,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.LastTransitionTime = ptr.To(metav1.NewTime(now))
 				wanted.Overridden = nil
 				wanted.Hold = &physical.UnitHold{
-					Cause: physical.HoldCauseSystem, Since: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
+					Cause: physical.HoldCauseSystem, StartedAt: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
 					Episode: "episode-1", Causes: []physical.UnitHoldCause{restored},
 				}
 			case staysHeld:
@@ -317,13 +317,13 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 			unit := unitIn(physical.UnitStopped, func(u *physical.Unit) {
 				u.ResourceVersion = tc.revision
 				u.Status.LastCommand = &physical.UnitCommandRecord{
-					ID: "1", Command: physical.CommandReset, Time: tc.at, Outcome: physical.CommandAccepted,
+					ID: "1", Command: physical.CommandReset, RequestedAt: tc.at, Outcome: physical.CommandAccepted,
 				}
 				u.Status.Writes = []physical.TagWriteRecord{
 					{Name: "speed", Outcome: physical.WritePending}, {Name: "speed", Outcome: physical.WriteDone},
 				}
 				if tc.at != nil {
-					u.Status.Writes[0].Time = &metav1.MicroTime{Time: tc.at.Time}
+					u.Status.Writes[0].RequestedAt = &metav1.MicroTime{Time: tc.at.Time}
 				}
 			})
 			_, changed := restoredStore().unitAfter(unit, mark)

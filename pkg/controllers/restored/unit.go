@@ -123,7 +123,7 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 //   - Idle, Complete, Stopped, Aborted: no change.
 func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) (message string, changed bool) {
 	status := &unit.Status
-	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: &now, Message: mark.String()}
+	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: &now, Message: mark.String()}
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
@@ -134,7 +134,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 			return "", false
 		}
 		if status.Hold == nil {
-			status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, Since: &now}
+			status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, StartedAt: &now}
 		}
 		if len(status.Hold.Causes) >= maxCauses {
 			// The first cause began the hold.
@@ -145,7 +145,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 		message = fmt.Sprintf("%s. The Unit stays held, and writes its hold values again", mark)
 	default:
 		status.Hold = &v1alpha1.UnitHold{
-			Cause: cause.Cause, Since: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
+			Cause: cause.Cause, StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
 		}
 		status.State = v1alpha1.UnitHolding
 		status.LastTransitionTime = &now
@@ -158,7 +158,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 // voidCommand voids a command that waited at the time of the snapshot. It keeps later commands.
 func voidCommand(unit *v1alpha1.Unit, mark Mark) bool {
 	command := unit.Status.LastCommand
-	if command == nil || command.Outcome != v1alpha1.CommandAccepted || mark.since(unit, command.Time) {
+	if command == nil || command.Outcome != v1alpha1.CommandAccepted || mark.since(unit, command.RequestedAt) {
 		return false
 	}
 	command.Outcome = v1alpha1.CommandSuperseded
@@ -174,8 +174,8 @@ func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 			continue
 		}
 		var at *metav1.Time
-		if write.Time != nil {
-			at = &metav1.Time{Time: write.Time.Time}
+		if write.RequestedAt != nil {
+			at = &metav1.Time{Time: write.RequestedAt.Time}
 		}
 		if mark.since(unit, at) {
 			continue

@@ -71,9 +71,9 @@ func (s *site) holdOrRestart(b *testing.B, second int) {
 	resource := physical.SchemeGroupVersion.WithResource("units")
 	held := unit(fmt.Sprintf("line-%04d", second%1000), physical.UnitHeld, 0)
 	held.Status.Hold = &physical.UnitHold{
-		Cause:  physical.HoldCauseSystem,
-		Since:  ago(0),
-		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseSystem, Message: fmt.Sprintf("loss %d", second)}},
+		Cause:     physical.HoldCauseSystem,
+		StartedAt: ago(0),
+		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseSystem, Message: fmt.Sprintf("loss %d", second)}},
 	}
 	for _, changed := range []*physical.Unit{held, unit(fmt.Sprintf("line-%04d", (second+900)%1000), physical.UnitRunning, 0)} {
 		assert.NoError(b, s.client.Tracker().Update(resource, changed, namespace, metav1.UpdateOptions{}))

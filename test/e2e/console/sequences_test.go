@@ -48,7 +48,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
 		message := u.Spec.Sequences.Start[1].Describe() + result
 		u.Status.Sequence = &physical.SequenceStatus{
-			Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, Since: ago(9 * time.Second),
+			Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, ChangedAt: ago(9 * time.Second),
 		}
 	}
 	s.batchUnit(t, "starts", physical.UnitStarting, "12", func(u *physical.Unit) {
@@ -61,7 +61,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 			Reason: physical.ReasonInterlockTripped, Object: "overfill", Message: "interlock overfill: " + trip,
 		}}
 		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
+			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, DetectedAt: ago(time.Minute),
 		}}}
 	})
 	s.batchUnit(t, "serviced", physical.UnitRunning, "40", func(u *physical.Unit) {

@@ -72,12 +72,12 @@ func newSite(objects ...runtime.Object) *site {
 			next = done
 		}
 		record := physical.UnitCommandRecord{
-			ID:      command.Spec.ID,
-			Command: command.Spec.Command,
-			Actor:   "alice",
-			Reason:  command.Spec.Reason,
-			Time:    ptr.To(metav1.Now()),
-			Outcome: physical.CommandDone,
+			ID:          command.Spec.ID,
+			Command:     command.Spec.Command,
+			Actor:       "alice",
+			Reason:      command.Spec.Reason,
+			RequestedAt: ptr.To(metav1.Now()),
+			Outcome:     physical.CommandDone,
 		}
 		unit.Status.State = physical.UnitState(next)
 		unit.Status.LastTransitionTime = ptr.To(metav1.Now())
@@ -85,9 +85,9 @@ func newSite(objects ...runtime.Object) *site {
 		unit.Status.Hold = nil
 		if command.Spec.Command == physical.CommandHold {
 			unit.Status.Hold = &physical.UnitHold{
-				Cause:  physical.HoldCauseOperator,
-				Since:  ptr.To(metav1.Now()),
-				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
+				Cause:     physical.HoldCauseOperator,
+				StartedAt: ptr.To(metav1.Now()),
+				Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
 			}
 		}
 		command.Status = physical.UnitCommandStatus{Record: &record, State: unit.Status.State}
@@ -226,7 +226,7 @@ func (s *site) read(tags []physical.TagValue, second int) []physical.TagValue {
 		out[i] = tag
 		var value float64
 		if tag.Quality == physical.QualityGood {
-			out[i].SourceTime = ptr.To(metav1.NowMicro())
+			out[i].SourceTimestamp = ptr.To(metav1.NowMicro())
 			if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err == nil && strings.Contains(*tag.Value, ".") {
 				out[i].Value = ptr.To(fmt.Sprintf("%.1f", value+math.Sin(float64(second+i)/3)))
 			}
@@ -261,11 +261,11 @@ func unit(name string, state physical.UnitState, age time.Duration) *physical.Un
 	return &physical.Unit{ObjectMeta: named(name), Status: physical.UnitStatus{
 		State: state, LastTransitionTime: ago(age), RuntimePodName: "unit-runtime-" + name,
 		LastCommand: &physical.UnitCommandRecord{
-			Command: physical.CommandStart,
-			Actor:   "alice",
-			Reason:  "batch 4711",
-			Time:    ago(age + 40*time.Minute),
-			Outcome: physical.CommandDone,
+			Command:     physical.CommandStart,
+			Actor:       "alice",
+			Reason:      "batch 4711",
+			RequestedAt: ago(age + 40*time.Minute),
+			Outcome:     physical.CommandDone,
 		},
 		Conditions: []metav1.Condition{
 			{Type: physical.ConditionReady, Status: metav1.ConditionTrue, Reason: "ReadyToRun"},
@@ -305,19 +305,19 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
-			ControlModule: unit,
-			Name:          d.name,
-			Value:         &d.value,
-			Unit:          d.unit,
-			Quality:       physical.QualityGood,
-			SourceTime:    ptr.To(metav1.NowMicro()),
+			ControlModule:   unit,
+			Name:            d.name,
+			Value:           &d.value,
+			Unit:            d.unit,
+			Quality:         physical.QualityGood,
+			SourceTimestamp: ptr.To(metav1.NowMicro()),
 		}
 		if d.quality != "" {
 			value.Quality = d.quality
 			value.Status = "Bad_NoCommunication"
 			value.Reason = "Timeout"
 			value.Message = "the device does not answer"
-			value.SourceTime = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
+			value.SourceTimestamp = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
 		}
 		if d.before != "" {
 			value.BeforeHold = &d.before
@@ -341,10 +341,10 @@ func dayShift(t testing.TB) *site {
 	mixing.Status.Hold = &physical.UnitHold{
 		Cause:         physical.HoldCauseDevice,
 		Modules:       []string{"pump"},
-		Since:         ago(204 * time.Second),
+		StartedAt:     ago(204 * time.Second),
 		PreviousState: physical.UnitRunning,
 		Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseDevice, Object: "pump", At: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
+			Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
 		}},
 	}
 	mixing.Status.Blockers = []physical.UnitBlocker{{
@@ -352,16 +352,16 @@ func dayShift(t testing.TB) *site {
 	}}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
-		Cause:  physical.HoldCauseOperator,
-		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
-		Since:  ago(25 * time.Minute),
+		Cause:     physical.HoldCauseOperator,
+		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
+		StartedAt: ago(25 * time.Minute),
 	}
 	held.Status.LastCommand = &physical.UnitCommandRecord{
-		Command: physical.CommandHold,
-		Actor:   "bob",
-		Reason:  "change of the gasket",
-		Time:    ago(25 * time.Minute),
-		Outcome: physical.CommandDone,
+		Command:     physical.CommandHold,
+		Actor:       "bob",
+		Reason:      "change of the gasket",
+		RequestedAt: ago(25 * time.Minute),
+		Outcome:     physical.CommandDone,
 	}
 	mixing.Status.Alarms = []physical.UnitAlarm{
 		{
@@ -371,7 +371,7 @@ func dayShift(t testing.TB) *site {
 			Message:       "below 25 °C",
 			Priority:      physical.AlarmLow,
 			Response:      "Open the steam valve.",
-			Since:         ago(100 * time.Second),
+			RaisedAt:      ago(100 * time.Second),
 		},
 	}
 	mixing.Status.AlarmCount = 1
@@ -385,7 +385,7 @@ func dayShift(t testing.TB) *site {
 			Message:       "above 90 °C",
 			Priority:      physical.AlarmMedium,
 			Response:      "Reduce the burner to 60 %.",
-			Since:         ago(130 * time.Second),
+			RaisedAt:      ago(130 * time.Second),
 		},
 	}
 	drying.Status.AlarmCount = 1

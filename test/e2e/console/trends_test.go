@@ -53,7 +53,7 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 			}
 			now *= 1 + 0.1*math.Sin(float64(i)/40) - float64(i)/3000
 			tag.Trend = append(tag.Trend, physical.TagInterval{
-				Time: metav1.NewTime(last.Add(-time.Duration(i) * 10 * time.Second)), Min: now * 0.98, Max: now * 1.03, Last: now,
+				StartedAt: metav1.NewTime(last.Add(-time.Duration(i) * 10 * time.Second)), Min: now * 0.98, Max: now * 1.03, Last: now,
 			})
 		}
 		read.Items = append(read.Items, tag)

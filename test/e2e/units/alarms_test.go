@@ -50,7 +50,7 @@ func TestAlarmsOfTagsReachStatus(t *testing.T) {
 	assert.Equal(t, "level", began.Name)
 	assert.Equal(t, "above 80 %", began.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, began.Priority)
-	assert.NotNil(t, began.Since)
+	assert.NotNil(t, began.RaisedAt)
 	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
 	s.runPlugin(t, 0, []string{"status", "mixing"}, "1 tag alarm", "mixing/level", "above 80 %", "Close valve V7.")
 
@@ -85,9 +85,9 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	assert.Equal(t, "above 300 °C", alarm.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
 	assert.Equal(t, "Close valve V7.", alarm.Response)
-	require.NotNil(t, alarm.Since)
-	assert.False(t, alarm.Since.Time.Before(left.Truncate(time.Second)), alarm)
-	assert.False(t, alarm.Since.After(began.At), alarm)
+	require.NotNil(t, alarm.RaisedAt)
+	assert.False(t, alarm.RaisedAt.Time.Before(left.Truncate(time.Second)), alarm)
+	assert.False(t, alarm.RaisedAt.After(began.At), alarm)
 	harness.Within(settleLimit).Until(t, func() string {
 		tags, err := s.units().ListTags(t.Context(), "mixing", v1alpha1.TagListOptions{Since: "10m", Tags: []string{"mixing/temp*"}})
 		require.NoError(t, err)
@@ -124,7 +124,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 		}
 		alarms := seen.Object.Status.Alarms
 		require.Len(t, alarms, 1)
-		assert.True(t, alarms[0].Since.Equal(alarm.Since))
+		assert.True(t, alarms[0].RaisedAt.Equal(alarm.RaisedAt))
 	}
 	// The new program has measured the value inside the limits for the delay. Before, it could not end the alarm.
 	assert.GreaterOrEqual(t, ended.At.Sub(killed), tag.Alarm.Delay.Duration)

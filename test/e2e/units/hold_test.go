@@ -94,11 +94,11 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 			hold := holding.Object.Status.Hold
 			expectDeviceHold(t, hold, "pump", string(pump.state))
-			require.NotNil(t, hold.Since)
+			require.NotNil(t, hold.StartedAt)
 			require.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
 			require.NotEmpty(t, hold.Episode)
 			require.Len(t, hold.Causes, 1)
-			require.NotNil(t, hold.Causes[0].At)
+			require.NotNil(t, hold.Causes[0].DetectedAt)
 			healthy := map[v1alpha1.ModuleState]string{
 				v1alpha1.ModuleFault: "False ModuleFault", v1alpha1.ModuleOffline: "False ModuleOffline",
 			}[pump.state]

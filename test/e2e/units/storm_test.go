@@ -114,7 +114,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 	}
 	// The cause has the time of the last loss.
 	hold := held.Status.Hold
-	assert.True(t, hold.Causes[0].At.After(hold.Since.Time), "the last cause is %+v, since %s", hold.Causes[0], hold.Since)
+	assert.True(t, hold.Causes[0].DetectedAt.After(hold.StartedAt.Time), "the last cause is %+v, since %s", hold.Causes[0], hold.StartedAt)
 	assert.Len(t, waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 	have := d.written(1)
 	assert.False(t, slices.ContainsFunc(have, func(line string) bool { return line != "2=5" }), "the device was written %q", have)

@@ -62,8 +62,8 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 		assert.Equal(t, "Bad_NoCommunication", tag.Status, name)
 		require.NotNil(t, tag.Value, name)
 		assert.Equal(t, "215", *tag.Value, name)
-		require.NotNil(t, tag.SourceTime, name)
-		assert.False(t, tag.SourceTime.After(at.Add(time.Second)), "%s, %+v", name, tag)
+		require.NotNil(t, tag.SourceTimestamp, name)
+		assert.False(t, tag.SourceTimestamp.After(at.Add(time.Second)), "%s, %+v", name, tag)
 		assert.NotEmpty(t, tag.Message, name)
 	}
 
@@ -90,7 +90,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 			if m.At.After(bad[tag.Name]) && m.At.Before(good[tag.Name]) {
 				t.Errorf("%s was reported as Good while its device was away: %+v", tag.Name, tag)
 			}
-			age := m.At.Sub(tag.SourceTime.Time)
+			age := m.At.Sub(tag.SourceTimestamp.Time)
 			assert.LessOrEqual(t, age, 3*time.Second+harness.Loaded, "%s was reported as Good when it was %v old", tag.Name, age)
 		}
 	}

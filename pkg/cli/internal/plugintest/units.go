@@ -16,16 +16,16 @@ import (
 
 func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits ...func(*v1alpha1.TagValue)) v1alpha1.TagValue {
 	tag := v1alpha1.TagValue{
-		ControlModule: controlModule,
-		Name:          name,
-		Value:         &value,
-		Quality:       quality,
-		Status:        string(quality),
-		Unit:          "1/min",
-		SourceTime:    ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
-		IOModule:      "plc-1",
-		Address:       "holding:7",
-		Access:        v1alpha1.AccessReadWrite,
+		ControlModule:   controlModule,
+		Name:            name,
+		Value:           &value,
+		Quality:         quality,
+		Status:          string(quality),
+		Unit:            "1/min",
+		SourceTimestamp: ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
+		IOModule:        "plc-1",
+		Address:         "holding:7",
+		Access:          v1alpha1.AccessReadWrite,
 	}
 	for _, edit := range edits {
 		edit(&tag)
@@ -39,17 +39,17 @@ func MixerTags() *v1alpha1.UnitTags {
 		Tag("pump-3", "temp", "61", v1alpha1.QualityUncertain, func(t *v1alpha1.TagValue) {
 			t.Unit = "°C"
 			t.Status = "Uncertain_LastUsableValue"
-			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
 		}),
 		Tag("valve-1", "batch", " \x1b[2J", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
 			t.Unit = ""
-			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
 		}),
 		Tag("valve-1", "open", "", v1alpha1.QualityBad, func(t *v1alpha1.TagValue) {
 			t.Unit = ""
 			t.Value = nil
 			t.Status = "Bad_NoCommunication"
-			t.SourceTime = nil
+			t.SourceTimestamp = nil
 			t.Message = "connection refused\x07"
 		}),
 	}}
@@ -88,7 +88,7 @@ func HeldByFault(modules ...string) func(*v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
 		u.Status.LastTransitionTime = Ago(5 * time.Minute)
 		u.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseDevice, Modules: modules, PreviousState: v1alpha1.UnitRunning, Since: Ago(5 * time.Minute),
+			Cause: v1alpha1.HoldCauseDevice, Modules: modules, PreviousState: v1alpha1.UnitRunning, StartedAt: Ago(5 * time.Minute),
 		}
 	}
 }
@@ -102,7 +102,7 @@ func UnitCondition(kind string, status metav1.ConditionStatus, reason, message s
 
 // Recorded returns the record of the session's first command.
 func Recorded(command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome, message string) *v1alpha1.UnitCommandRecord {
-	return &v1alpha1.UnitCommandRecord{ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, Time: Ago(0)}
+	return &v1alpha1.UnitCommandRecord{ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, RequestedAt: Ago(0)}
 }
 
 // AnswerUnits answers commands and tags, which the fake clientset does not support.
@@ -223,7 +223,7 @@ func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32
 
 // Overfilled trips the interlock overfill of WithLogic.
 func Overfilled(u *v1alpha1.Unit) {
-	u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93 %, above 90", Since: Ago(time.Minute)}}
+	u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93 %, above 90", TrippedAt: Ago(time.Minute)}}
 }
 
 // Bypassed bypasses the interlock overfill of WithLogic until the given time from now.

@@ -128,7 +128,7 @@ func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 		alarm := v1alpha1.UnitAlarm{
 			ControlModule: notice.Printable(a.ControlModule, maxAlarmText), Name: notice.Printable(a.Name, maxAlarmText),
 			Message: notice.Printable(a.Message, maxAlarmText), Response: notice.Printable(a.Response, maxAlarmText),
-			Priority: v1alpha1.AlarmPriority(a.Priority), Since: reportedTime(a.Since),
+			Priority: v1alpha1.AlarmPriority(a.Priority), RaisedAt: reportedTime(a.Since),
 			Reason: notice.Printable(a.Reason, maxAlarmReason),
 		}
 		if alarm.Priority != v1alpha1.AlarmHigh && alarm.Priority != v1alpha1.AlarmMedium {
@@ -155,8 +155,8 @@ func continuedAlarms(unit *v1alpha1.Unit) string {
 			Priority: string(a.Priority),
 			Response: a.Response,
 		}
-		if a.Since != nil {
-			alarm.Since = a.Since.UTC()
+		if a.RaisedAt != nil {
+			alarm.Since = a.RaisedAt.UTC()
 		}
 		alarms = append(alarms, alarm)
 	}

@@ -46,7 +46,7 @@ func (d *draft) executeAlways() {
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Object: c.Actor, Message: describeCommand("HOLD", c),
+			Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: describeCommand("HOLD", c),
 		}
 		if next == before {
 			d.addCause(cause)
@@ -174,10 +174,10 @@ func (d *draft) overrides() []v1alpha1.OverriddenModule {
 		if m.ready() || d.outOfService(m) {
 			continue
 		}
-		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, Since: storedTime(m.since)}
+		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
 			// See overrideApplies.
-			o.Since = nil
+			o.LastTransitionTime = nil
 		}
 		all = append(all, o)
 	}
@@ -215,10 +215,10 @@ func (d *draft) finishCommand(outcome v1alpha1.CommandOutcome, format string, ar
 
 // expired reports whether a command is too old, or comes from too far in the future.
 func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
-	if c.Time == nil {
+	if c.RequestedAt == nil {
 		return true
 	}
-	age := d.now.Sub(c.Time.Time)
+	age := d.now.Sub(c.RequestedAt.Time)
 	// Stored times have no fractions of a second.
 	return age >= commandLifetime+time.Second || age <= -commandLifetime
 }

@@ -136,7 +136,7 @@ func TestFlappingModuleMakesOneHold(t *testing.T) {
 		assert.Equal(t, "episode-1", hold.Episode)
 		require.Len(t, hold.Causes, 1)
 		assert.Equal(t, 1, p.episodes)
-		assert.GreaterOrEqual(t, hold.Causes[0].At.Sub(hold.Since.Time), 100*time.Second)
+		assert.GreaterOrEqual(t, hold.Causes[0].DetectedAt.Sub(hold.StartedAt.Time), 100*time.Second)
 		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 1)
 	})
 }

@@ -45,8 +45,8 @@ func unitIn(state isa88.State) *v1alpha1.Unit {
 	}
 	if state == isa88.Holding || state == isa88.Held || state == isa88.Restarting {
 		unit.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseOperator, Since: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
-			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, At: at(-time.Minute), Object: "alice"}},
+			Cause: v1alpha1.HoldCauseOperator, StartedAt: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
+			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, DetectedAt: at(-time.Minute), Object: "alice"}},
 		}
 	}
 	return unit
@@ -75,7 +75,7 @@ func orderPointer(o runtimeapi.Order) *runtimeapi.Order { return &o }
 
 func command(name v1alpha1.UnitCommandName) *v1alpha1.UnitCommandRecord {
 	return &v1alpha1.UnitCommandRecord{
-		ID: "1", Command: name, Actor: "alice", Reason: "batch 7", Time: at(0), Outcome: v1alpha1.CommandAccepted,
+		ID: "1", Command: name, Actor: "alice", Reason: "batch 7", RequestedAt: at(0), Outcome: v1alpha1.CommandAccepted,
 	}
 }
 
@@ -152,7 +152,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 					assert.Equal(t, m.cause, hold.Cause)
 					assert.Equal(t, "new-1", hold.Episode)
 					assert.Equal(t, v1alpha1.UnitState(state), hold.PreviousState)
-					assert.True(t, hold.Since.Equal(at(0)), hold)
+					assert.True(t, hold.StartedAt.Equal(at(0)), hold)
 					assert.Equal(t, []string{"flow"}, hold.Modules)
 					assert.Len(t, hold.Causes, 1)
 					got := reasons(d)
@@ -165,7 +165,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 					assert.Equal(t, "first", hold.Episode)
 					require.Len(t, hold.Causes, 2)
 					assert.Equal(t, m.cause, hold.Causes[1].Cause)
-					assert.True(t, hold.Since.Equal(known.Since), hold)
+					assert.True(t, hold.StartedAt.Equal(known.StartedAt), hold)
 					assert.Contains(t, reasons(d), v1alpha1.ReasonHoldCauseAdded)
 				default:
 					testkit.Equal(t, known, hold)
@@ -478,7 +478,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
-			unit.Status.LastCommand.Time = tc.age
+			unit.Status.LastCommand.RequestedAt = tc.age
 			d := decide(factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline)))
 			assert.Equal(t, tc.want, d.status.LastCommand.Outcome, "%s of %v", name, tc.age)
 			assert.Equal(t, tc.want != v1alpha1.CommandDone, isa88.State(d.status.State) == from, "%s of %v", name, tc.age)
@@ -489,7 +489,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
-			unit.Status.LastCommand.Time = tc.age
+			unit.Status.LastCommand.RequestedAt = tc.age
 			f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
 			f.runtime.report.Order = nil
 			assert.Equal(t, v1alpha1.CommandDone, decide(f).status.LastCommand.Outcome, "%s of %v", name, tc.age)
@@ -560,7 +560,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 	step("same module fails again", flow, moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleFault))
 	got := d.status.Hold.Causes
 	require.Len(t, got, 2)
-	assert.True(t, got[0].At.Equal(at(8*time.Second)), got)
+	assert.True(t, got[0].DetectedAt.Equal(at(8*time.Second)), got)
 	assert.Empty(t, d.events)
 	step("another module fails", flow, moduleIn("level", v1alpha1.ModuleFault), moduleIn("valve", v1alpha1.ModuleFault))
 	extended := d.status.Hold
@@ -771,7 +771,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			unit := unitIn(isa88.Restarting)
 			unit.Spec.HoldTimeout.Duration = time.Hour
 			if tc.override {
-				unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: m.name, UID: m.uid, State: m.state, Since: m.since}}
+				unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since}}
 			}
 			f := factsOf(unit, m)
 			f.runtime.report.Applied = true

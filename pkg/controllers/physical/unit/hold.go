@@ -49,7 +49,7 @@ func (d *draft) checkHold() {
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	now := d.now
 	d.status.Hold = &v1alpha1.UnitHold{
-		Cause: causes[0].Cause, Since: &now, PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode(),
+		Cause: causes[0].Cause, StartedAt: &now, PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode(),
 	}
 	var why []string
 	for _, cause := range causes {
@@ -67,7 +67,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
 		now := d.now
-		d.status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, Since: &now, Episode: d.newEpisode()}
+		d.status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, StartedAt: &now, Episode: d.newEpisode()}
 	}
 	hold := d.status.Hold
 	if hold.Episode == "" {
@@ -82,15 +82,15 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	case i < 0 && len(hold.Causes) >= maxCauses:
 		return false
 	case i < 0:
-		if cause.At == nil {
+		if cause.DetectedAt == nil {
 			now := d.now
-			cause.At = &now
+			cause.DetectedAt = &now
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
-	case cause.Cause != v1alpha1.HoldCauseInterlock && hold.Causes[i].At.Before(cause.At):
+	case cause.Cause != v1alpha1.HoldCauseInterlock && hold.Causes[i].DetectedAt.Before(cause.DetectedAt):
 		hold.Causes = slices.Clone(hold.Causes)
-		hold.Causes[i].At = cause.At
+		hold.Causes[i].DetectedAt = cause.DetectedAt
 		if cause.Cause == v1alpha1.HoldCauseOperator {
 			hold.Causes[i].Message = cause.Message
 		}
@@ -133,13 +133,13 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 // cause returns the cause of a hold for the state of the module.
 func (m module) cause() v1alpha1.UnitHoldCause {
 	return v1alpha1.UnitHoldCause{
-		Cause: v1alpha1.HoldCauseDevice, Object: m.name, At: storedTime(m.since), Message: notice.Bounded(m.describe()),
+		Cause: v1alpha1.HoldCauseDevice, Object: m.name, DetectedAt: storedTime(m.since), Message: notice.Bounded(m.describe()),
 	}
 }
 
 // systemCause returns a cause that is in fieldplane itself.
 func systemCause(object string, at *metav1.Time, message string) []v1alpha1.UnitHoldCause {
-	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: object, At: at, Message: notice.Bounded(message)}}
+	return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: object, DetectedAt: at, Message: notice.Bounded(message)}}
 }
 
 // latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
@@ -154,7 +154,7 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 		return []v1alpha1.UnitHoldCause{causeOfTrip(*latch.Interlock)}
 	case failed != nil:
 		return []v1alpha1.UnitHoldCause{{
-			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), At: at, Message: failed.Describe(),
+			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), DetectedAt: at, Message: failed.Describe(),
 		}}
 	case len(latch.Modules) == 0:
 		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end without a successor")
@@ -163,7 +163,7 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 	for _, name := range latch.Modules {
 		message := fmt.Sprintf("the runtime held the Unit because %s failed while the server was away", name)
 		causes = append(causes, v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseDevice, Object: name, At: at, Message: notice.Bounded(message),
+			Cause: v1alpha1.HoldCauseDevice, Object: name, DetectedAt: at, Message: notice.Bounded(message),
 		})
 	}
 	return causes
@@ -233,10 +233,10 @@ func (d *draft) overridden(m module) bool {
 // overrideApplies reports whether the module has not changed since the override. An override of an Online module that has no time covers a
 // device that the runtime could not reach. It applies until the runtime reaches the device.
 func overrideApplies(o v1alpha1.OverriddenModule, m module) bool {
-	if o.State == v1alpha1.ModuleOnline && o.Since == nil {
+	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
 		return o.UID == m.uid && o.State == m.state && !m.connection.connected
 	}
-	return o.UID == m.uid && o.State == m.state && storedTime(o.Since).Equal(storedTime(m.since))
+	return o.UID == m.uid && o.State == m.state && storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
 }
 
 // dropOverridden removes the overrides of modules that have changed.

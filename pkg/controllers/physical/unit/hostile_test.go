@@ -56,7 +56,7 @@ func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
 		},
 		"latch with a huge interlock": {ID: "l", Interlock: &v1alpha1.TrippedInterlock{
 			Name: strings.Repeat("\x00<", 1<<20), Message: strings.Repeat("\xff<", 1<<20),
-			Since: &metav1.Time{Time: begin().AddDate(9000, 0, 0)},
+			TrippedAt: &metav1.Time{Time: begin().AddDate(9000, 0, 0)},
 		}},
 		"latch with an unknown sequence": {ID: "l", Sequence: &v1alpha1.SequenceStatus{Name: "dance", Message: strings.Repeat("m", 3<<20)}},
 		"latch without a module":         {ID: "l", At: begin()},

@@ -42,8 +42,8 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxAlarmText)
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
-	if trip.Since != nil {
-		trip.Since = reportedTime(trip.Since.Time)
+	if trip.TrippedAt != nil {
+		trip.TrippedAt = reportedTime(trip.TrippedAt.Time)
 	}
 	return trip
 }
@@ -83,7 +83,7 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 	if trip.Name != v1alpha1.ObjectCompleteWhen {
 		message = "interlock " + message
 	}
-	return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, At: trip.Since, Message: message}
+	return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, DetectedAt: trip.TrippedAt, Message: message}
 }
 
 // checkOf returns the ID of the command that needs the permissive of the runtime, or "".
@@ -128,7 +128,7 @@ func (d *draft) setInterlocks() {
 
 // trippedRecently reports whether a trip is younger than minTripShown.
 func (d *draft) trippedRecently(trip v1alpha1.TrippedInterlock) bool {
-	return trip.Since != nil && !trip.Since.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.Since)
+	return trip.TrippedAt != nil && !trip.TrippedAt.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.TrippedAt)
 }
 
 // setInterlockBypassed sets or removes the condition, and asks for another decision when a bypass ends.

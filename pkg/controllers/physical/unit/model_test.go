@@ -250,7 +250,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 		unit.Status.LastCommand = command(v1alpha1.UnitCommandName(modelCommands[u.command-1]))
 		unit.Status.LastCommand.Override = u.override
 		if u.old {
-			unit.Status.LastCommand.Time = at(-time.Minute)
+			unit.Status.LastCommand.RequestedAt = at(-time.Minute)
 		}
 	}
 	if u.episode != 0 {
@@ -262,7 +262,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	for i, o := range u.overridden {
 		if o.is {
 			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenModule{
-				Module: moduleName(i), UID: o.module.uid(i), State: o.module.stored(), Since: o.module.time(),
+				Module: moduleName(i), UID: o.module.uid(i), State: o.module.stored(), LastTransitionTime: o.module.time(),
 			})
 		}
 	}
@@ -289,8 +289,8 @@ func (m *model) abstract(status v1alpha1.UnitStatus, was modelUnit) modelUnit {
 	for _, o := range status.Overridden {
 		i, _ := strconv.Atoi(strings.TrimPrefix(o.Module, "m"))
 		kept := modelModule{state: moduleMissing}
-		if o.Since != nil {
-			kept.since = uint8(o.Since.Sub(begin()) / time.Second)
+		if o.LastTransitionTime != nil {
+			kept.since = uint8(o.LastTransitionTime.Sub(begin()) / time.Second)
 			switch o.State {
 			case v1alpha1.ModuleOnline:
 				kept.state = moduleOnline
@@ -1016,7 +1016,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 					if m.name == o.Module {
 						o.UID = m.uid
 						o.State = m.state
-						o.Since = m.since
+						o.LastTransitionTime = m.since
 					}
 				}
 			}
@@ -1056,7 +1056,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		}},
 		{name: "an old command is executed", want: "too late", decide: func(f facts) decision {
 			if c := f.unit.Status.LastCommand; c != nil {
-				c.Time = at(0)
+				c.RequestedAt = at(0)
 			}
 			return decide(f)
 		}},

@@ -49,7 +49,7 @@ func commanded(unit *v1alpha1.Unit) string {
 	seen := map[runtimeapi.TagKey]bool{}
 	for _, w := range unit.Status.Writes {
 		key := runtimeapi.TagKey{ControlModule: w.ControlModule, Name: w.Name}
-		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.Time == nil || w.Time.Time.Before(since.Time) {
+		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.RequestedAt == nil || w.RequestedAt.Time.Before(since.Time) {
 			continue
 		}
 		if seen[key] = true; w.Outcome == v1alpha1.WriteDone {

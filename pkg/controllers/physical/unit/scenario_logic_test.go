@@ -41,7 +41,7 @@ func logicEvents() []phrase[eventFunc] {
 		}},
 		{"interlock trips", func(s *scene, _ []string) {
 			report := &s.runtime().Report
-			report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93, above 90", Since: at(s.now)}}
+			report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93, above 90", TrippedAt: at(s.now)}}
 			report.UndecidedInterlocks = nil
 			if isa88.Holdable(stateOf(s.unit)) {
 				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Interlock: &report.Interlocks[0]}

@@ -415,7 +415,7 @@ func scenarioEvents() []phrase[eventFunc] {
 	send := func(s *scene, name string, ago time.Duration, override bool) {
 		s.commanded = true
 		c := command(v1alpha1.UnitCommandName(name))
-		c.Time = at(s.now - ago)
+		c.RequestedAt = at(s.now - ago)
 		c.Override = override
 		s.unit.Status.LastCommand = c
 	}
@@ -483,10 +483,10 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"store restored", func(s *scene, _ []string) {
 			now := at(s.now)
 			s.unit.Status.Hold = &v1alpha1.UnitHold{
-				Cause:   v1alpha1.HoldCauseSystem,
-				Since:   now,
-				Episode: "restored",
-				Causes:  []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: now}},
+				Cause:     v1alpha1.HoldCauseSystem,
+				StartedAt: now,
+				Episode:   "restored",
+				Causes:    []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: now}},
 			}
 			meta.SetStatusCondition(&s.unit.Status.Conditions, metav1.Condition{
 				Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "FromSnapshot",

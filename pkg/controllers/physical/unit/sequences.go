@@ -109,8 +109,8 @@ func storableSequence(reported *v1alpha1.SequenceStatus) *v1alpha1.SequenceStatu
 	}
 	sequence := *reported
 	sequence.Message = notice.Printable(sequence.Message, maxReportedText)
-	if sequence.Since != nil {
-		sequence.Since = reportedTime(sequence.Since.Time)
+	if sequence.ChangedAt != nil {
+		sequence.ChangedAt = reportedTime(sequence.ChangedAt.Time)
 	}
 	return &sequence
 }

@@ -37,7 +37,7 @@ func (i *interlock) armed(state isa88.State) bool { return state == isa88.Runnin
 func (i *interlock) setTripped(now time.Time, message string) {
 	if i.trip == nil {
 		since := metav1.NewTime(now).Rfc3339Copy()
-		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, Since: &since}
+		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since}
 		i.tripAt = now
 		i.reported = false
 	}

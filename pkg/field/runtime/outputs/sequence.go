@@ -52,7 +52,7 @@ func (e execution) advanced(phase v1alpha1.SequencePhase, step int32, message st
 	e.Phase = phase
 	e.Step = step
 	e.Message = message
-	e.Since = new(metav1.NewTime(now).Rfc3339Copy())
+	e.ChangedAt = new(metav1.NewTime(now).Rfc3339Copy())
 	return &e
 }
 

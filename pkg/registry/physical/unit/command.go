@@ -289,7 +289,7 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 	}
 	status.LastCommand = &physical.UnitCommandRecord{
 		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override,
-		Time: &metav1.Time{Time: now}, Outcome: physical.CommandAccepted,
+		RequestedAt: &metav1.Time{Time: now}, Outcome: physical.CommandAccepted,
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func in(state physical.UnitState, edits ...func(*physical.Unit)) *physical.Unit 
 func last(id string, command physical.UnitCommandName, outcome physical.CommandOutcome) func(*physical.Unit) {
 	return func(unit *physical.Unit) {
 		unit.Status.LastCommand = &physical.UnitCommandRecord{
-			ID: id, Command: command, Actor: "bo", Time: &metav1.Time{Time: now.Add(-time.Second)}, Outcome: outcome,
+			ID: id, Command: command, Actor: "bo", RequestedAt: &metav1.Time{Time: now.Add(-time.Second)}, Outcome: outcome,
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 					assert.Equal(t, "ada", record.Actor)
 					assert.Equal(t, "r", record.Reason)
 					assert.Equal(t, "i", record.ID)
-					assert.True(t, record.Time.Time.Equal(now), record)
+					assert.True(t, record.RequestedAt.Time.Equal(now), record)
 					assert.Equal(t, physical.CommandAccepted, record.Outcome)
 					assert.Equal(t, physical.UnitState(state), unit.Status.State, "only the controller changes the state")
 					return

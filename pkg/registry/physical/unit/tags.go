@@ -187,8 +187,8 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 		if tag.Text != "" {
 			value += " " + tag.Text
 		}
-		if tag.SourceTime != nil {
-			at = tag.SourceTime.UTC().Format("2006-01-02T15:04:05.000Z")
+		if tag.SourceTimestamp != nil {
+			at = tag.SourceTimestamp.UTC().Format("2006-01-02T15:04:05.000Z")
 		}
 		table.Rows = append(table.Rows, metav1.TableRow{
 			Cells: []any{

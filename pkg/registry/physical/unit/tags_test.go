@@ -172,7 +172,7 @@ func TestTagsWithTrend(t *testing.T) {
 	assert.Equal(t, 10*time.Minute, source.query.Since)
 	require.Len(t, source.query.Tags, 1)
 	assert.Equal(t, "drive/*", source.query.Tags[0])
-	want := physical.TagInterval{Time: metav1.NewTime(now), Min: 65536.125, Max: 16777217, Last: 1. / 3}
+	want := physical.TagInterval{StartedAt: metav1.NewTime(now), Min: 65536.125, Max: 16777217, Last: 1. / 3}
 	have := obj.(*physical.UnitTags).Items[0].Trend
 	require.Len(t, have, 1)
 	assert.Equal(t, want, have[0])
@@ -208,7 +208,7 @@ func TestTagsAreSortedAndHaveQuality(t *testing.T) {
 	speed := have.Items[3]
 	level := have.Items[1]
 	assert.Equal(t, "1.5", *speed.Value)
-	assert.True(t, speed.SourceTime.Time.Equal(now), speed)
+	assert.True(t, speed.SourceTimestamp.Time.Equal(now), speed)
 	assert.Equal(t, "bar", speed.Unit)
 	assert.Equal(t, "press", speed.IOModule)
 	assert.Equal(t, "holding:1", speed.Address)
@@ -216,7 +216,7 @@ func TestTagsAreSortedAndHaveQuality(t *testing.T) {
 	require.LessOrEqual(t, len(speed.Message), 1024)
 	assert.Empty(t, strings.Trim(speed.Message, "ü"))
 	assert.Nil(t, level.Value)
-	assert.Nil(t, level.SourceTime)
+	assert.Nil(t, level.SourceTimestamp)
 
 	table, err := tags.ConvertToTable(t.Context(), have, nil)
 	require.NoError(t, err)
@@ -643,7 +643,7 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 					assert.Equal(t, physical.WritePending, record.Outcome, "during the request")
 					assert.Equal(t, "ada", record.Actor, "during the request")
 					assert.Equal(t, "trial", record.Reason, "during the request")
-					assert.NotNil(t, record.Time, "during the request")
+					assert.NotNil(t, record.RequestedAt, "during the request")
 					assert.Equal(t, writes[i].Name, record.Name, "during the request")
 					assert.Equal(t, writes[i].Value, record.Value, "during the request")
 					assert.Equal(t, "drive", record.ControlModule, "during the request")
@@ -725,7 +725,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		var records []physical.TagWriteRecord
 		for _, name := range names {
 			records = append(records, physical.TagWriteRecord{
-				ControlModule: "drive", Name: name, Actor: "bo", Outcome: outcome, Time: &metav1.MicroTime{Time: now.Add(-age)},
+				ControlModule: "drive", Name: name, Actor: "bo", Outcome: outcome, RequestedAt: &metav1.MicroTime{Time: now.Add(-age)},
 			})
 		}
 		return records

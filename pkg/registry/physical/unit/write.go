@@ -293,11 +293,11 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	kept := make([]physical.TagWriteRecord, 0, len(unit.Status.Writes))
 	pending := 0
 	for _, earlier := range unit.Status.Writes {
-		if earlier.Time != nil && !earlier.Time.Time.Before(at) && earlier.Time.Sub(at) < pendingTimeout {
-			at = earlier.Time.Add(time.Microsecond)
+		if earlier.RequestedAt != nil && !earlier.RequestedAt.Time.Before(at) && earlier.RequestedAt.Sub(at) < pendingTimeout {
+			at = earlier.RequestedAt.Add(time.Microsecond)
 		}
 		if earlier.Outcome == physical.WritePending {
-			if earlier.Time == nil || now.Sub(earlier.Time.Time) > pendingTimeout || earlier.Time.Sub(now) > pendingTimeout {
+			if earlier.RequestedAt == nil || now.Sub(earlier.RequestedAt.Time) > pendingTimeout || earlier.RequestedAt.Sub(now) > pendingTimeout {
 				earlier.Outcome = physical.WriteUncertain
 				earlier.Message = "the server ended before it received the outcome"
 			} else {
@@ -316,7 +316,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	for _, write := range request.Writes {
 		all = append(all, physical.TagWriteRecord{
 			ControlModule: write.ControlModule, Name: write.Name, Value: write.Value,
-			Actor: actor, Time: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
+			Actor: actor, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
 		})
 	}
 	// Keep all writes that are in progress, and as many of the others as there is space for.
@@ -386,7 +386,7 @@ func messageOf(result runtimeapi.WriteResult) string {
 func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outcomes []outcome) {
 	for i := range unit.Status.Writes {
 		record := &unit.Status.Writes[i]
-		if record.Time == nil || !record.Time.Time.Equal(at.Time) || record.Actor != actor {
+		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) || record.Actor != actor {
 			continue
 		}
 		for _, o := range outcomes {

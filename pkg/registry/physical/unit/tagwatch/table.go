@@ -91,7 +91,7 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 			value := strings.Clone(cut(text, maxText))
 			t.size += len(value) - len(ptr.Deref(tag.Value, ""))
 			tag.Value = &value
-			tag.SourceTime = sourceTime
+			tag.SourceTimestamp = sourceTime
 			t.versions[place]++
 		}
 	}
@@ -137,11 +137,11 @@ func TagOf(value *runtimeapi.TagValue) physical.TagValue {
 		tag.BeforeHold = new(cut(*value.BeforeHold, maxValue))
 	}
 	if !value.SourceTime.IsZero() {
-		tag.SourceTime = &metav1.MicroTime{Time: value.SourceTime}
+		tag.SourceTimestamp = &metav1.MicroTime{Time: value.SourceTime}
 	}
 	for _, interval := range value.Trend {
 		tag.Trend = append(tag.Trend, physical.TagInterval{
-			Time: metav1.NewTime(interval.Time), Min: interval.Min, Max: interval.Max, Last: interval.Last,
+			StartedAt: metav1.NewTime(interval.Time), Min: interval.Min, Max: interval.Max, Last: interval.Last,
 		})
 	}
 	return tag

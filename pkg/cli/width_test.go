@@ -59,7 +59,9 @@ func longPlant() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", ""),
-			func(u *physical.Unit) { u.Status.Overridden = []physical.OverriddenModule{{Module: "valve-island-7"}} }),
+			func(u *physical.Unit) {
+				u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "valve-island-7"}}
+			}),
 		unit("labeller-1", func(u *physical.Unit) {
 			u.Status.AlarmCount = 1
 			u.Status.Alarms = []physical.UnitAlarm{{

@@ -206,17 +206,12 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Writes []TagWriteRecord `json:"writes,omitempty" protobuf:"bytes,10,rep,name=writes"`
-	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
-	// its state changes. The list is cleared when the Unit is held or Idle.
+	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
+	// until its state changes. The list is cleared when the Unit is held or Idle.
 	// +optional
-	// +listType=map
-	// +listMapKey=module
-	// +patchStrategy=merge
-	// +patchMergeKey=module
+	// +listType=atomic
 	// +k8s:optional
-	// +k8s:listType=map
-	// +k8s:listMapKey=module
-	Overridden []OverriddenModule `json:"overridden,omitempty" patchStrategy:"merge" patchMergeKey:"module" protobuf:"bytes,11,rep,name=overridden"`
+	Overridden []OverriddenObject `json:"overridden,omitempty" protobuf:"bytes,11,rep,name=overridden"`
 	// UID of the pod that runtimePodName names.
 	// +optional
 	// +k8s:optional
@@ -308,16 +303,31 @@ type UnitAlarm struct {
 	Reason string `json:"reason,omitempty" protobuf:"bytes,7,opt,name=reason"`
 }
 
-// OverriddenModule is an IOModule that a command ignored by override.
-type OverriddenModule struct {
-	// Name of the IOModule.
+// OverriddenKind is the kind of an object that a command ignored by override.
+// +enum
+// +k8s:enum
+type OverriddenKind string
+
+const (
+	// OverriddenIOModule: an IOModule that was not Online or not measured.
+	OverriddenIOModule OverriddenKind = "IOModule"
+	// OverriddenPod: the pod of a former runtime that may still run.
+	OverriddenPod OverriddenKind = "Pod"
+)
+
+// OverriddenObject is an IOModule or a pod that a command ignored by override.
+type OverriddenObject struct {
+	// IOModule or Pod.
 	// +k8s:required
-	Module string `json:"module" protobuf:"bytes,1,opt,name=module"`
-	// UID of the IOModule. Absent if the module did not exist.
+	Kind OverriddenKind `json:"kind" protobuf:"bytes,5,opt,name=kind,casttype=OverriddenKind"`
+	// Name of the object.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// UID of the object. Absent if it did not exist.
 	// +optional
 	// +k8s:optional
 	UID types.UID `json:"uid,omitempty" protobuf:"bytes,2,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// State of the module at the override. Absent if the module did not exist.
+	// State of the IOModule at the override. Absent for a pod, and if the module did not exist.
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,3,opt,name=state,casttype=ModuleState"`

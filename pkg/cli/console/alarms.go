@@ -434,7 +434,7 @@ func holds(unit *physical.Unit, module string) bool {
 }
 
 func overridden(unit *physical.Unit, module string) bool {
-	return slices.ContainsFunc(unit.Status.Overridden, func(o physical.OverriddenModule) bool { return o.Module == module })
+	return slices.ContainsFunc(unit.Status.Overridden, func(o physical.OverriddenObject) bool { return o.IsModule(module) })
 }
 
 func (a *alarms) addMachines(s *snapshot) {

@@ -99,7 +99,7 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", "")),
 		unit("f-aborted", plugintest.InState(physical.UnitAborted)),
 		unit("g-overridden", func(u *physical.Unit) {
-			u.Status.Overridden = []physical.OverriddenModule{{Module: "plc-1"}}
+			u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc-1"}}
 			u.Status.AlarmCount = 40
 			u.Status.Alarms = []physical.UnitAlarm{
 				{ControlModule: "drive", Name: "speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},

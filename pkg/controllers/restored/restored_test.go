@@ -147,7 +147,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", DetectedAt: &earlier}},
 				}
 			}
-			before.Status.Overridden = []physical.OverriddenModule{{Module: "plc"}}
+			before.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc"}}
 			w := restoredStore(before.DeepCopy())
 			require.NoError(t, w.Process(t.Context()))
 

@@ -14,7 +14,7 @@ func (m *moment) supervised(u *unit) []*module {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.modules), func(required *module) bool {
-		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenModule) bool { return o.Module == required.name })
+		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenObject) bool { return o.IsModule(required.name) })
 		return overridden || !required.plain || required.spec.OutOfService != nil
 	})
 }

@@ -143,7 +143,7 @@ func noDestination(pod *corev1.Pod) string {
 
 // needsProbe returns why the move of a module's probe could hold the Unit or interrupt its process, or "".
 func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
-	overrides := func(o v1alpha1.OverriddenModule) bool { return o.Module == module.Name }
+	overrides := func(o v1alpha1.OverriddenObject) bool { return o.IsModule(module.Name) }
 	switch limit := u.Spec.UnknownHoldAfter; {
 	case u.Status.State == v1alpha1.UnitHeld:
 		return ""

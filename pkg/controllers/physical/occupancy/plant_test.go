@@ -152,7 +152,9 @@ func noOtherNode(s *site) {
 func holdOnUnknown(s *site)  { s.unit.Spec.HoldOn = []v1alpha1.ModuleState{v1alpha1.ModuleUnknown} }
 func deleted(s *site)        { s.otherPods[0].DeletionTimestamp = new(ago(0)) }
 func deletedLongAgo(s *site) { s.otherPods[0].DeletionTimestamp = new(ago(time.Hour)) }
-func overridden(s *site)     { s.unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: "pump"}} }
+func overridden(s *site) {
+	s.unit.Status.Overridden = []v1alpha1.OverriddenObject{{Kind: v1alpha1.OverriddenIOModule, Name: "pump"}}
+}
 func slowChecks(s *site) {
 	s.module.Spec.Probe = &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: time.Minute}}
 }

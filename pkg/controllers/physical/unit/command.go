@@ -168,13 +168,15 @@ func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overrid
 }
 
 // overrides returns status.overridden for a command that is executed now: the modules and former runtimes that must not hold the Unit.
-func (d *draft) overrides() []v1alpha1.OverriddenModule {
-	var all []v1alpha1.OverriddenModule
+func (d *draft) overrides() []v1alpha1.OverriddenObject {
+	var all []v1alpha1.OverriddenObject
 	for _, m := range d.modules {
 		if m.ready() || d.outOfService(m) {
 			continue
 		}
-		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
+		o := v1alpha1.OverriddenObject{
+			Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since),
+		}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
 			// See overrideApplies.
 			o.LastTransitionTime = nil
@@ -182,7 +184,7 @@ func (d *draft) overrides() []v1alpha1.OverriddenModule {
 		all = append(all, o)
 	}
 	for _, f := range d.runtime.awaitedEnd(d.unit) {
-		all = append(all, v1alpha1.OverriddenModule{Module: f.pod, UID: f.uid})
+		all = append(all, v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: f.pod, UID: f.uid})
 	}
 	return all
 }

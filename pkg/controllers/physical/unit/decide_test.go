@@ -577,6 +577,14 @@ func TestHoldListsAllCauses(t *testing.T) {
 }
 
 // Req: P-16
+func TestOverriddenPodIsNoModule(t *testing.T) {
+	pod := v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: "flow", UID: "uid-of-pod"}
+	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
+	f.unit.Status.Overridden = []v1alpha1.OverriddenObject{pod}
+	assert.Equal(t, []v1alpha1.OverriddenObject{pod}, decide(f).status.Overridden, "a module of the same name ended the override")
+}
+
+// Req: P-16
 func TestHoldLimitsItsCauses(t *testing.T) {
 	var modules []module
 	for i := range 3 * maxCauses {
@@ -771,7 +779,9 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			unit := unitIn(isa88.Restarting)
 			unit.Spec.HoldTimeout.Duration = time.Hour
 			if tc.override {
-				unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since}}
+				unit.Status.Overridden = []v1alpha1.OverriddenObject{{
+					Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since,
+				}}
 			}
 			f := factsOf(unit, m)
 			f.runtime.report.Applied = true

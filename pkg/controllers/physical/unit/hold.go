@@ -225,14 +225,14 @@ func (d *draft) outOfService(m module) bool {
 
 // overridden reports whether an override covers the module in its current state.
 func (d *draft) overridden(m module) bool {
-	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenModule) bool {
-		return o.Module == m.name && overrideApplies(o, m)
+	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+		return o.IsModule(m.name) && overrideApplies(o, m)
 	})
 }
 
 // overrideApplies reports whether the module has not changed since the override. An override of an Online module that has no time covers a
 // device that the runtime could not reach. It applies until the runtime reaches the device.
-func overrideApplies(o v1alpha1.OverriddenModule, m module) bool {
+func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
 		return o.UID == m.uid && o.State == m.state && !m.connection.connected
 	}
@@ -241,8 +241,8 @@ func overrideApplies(o v1alpha1.OverriddenModule, m module) bool {
 
 // dropOverridden removes the overrides of modules that have changed.
 func (d *draft) dropOverridden() {
-	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenModule) bool {
-		i := slices.IndexFunc(d.modules, func(m module) bool { return m.name == o.Module })
+	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
+		i := slices.IndexFunc(d.modules, func(m module) bool { return o.IsModule(m.name) })
 		if i < 0 {
 			return false
 		}

@@ -144,8 +144,8 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 
 // lossOverridden reports whether an override covers the loss of the device. An override of an Online module for another reason does not.
 func (d *draft) lossOverridden(m module) bool {
-	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenModule) bool {
-		return o.Module == m.name && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
+	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+		return o.IsModule(m.name) && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
 	})
 }
 

@@ -261,8 +261,9 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	}
 	for i, o := range u.overridden {
 		if o.is {
-			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenModule{
-				Module: moduleName(i), UID: o.module.uid(i), State: o.module.stored(), LastTransitionTime: o.module.time(),
+			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenObject{
+				Kind: v1alpha1.OverriddenIOModule, Name: moduleName(i), UID: o.module.uid(i),
+				State: o.module.stored(), LastTransitionTime: o.module.time(),
 			})
 		}
 	}
@@ -287,7 +288,7 @@ func (m *model) abstract(status v1alpha1.UnitStatus, was modelUnit) modelUnit {
 		is.listed = listsLatch(status.Hold, modelLatch())
 	}
 	for _, o := range status.Overridden {
-		i, _ := strconv.Atoi(strings.TrimPrefix(o.Module, "m"))
+		i, _ := strconv.Atoi(strings.TrimPrefix(o.Name, "m"))
 		kept := modelModule{state: moduleMissing}
 		if o.LastTransitionTime != nil {
 			kept.since = uint8(o.LastTransitionTime.Sub(begin()) / time.Second)
@@ -1013,7 +1014,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			for i := range f.unit.Status.Overridden {
 				o := &f.unit.Status.Overridden[i]
 				for _, m := range f.modules {
-					if m.name == o.Module {
+					if o.IsModule(m.name) {
 						o.UID = m.uid
 						o.State = m.state
 						o.LastTransitionTime = m.since

@@ -617,7 +617,7 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		{"overridden: DEVICES", func(s *scene, _ []string) string {
 			var all []string
 			for _, o := range s.unit.Status.Overridden {
-				all = append(all, o.Module)
+				all = append(all, o.Name)
 			}
 			return "overridden: " + cmp.Or(strings.Join(all, ", "), "none")
 		}},

@@ -164,8 +164,8 @@ func (r runtime) awaitedEnd(unit *v1alpha1.Unit) []former {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(r.formers), func(f former) bool {
-		return slices.ContainsFunc(unit.Status.Overridden, func(o v1alpha1.OverriddenModule) bool {
-			return o.Module == f.pod && o.UID == f.uid
+		return slices.ContainsFunc(unit.Status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+			return o.Kind == v1alpha1.OverriddenPod && o.Name == f.pod && o.UID == f.uid
 		})
 	})
 }

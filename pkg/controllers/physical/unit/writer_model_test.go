@@ -170,7 +170,7 @@ func (m *writerModel) reconcile(w doubled) doubled {
 		unit.Status.LastCommand = command(v1alpha1.CommandRestart)
 		unit.Status.LastCommand.Override = w.passed
 	} else if w.passed {
-		unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: string(podUID(0)), UID: podUID(0)}}
+		unit.Status.Overridden = []v1alpha1.OverriddenObject{{Kind: v1alpha1.OverriddenPod, Name: string(podUID(0)), UID: podUID(0)}}
 	}
 	f := facts{unit: unit, live: true, now: *at(0), inState: time.Hour, newEpisode: func() string { return "next" }}
 	f.runtime = runtimeOf(w.contacts(), unit, false)

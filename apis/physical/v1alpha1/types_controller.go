@@ -113,7 +113,7 @@ type ControllerStatus struct {
 	// +optional
 	// +k8s:optional
 	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,4,opt,name=nodeName"`
-	// Conditions: Ready.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

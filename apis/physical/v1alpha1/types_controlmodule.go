@@ -278,7 +278,7 @@ type ControlModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty" protobuf:"varint,1,opt,name=observedGeneration"`
-	// Conditions: Ready, ReferencesResolved, OutputTaken.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -127,7 +127,7 @@ type DeviceScanStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=1024
 	Devices []FoundDevice `json:"devices,omitempty" protobuf:"bytes,6,rep,name=devices"`
-	// Conditions: Ready.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -697,7 +697,7 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ProbePodName string `json:"probePodName,omitempty" protobuf:"bytes,9,opt,name=probePodName"`
-	// Conditions: Ready, ControllerFound, OutOfService.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

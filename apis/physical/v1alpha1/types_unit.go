@@ -179,8 +179,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RuntimePodName string `json:"runtimePodName,omitempty" protobuf:"bytes,6,opt,name=runtimePodName"`
-	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
-	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

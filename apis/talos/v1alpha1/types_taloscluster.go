@@ -160,7 +160,7 @@ type TalosClusterStatus struct {
 	// Number of machines of the cluster, by phase.
 	// +optional
 	Machines MachineCounts `json:"machines,omitempty" protobuf:"bytes,3,opt,name=machines"`
-	// Conditions: Ready, BundleReady, DiscoveryReady, Bootstrapped.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

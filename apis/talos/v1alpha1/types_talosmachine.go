@@ -419,8 +419,7 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,9,opt,name=nodeName"`
-	// Conditions: Rendered, Configured, Ready, UpToDate, Drifted, RebootRequired,
-	// BackInMaintenance, Paused, SharesHardware, and one for each problem.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -381,7 +381,7 @@ func TestWritesToUnitKeepItsStatus(t *testing.T) {
 	client := objects(t, k, e.namespace)
 	change := fields{
 		"metadata": fields{"labels": fields{"touched": "yes"}},
-		"status":   fields{"state": "Idle", "lastCommand": nil, "hold": fields{"cause": "Operator"}},
+		"status":   fields{"state": "Idle", "lastCommand": nil, "hold": fields{"episode": "forged"}},
 	}
 	for _, write := range writes() {
 		stored := get(t, k, e.namespace, "mixer")

@@ -356,15 +356,6 @@ const (
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHold struct {
-	// First cause of the hold.
-	// +optional
-	// +k8s:optional
-	Cause HoldCause `json:"cause,omitempty" protobuf:"bytes,1,opt,name=cause,casttype=HoldCause"`
-	// IOModules that are causes of the hold.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	Modules []string `json:"modules,omitempty" protobuf:"bytes,2,rep,name=modules"`
 	// When the hold began.
 	// +optional
 	// +k8s:optional
@@ -377,7 +368,7 @@ type UnitHold struct {
 	// +optional
 	// +k8s:optional
 	Episode string `json:"episode,omitempty" protobuf:"bytes,5,opt,name=episode"`
-	// All causes of this hold, oldest first, at most 64.
+	// Causes of this hold, oldest first. The first one began the hold. At most 64: later ones are not listed.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional

@@ -317,9 +317,9 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 			alarm.since(&found.LastTransitionTime)
 			a.affects(alarm, name, watched.priority)
 		}
-		if hold := unit.Status.Hold; held && hold != nil && hold.Cause != physical.HoldCauseOperator && len(a.ofUnit[name]) == 0 {
+		if hold := unit.Status.Hold; held && hold != nil && hold.Cause() != physical.HoldCauseOperator && len(a.ofUnit[name]) == 0 {
 			// No alarm names the cause, and the Unit waits for a user.
-			cause := string(hold.Cause)
+			cause := string(hold.Cause())
 			candidate := Alarm{
 				Priority: priorityMedium,
 				Subject:  name,
@@ -339,8 +339,8 @@ func (a *alarms) addUnits(s *snapshot, now time.Time) {
 				cause = "holding/" + name
 				candidate.What = "is being held."
 				candidate.Todo = "Check the equipment."
-			} else if len(hold.Modules) > 0 {
-				cause = hold.Modules[0]
+			} else if modules := hold.Modules(); len(modules) > 0 {
+				cause = modules[0]
 				candidate.Subject = cause
 				candidate.What = "works again. The Units that it held wait for RESTART."
 			}
@@ -428,9 +428,16 @@ func (a *alarms) holdAlarms(s *snapshot, unit *physical.Unit, held bool) []Alarm
 	return all
 }
 
-// holds reports whether a module is a cause of a Unit's hold.
+// holds reports whether a module is a cause of a Unit's hold. If the list of causes is full, any module may be one.
 func holds(unit *physical.Unit, module string) bool {
-	return unit.Status.Hold != nil && slices.Contains(unit.Status.Hold.Modules, module)
+	hold := unit.Status.Hold
+	if hold == nil {
+		return false
+	}
+	isModule := func(cause physical.UnitHoldCause) bool {
+		return cause.Cause == physical.HoldCauseDevice && cause.Object == module
+	}
+	return len(hold.Causes) >= physical.MaxHoldCauses || slices.ContainsFunc(hold.Causes, isModule)
 }
 
 func overridden(unit *physical.Unit, module string) bool {

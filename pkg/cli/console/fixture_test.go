@@ -92,7 +92,7 @@ func wire(unit string, modules ...string) *physical.ControlModule {
 func heldByOperator(u *physical.Unit) {
 	u.Status.State = physical.UnitHeld
 	u.Status.Hold = &physical.UnitHold{
-		Cause: physical.HoldCauseOperator, Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
+		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
 	}
 	u.Status.LastCommand = &physical.UnitCommandRecord{
 		Command: physical.CommandHold, Actor: "bob", Reason: "leak at the pump", Outcome: physical.CommandDone,

@@ -96,7 +96,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 // quietText returns what a Unit without an alarm waits for, and the mark of a device that is not measured or out of service.
 func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what string, mark Mark) {
 	status := &unit.Status
-	if hold := status.Hold; hold != nil && hold.Cause == physical.HoldCauseOperator && hold.PreviousState != physical.UnitIdle {
+	if hold := status.Hold; hold != nil && hold.Cause() == physical.HoldCauseOperator && hold.PreviousState != physical.UnitIdle {
 		for _, cause := range hold.Causes {
 			if cause.Cause == physical.HoldCauseOperator && cause.Object != "" {
 				return cause.Object, "held it" + reasonOf(unit, physical.CommandHold), ""

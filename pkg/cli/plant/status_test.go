@@ -92,7 +92,6 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", "")),
 		unit("e-stuck", plugintest.InState(physical.UnitHolding), func(u *physical.Unit) {
 			u.Status.Hold = &physical.UnitHold{
-				Cause:  physical.HoldCauseOperator,
 				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice\x1b"}},
 			}
 		}, plugintest.UnitCondition(physical.ConditionTransientStateTimeout, metav1.ConditionTrue, "HoldTimeout", ""),

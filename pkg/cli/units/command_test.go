@@ -552,13 +552,12 @@ func TestHeldByIsShort(t *testing.T) {
 		want string
 	}{
 		{nil, ""},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseDevice, Modules: []string{"a"}}, "Device: a"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseDevice, Modules: []string{"a", "b", "c", "d", "e"}},
-			"Device: a, b, c and 2 more"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Causes: operator[:1]}, "Operator alice"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Modules: []string{"a"}, Causes: operator}, "Operator alice; then a"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseSystem}, "System"},
-		{&v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseSystem, Modules: []string{"a"}, Causes: system}, "System runtime; then a"},
+		{plugintest.Mixer(plugintest.HeldByFault("a")).Status.Hold, "Device: a"},
+		{plugintest.Mixer(plugintest.HeldByFault("e", "b", "c", "d", "a")).Status.Hold, "Device: a, b, c and 2 more"},
+		{&v1alpha1.UnitHold{Causes: operator[:1]}, "Operator alice"},
+		{&v1alpha1.UnitHold{Causes: operator}, "Operator alice; then a"},
+		{&v1alpha1.UnitHold{Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem}}}, "System"},
+		{&v1alpha1.UnitHold{Causes: system}, "System runtime; then a"},
 	} {
 		assert.Equal(t, test.want, heldBy(plugintest.Mixer(func(u *v1alpha1.Unit) { u.Status.Hold = test.hold }), shownModules))
 	}

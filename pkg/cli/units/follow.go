@@ -207,9 +207,9 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	last := unit.Status.LastCommand
 	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
 	switch {
-	case held && hold.Cause == v1alpha1.HoldCauseSequence:
+	case held && hold.Cause() == v1alpha1.HoldCauseSequence:
 		return ", because the " + terminal.Clean(cmp.Or(firstCause(unit), "sequence failed"))
-	case held && hold.Cause == v1alpha1.HoldCauseInterlock:
+	case held && hold.Cause() == v1alpha1.HoldCauseInterlock:
 		return ", held by " + terminal.Clean(cmp.Or(firstCause(unit), "an interlock"))
 	case held:
 		return ", held by " + heldBy(unit, shownModules)
@@ -303,17 +303,17 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 		return ""
 	}
 	hold := unit.Status.Hold
-	line := string(hold.Cause)
+	line := string(hold.Cause())
 	joined := ": "
-	if hold.Cause != v1alpha1.HoldCauseDevice {
+	if hold.Cause() != v1alpha1.HoldCauseDevice {
 		if len(hold.Causes) > 0 {
 			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
 		}
 		// The modules belong to later causes.
 		joined = "; then "
 	}
-	if len(hold.Modules) > 0 {
-		line += joined + shortlist.Join(hold.Modules, maxNamed)
+	if modules := hold.Modules(); len(modules) > 0 {
+		line += joined + shortlist.Join(modules, maxNamed)
 	}
 	return terminal.Clean(line)
 }

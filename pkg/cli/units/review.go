@@ -43,7 +43,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 	}
 	line("State", state)
 	if status.Hold != nil {
-		line("Held by", heldBy(unit, len(status.Hold.Modules)))
+		line("Held by", heldBy(unit, len(status.Hold.Modules())))
 		if status.Hold.PreviousState != "" {
 			line("Was", terminal.Clean(string(status.Hold.PreviousState)))
 		}

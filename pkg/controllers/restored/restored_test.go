@@ -139,8 +139,6 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			before := unitIn(physical.UnitState(state))
 			if rule == staysHeld {
 				before.Status.Hold = &physical.UnitHold{
-					Cause:         physical.HoldCauseDevice,
-					Modules:       []string{"plc"},
 					StartedAt:     &earlier,
 					PreviousState: physical.UnitRunning,
 					Episode:       "former",
@@ -165,7 +163,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.LastTransitionTime = ptr.To(metav1.NewTime(now))
 				wanted.Overridden = nil
 				wanted.Hold = &physical.UnitHold{
-					Cause: physical.HoldCauseSystem, StartedAt: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
+					StartedAt: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
 					Episode: "episode-1", Causes: []physical.UnitHoldCause{restored},
 				}
 			case staysHeld:
@@ -287,15 +285,15 @@ func TestEachRestoreAddsOneCause(t *testing.T) {
 	}
 	// The list has a maximum length, and keeps its first entries.
 	full := unitIn(physical.UnitHeld, func(u *physical.Unit) {
-		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseOperator, Causes: make([]physical.UnitHoldCause, maxCauses)}
+		u.Status.Hold = &physical.UnitHold{Causes: make([]physical.UnitHoldCause, physical.MaxHoldCauses)}
 		u.Status.Hold.Causes[0].Cause = physical.HoldCauseOperator
 	})
 	_, changed := hold(full, mark, metav1.NewTime(now), func() string { return "e" })
 	require.True(t, changed, "have no change, want one")
 	causes := full.Status.Hold.Causes
-	require.Len(t, causes, maxCauses)
+	require.Len(t, causes, physical.MaxHoldCauses)
 	assert.Equal(t, physical.HoldCauseOperator, causes[0].Cause)
-	assert.Equal(t, physical.HoldCauseSystem, causes[maxCauses-1].Cause)
+	assert.Equal(t, physical.HoldCauseSystem, causes[physical.MaxHoldCauses-1].Cause)
 }
 
 // Req: A-02

@@ -18,9 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// maxCauses is the maximum number of causes of a hold.
-const maxCauses = 64
-
 // units updates the status of every Unit after a restore. It returns the number of changed Units.
 //
 // It writes all Units, also unchanged ones. A runtime ignores orders with a lower revision than the last one, which may be later than the
@@ -134,18 +131,18 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 			return "", false
 		}
 		if status.Hold == nil {
-			status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, StartedAt: &now}
+			status.Hold = &v1alpha1.UnitHold{StartedAt: &now}
 		}
-		if len(status.Hold.Causes) >= maxCauses {
+		if len(status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
 			// The first cause began the hold.
-			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, len(status.Hold.Causes)-maxCauses+2)
+			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, len(status.Hold.Causes)-v1alpha1.MaxHoldCauses+2)
 		}
 		status.Hold.Causes = append(status.Hold.Causes, cause)
 		status.Hold.Episode = newID()
 		message = fmt.Sprintf("%s. The Unit stays held, and writes its hold values again", mark)
 	default:
 		status.Hold = &v1alpha1.UnitHold{
-			Cause: cause.Cause, StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
+			StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
 		}
 		status.State = v1alpha1.UnitHolding
 		status.LastTransitionTime = &now

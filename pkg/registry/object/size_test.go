@@ -92,12 +92,12 @@ func TestStatusSizeDoesNotCount(t *testing.T) {
 		if !ok {
 			return
 		}
-		unit.Status.Hold = &physical.UnitHold{Modules: []string{strings.Repeat("m", 1<<20)}}
+		unit.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Message: strings.Repeat("m", 1<<20)}}}
 		old := unit.DeepCopy()
 		old.Status = physical.UnitStatus{}
 		assert.False(t, noRoom(k.main.UpdateStrategy.ValidateUpdate(request(k, "update", ""), unit, old)),
 			"the spec of a Unit with a large status cannot be written")
-		assert.Len(t, unit.Status.Hold.Modules, 1, "the size check removed the status")
+		assert.Len(t, unit.Status.Hold.Causes, 1, "the size check removed the status")
 	})
 }
 

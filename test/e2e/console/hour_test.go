@@ -71,7 +71,6 @@ func (s *site) holdOrRestart(b *testing.B, second int) {
 	resource := physical.SchemeGroupVersion.WithResource("units")
 	held := unit(fmt.Sprintf("line-%04d", second%1000), physical.UnitHeld, 0)
 	held.Status.Hold = &physical.UnitHold{
-		Cause:     physical.HoldCauseSystem,
 		StartedAt: ago(0),
 		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseSystem, Message: fmt.Sprintf("loss %d", second)}},
 	}

@@ -35,7 +35,7 @@ func TestOperatorNeedsOnlyTheKeyboard(t *testing.T) {
 				return err
 			}
 			held := unit("palletizer", physical.UnitHeld, time.Second)
-			held.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseDevice, Modules: []string{"robot"}}
+			held.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "robot"}}}
 			return s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), held, namespace)
 		},
 		"approved": func() error {

@@ -60,7 +60,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 		u.Status.Blockers = []physical.UnitBlocker{{
 			Reason: physical.ReasonInterlockTripped, Object: "overfill", Message: "interlock overfill: " + trip,
 		}}
-		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
+		u.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{
 			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, DetectedAt: ago(time.Minute),
 		}}}
 	})

@@ -85,7 +85,6 @@ func newSite(objects ...runtime.Object) *site {
 		unit.Status.Hold = nil
 		if command.Spec.Command == physical.CommandHold {
 			unit.Status.Hold = &physical.UnitHold{
-				Cause:     physical.HoldCauseOperator,
 				StartedAt: ptr.To(metav1.Now()),
 				Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
 			}
@@ -339,8 +338,6 @@ func dayShift(t testing.TB) *site {
 	s := newSite()
 	mixing := unit("mixing", physical.UnitHeld, 200*time.Second)
 	mixing.Status.Hold = &physical.UnitHold{
-		Cause:         physical.HoldCauseDevice,
-		Modules:       []string{"pump"},
 		StartedAt:     ago(204 * time.Second),
 		PreviousState: physical.UnitRunning,
 		Causes: []physical.UnitHoldCause{{
@@ -352,7 +349,6 @@ func dayShift(t testing.TB) *site {
 	}}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
-		Cause:     physical.HoldCauseOperator,
 		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
 		StartedAt: ago(25 * time.Minute),
 	}

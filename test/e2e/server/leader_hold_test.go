@@ -144,7 +144,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 	assert.NoError(t, leads(follower))
 	hold := unit.Status.Hold
 	assert.Equal(t, physicalv1alpha1.UnitRunning, hold.PreviousState)
-	assert.Equal(t, []string{"pump"}, hold.Modules)
+	assert.Equal(t, []string{"pump"}, hold.Modules())
 	assert.True(t, slices.ContainsFunc(hold.Causes, func(c physicalv1alpha1.UnitHoldCause) bool {
 		return c.Cause == physicalv1alpha1.HoldCauseDevice && c.Object == "pump"
 	}), hold)

@@ -75,7 +75,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 	}
 	setUnitState(t, namespace, "running", physicalv1alpha1.UnitRunning, nil)
 	setUnitState(t, namespace, "held", physicalv1alpha1.UnitHeld, &physicalv1alpha1.UnitHold{
-		Cause: physicalv1alpha1.HoldCauseOperator, PreviousState: physicalv1alpha1.UnitRunning, Episode: "former",
+		PreviousState: physicalv1alpha1.UnitRunning, Episode: "former",
 		Causes: []physicalv1alpha1.UnitHoldCause{{Cause: physicalv1alpha1.HoldCauseOperator, Object: "ada"}},
 	})
 
@@ -182,7 +182,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 			}
 			hold := unit.Status.Hold
 			if state := unit.Status.State; (state != physicalv1alpha1.UnitHolding && state != physicalv1alpha1.UnitHeld) || hold == nil ||
-				hold.Cause != physicalv1alpha1.HoldCauseSystem || hold.PreviousState != physicalv1alpha1.UnitRunning ||
+				hold.Cause() != physicalv1alpha1.HoldCauseSystem || hold.PreviousState != physicalv1alpha1.UnitRunning ||
 				hold.Episode == "" || hold.Causes[0].Object != physicalv1alpha1.ObjectStore {
 				return fmt.Errorf("the Unit is %s, hold %+v", state, hold)
 			}
@@ -385,7 +385,7 @@ func TestSnapshotOfExternalEtcd(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if hold := unit.Status.Hold; hold == nil || hold.Cause != physicalv1alpha1.HoldCauseSystem {
+		if hold := unit.Status.Hold; hold == nil || hold.Cause() != physicalv1alpha1.HoldCauseSystem {
 			return fmt.Errorf("the Unit is %s, hold %+v", unit.Status.State, hold)
 		}
 		return nil

@@ -95,7 +95,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			t.Logf("server started -> seen Held %v, by %+v", time.Since(back).Round(time.Millisecond), unit.Status.Hold)
 			hold := unit.Status.Hold
 			assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
-			assert.Equal(t, []string{"pump"}, hold.Modules)
+			assert.Equal(t, []string{"pump"}, hold.Modules())
 			s.waitForModule(t, settleLimit, "pump", v1alpha1.ModuleFault)
 			have := other.written(1)
 			assert.False(t, slices.ContainsFunc(have[1:], func(line string) bool { return line != "3=7" }),

@@ -63,7 +63,7 @@ func TestOperatorRunsUnitOnConsole(t *testing.T) {
 				return nil
 			},
 			"held": func() error {
-				if hold := s.unit(t, "mixing").Status.Hold; hold == nil || hold.Cause != v1alpha1.HoldCauseOperator {
+				if hold := s.unit(t, "mixing").Status.Hold; hold == nil || hold.Cause() != v1alpha1.HoldCauseOperator {
 					return fmt.Errorf("the hold is %+v", hold)
 				}
 				return nil

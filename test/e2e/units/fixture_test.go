@@ -323,8 +323,8 @@ func hasCause(hold *v1alpha1.UnitHold, cause v1alpha1.HoldCause, object, word st
 func expectDeviceHold(t *testing.T, hold *v1alpha1.UnitHold, module, word string) {
 	t.Helper()
 	require.NotNil(t, hold)
-	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
-	assert.Equal(t, []string{module}, hold.Modules)
+	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause())
+	assert.Equal(t, []string{module}, hold.Modules())
 	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, module, word), "no cause contains %q: %+v", word, hold.Causes)
 }
 

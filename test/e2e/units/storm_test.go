@@ -187,7 +187,7 @@ func TestFaultHoldsAllUnitsOfModule(t *testing.T) {
 	require.NoError(t, err)
 	for _, unit := range list.Items {
 		hold := unit.Status.Hold
-		if hold == nil || !slices.Equal(hold.Modules, []string{"pump"}) ||
+		if hold == nil || !slices.Equal(hold.Modules(), []string{"pump"}) ||
 			(unit.Status.State != v1alpha1.UnitHolding && unit.Status.State != v1alpha1.UnitHeld) {
 			t.Errorf("%s is %s with hold %+v", unit.Name, unit.Status.State, hold)
 		} else {
@@ -230,7 +230,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	})
 	holding := units.First(t, settleLimit, "Holding", func(u *v1alpha1.Unit) bool { return u.Status.State == v1alpha1.UnitHolding })
 	whole := units.First(t, settleLimit, "a hold by all", func(u *v1alpha1.Unit) bool {
-		return u.Status.Hold != nil && slices.Equal(u.Status.Hold.Modules, names)
+		return u.Status.Hold != nil && slices.Equal(u.Status.Hold.Modules(), names)
 	})
 	t.Logf("first Fault -> Holding stored %v, -> all %d causes stored %v",
 		holding.At.Sub(fault.At).Round(time.Millisecond), all, whole.At.Sub(fault.At).Round(time.Millisecond))
@@ -457,5 +457,5 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 	output, err := patch(edits["another address of the device"])
 	require.NoError(t, err, output)
 	held := s.waitForState(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.UnitHeld)
-	assert.Equal(t, []string{"pump"}, held.Status.Hold.Modules)
+	assert.Equal(t, []string{"pump"}, held.Status.Hold.Modules())
 }

@@ -144,14 +144,14 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	for _, unit := range []string{"mixing", "cleaning"} {
 		harness.Within(settleLimit).Until(t, func() string {
 			hold := s.unit(t, unit).Status.Hold
-			if !slices.Equal(hold.Modules, []string{"pump"}) {
+			if !slices.Equal(hold.Modules(), []string{"pump"}) {
 				return fmt.Sprintf("%s is held by %+v", unit, hold)
 			}
 			return ""
 		})
 	}
 	hold := s.unit(t, "cleaning").Status.Hold
-	assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 	assert.Len(t, hold.Causes, 2)
 	before := len(d.written(1))
 	d.heal(t)

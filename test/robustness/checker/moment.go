@@ -227,7 +227,7 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 
 // byRuntime reports whether a hold has a cause that the runtime acts on by itself.
 func byRuntime(hold *v1alpha1.UnitHold) bool {
-	return hold != nil && (hold.Cause == v1alpha1.HoldCauseInterlock || hold.Cause == v1alpha1.HoldCauseSequence)
+	return hold != nil && (hold.Cause() == v1alpha1.HoldCauseInterlock || hold.Cause() == v1alpha1.HoldCauseSequence)
 }
 
 // executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.

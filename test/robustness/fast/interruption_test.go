@@ -126,7 +126,7 @@ func checkStatus(t *testing.T, i scenario.Interruption, h *history.History) {
 			if status.Sequence != nil && status.Sequence.Name == i.Sequence {
 				result = status.Sequence.Phase
 			}
-			if status.Hold != nil && status.Hold.Cause == v1alpha1.HoldCauseSequence {
+			if status.Hold != nil && status.Hold.Cause() == v1alpha1.HoldCauseSequence {
 				result = v1alpha1.SequenceFailed
 			}
 		}

@@ -125,7 +125,7 @@ func statusOf(object Object) string {
 		status := object.Status
 		text := string(status.State)
 		if status.Hold != nil {
-			text += fmt.Sprintf(" (%s)", status.Hold.Cause)
+			text += fmt.Sprintf(" (%s)", status.Hold.Cause())
 		}
 		if status.Hold != nil && status.State == v1alpha1.UnitHolding && len(status.Hold.Causes) > 0 {
 			text += " " + status.Hold.Causes[0].Message

@@ -87,8 +87,9 @@ func HeldByFault(modules ...string) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
 		u.Status.LastTransitionTime = Ago(5 * time.Minute)
-		u.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseDevice, Modules: modules, PreviousState: v1alpha1.UnitRunning, StartedAt: Ago(5 * time.Minute),
+		u.Status.Hold = &v1alpha1.UnitHold{PreviousState: v1alpha1.UnitRunning, StartedAt: Ago(5 * time.Minute)}
+		for _, module := range modules {
+			u.Status.Hold.Causes = append(u.Status.Hold.Causes, v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseDevice, Object: module})
 		}
 	}
 }
@@ -237,7 +238,7 @@ func Bypassed(left time.Duration) func(*v1alpha1.Unit) {
 func HeldBy(was v1alpha1.UnitState, cause v1alpha1.UnitHoldCause) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
-		u.Status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, PreviousState: was, Causes: []v1alpha1.UnitHoldCause{cause}}
+		u.Status.Hold = &v1alpha1.UnitHold{PreviousState: was, Causes: []v1alpha1.UnitHoldCause{cause}}
 	}
 }
 

@@ -48,9 +48,9 @@ func TestUnitStartsHoldsAndRestarts(t *testing.T) {
 		p.module("flow", v1alpha1.ModuleFault)
 		unit = p.want("reactor", isa88.Held)
 		hold := unit.Status.Hold
-		assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
+		assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause())
 		assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
-		assert.Equal(t, []string{"flow"}, hold.Modules)
+		assert.Equal(t, []string{"flow"}, hold.Modules())
 		assert.Equal(t, "episode-1", hold.Episode)
 		c := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
 		assert.EqualValues(t, "False", c.Status)
@@ -460,7 +460,7 @@ func TestTagWithoutModuleHoldsUnit(t *testing.T) {
 		p.tags("unit-named", "unit-named", "flow", "nowhere")
 		for _, name := range []string{"unit-deleted", "unit-named"} {
 			unit := p.want(name, isa88.Held)
-			assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause)
+			assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause())
 			assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 2)
 		}
 		p.want("unit-other", isa88.Running)
@@ -532,7 +532,7 @@ func TestUnknownHoldsInTimeDespiteClockChanges(t *testing.T) {
 				time.Sleep(tc.runs - time.Since(begun))
 				p.want("reactor", isa88.Running)
 				time.Sleep(tc.held - time.Since(begun))
-				assert.Equal(t, v1alpha1.HoldCauseDevice, p.want("reactor", isa88.Held).Status.Hold.Cause)
+				assert.Equal(t, v1alpha1.HoldCauseDevice, p.want("reactor", isa88.Held).Status.Hold.Cause())
 			})
 		})
 	}
@@ -598,7 +598,7 @@ func TestManyUnitsAndManyModulesAreHeld(t *testing.T) {
 		}
 		hold := p.want("large", isa88.Held).Status.Hold
 		assert.Len(t, hold.Causes, 50)
-		assert.Len(t, hold.Modules, 50)
+		assert.Len(t, hold.Modules(), 50)
 		assert.Equal(t, "episode-51", hold.Episode)
 		for _, name := range modules {
 			p.module(name, v1alpha1.ModuleOnline)
@@ -656,7 +656,7 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
-		assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause)
+		assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause())
 		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 1)
 		for _, o := range p.runtimes.orders("reactor") {
 			if isa88.Holdable(o.State) {

@@ -45,7 +45,7 @@ func unitIn(state isa88.State) *v1alpha1.Unit {
 	}
 	if state == isa88.Holding || state == isa88.Held || state == isa88.Restarting {
 		unit.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseOperator, StartedAt: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
+			StartedAt: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
 			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, DetectedAt: at(-time.Minute), Object: "alice"}},
 		}
 	}
@@ -149,11 +149,11 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 				switch {
 				case m.cause != "" && slices.Contains(holds, state):
 					require.NotNil(t, hold)
-					assert.Equal(t, m.cause, hold.Cause)
+					assert.Equal(t, m.cause, hold.Cause())
 					assert.Equal(t, "new-1", hold.Episode)
 					assert.Equal(t, v1alpha1.UnitState(state), hold.PreviousState)
 					assert.True(t, hold.StartedAt.Equal(at(0)), hold)
-					assert.Equal(t, []string{"flow"}, hold.Modules)
+					assert.Equal(t, []string{"flow"}, hold.Modules())
 					assert.Len(t, hold.Causes, 1)
 					got := reasons(d)
 					require.Len(t, got, 1)
@@ -161,7 +161,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 					assert.Equal(t, corev1.EventTypeWarning, d.events[0].eventType)
 					assert.True(t, d.status.LastTransitionTime.Equal(at(0)), "have transition time %s", d.status.LastTransitionTime)
 				case m.cause != "" && slices.Contains(adds, state):
-					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 					assert.Equal(t, "first", hold.Episode)
 					require.Len(t, hold.Causes, 2)
 					assert.Equal(t, m.cause, hold.Causes[1].Cause)
@@ -287,7 +287,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 					}
 				case name == isa88.Hold && ok && state != want:
 					require.NotNil(t, hold)
-					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 					assert.Equal(t, "alice", hold.Causes[0].Object)
 					assert.Contains(t, hold.Causes[0].Message, "batch 7")
 					assert.Contains(t, reasons(d), v1alpha1.ReasonHeldByOperator)
@@ -525,7 +525,7 @@ func TestFaultAndCommandAtSameTime(t *testing.T) {
 				hold := d.status.Hold
 				assert.Len(t, hold.Causes, 2)
 				assert.Equal(t, "new-1", hold.Episode)
-				assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+				assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 			}
 		})
 	}
@@ -538,7 +538,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 	d := decide(f)
 	hold := d.status.Hold
 	require.Len(t, hold.Causes, 2, "two modules fail together")
-	require.Equal(t, []string{"flow", "valve"}, hold.Modules, "two modules fail together")
+	require.Equal(t, []string{"flow", "valve"}, hold.Modules(), "two modules fail together")
 	require.Len(t, d.events, 1, "two modules fail together")
 	step := func(what string, modules ...module) {
 		t.Helper()
@@ -587,18 +587,21 @@ func TestOverriddenPodIsNoModule(t *testing.T) {
 // Req: P-16
 func TestHoldLimitsItsCauses(t *testing.T) {
 	var modules []module
-	for i := range 3 * maxCauses {
+	for i := range 3 * v1alpha1.MaxHoldCauses {
 		modules = append(modules, moduleIn(fmt.Sprintf("m%03d", i), v1alpha1.ModuleFault))
 	}
 	f := factsOf(unitIn(isa88.Running), modules...)
 	d := decide(f)
 	got := d.status.Hold
-	assert.Len(t, got.Causes, maxCauses)
-	assert.Len(t, got.Modules, len(modules))
+	assert.Len(t, got.Causes, v1alpha1.MaxHoldCauses)
 	require.Len(t, d.events, 1)
 	assert.LessOrEqual(t, len(d.events[0].message), 1000)
-	// A latch is acknowledged even if the hold has no room for its causes.
+	// The causes that the hold does not list are not new in the next decision.
 	f = storedFacts(f, d)
+	again := decide(f)
+	assert.Equal(t, got, again.status.Hold)
+	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
+	// A latch is acknowledged even if the hold has no room for its causes.
 	f.runtime.report.Latch = &runtimeapi.Latch{ID: "l", At: begin(), Modules: []string{"m000"}}
 	assert.Equal(t, "l", orderOf(f.unit, f.runtime).LatchAcknowledged)
 }
@@ -791,7 +794,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			d := decide(f)
 			assert.Equal(t, tc.want, isa88.State(d.status.State))
 			if tc.cause != "" {
-				assert.Equal(t, tc.cause, d.status.Hold.Cause)
+				assert.Equal(t, tc.cause, d.status.Hold.Cause())
 				assert.Equal(t, "new-1", d.status.Hold.Episode)
 				assert.Equal(t, v1alpha1.UnitRestarting, d.status.Hold.PreviousState)
 			}
@@ -820,8 +823,8 @@ func TestLatchBecomesHold(t *testing.T) {
 		switch state {
 		case isa88.Starting, isa88.Running, isa88.Restarting:
 			assert.Equal(t, v1alpha1.UnitHolding, d.status.State, state)
-			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause, state)
-			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules, state)
+			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause(), state)
+			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules(), state)
 			assert.Empty(t, before, state)
 			assert.Equal(t, "latch", after.LatchAcknowledged, state)
 			assert.Equal(t, d.status.Hold.Episode, after.Episode, state)
@@ -1024,7 +1027,7 @@ func TestHoldWithoutCauseGetsOne(t *testing.T) {
 	hold := d.status.Hold
 	require.NotNil(t, hold)
 	assert.NotEmpty(t, hold.Episode)
-	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause())
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
 }
 

@@ -138,7 +138,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	}
 	latch := *r.report.Latch
 	latch.Modules = nil
-	for _, name := range r.report.Latch.Modules[:min(len(r.report.Latch.Modules), maxCauses)] {
+	for _, name := range r.report.Latch.Modules[:min(len(r.report.Latch.Modules), v1alpha1.MaxHoldCauses)] {
 		if len(validation.IsDNS1123Subdomain(name)) == 0 {
 			latch.Modules = append(latch.Modules, name)
 		}

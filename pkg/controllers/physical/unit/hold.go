@@ -16,9 +16,7 @@ import (
 )
 
 const (
-	// These limits keep the status small: etcd refuses large objects, and a hold that is not stored has no effect.
-	maxCauses     = 64
-	maxModules    = 1024
+	// maxOverridden keeps the status small: etcd refuses large objects, and a hold that is not stored has no effect.
 	maxOverridden = 256
 	// The defaults of v1alpha1, for Units that were stored without them.
 	defaultUnknownHoldAfter = time.Minute
@@ -48,12 +46,10 @@ func (d *draft) checkHold() {
 // hold begins a hold with a new episode.
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	now := d.now
-	d.status.Hold = &v1alpha1.UnitHold{
-		Cause: causes[0].Cause, StartedAt: &now, PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode(),
-	}
+	d.status.Hold = &v1alpha1.UnitHold{StartedAt: &now, PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
 	var why []string
 	for _, cause := range causes {
-		if d.addCause(cause) || len(d.status.Hold.Causes) >= maxCauses {
+		if d.addCause(cause) || len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
 			why = append(why, cause.Message)
 		}
 	}
@@ -67,19 +63,15 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
 		now := d.now
-		d.status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, StartedAt: &now, Episode: d.newEpisode()}
+		d.status.Hold = &v1alpha1.UnitHold{StartedAt: &now, Episode: d.newEpisode()}
 	}
 	hold := d.status.Hold
 	if hold.Episode == "" {
 		hold.Episode = d.newEpisode()
 	}
-	at, listed := slices.BinarySearch(hold.Modules, cause.Object)
-	if cause.Cause == v1alpha1.HoldCauseDevice && !listed && len(hold.Modules) < maxModules {
-		hold.Modules = slices.Insert(slices.Clone(hold.Modules), at, cause.Object)
-	}
 	i := slices.IndexFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return sameCause(c, cause) })
 	switch {
-	case i < 0 && len(hold.Causes) >= maxCauses:
+	case i < 0 && len(hold.Causes) >= v1alpha1.MaxHoldCauses:
 		return false
 	case i < 0:
 		if cause.DetectedAt == nil {

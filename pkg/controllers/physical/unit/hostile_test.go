@@ -84,7 +84,7 @@ func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
 				// The second decision is as small, and the latch is acknowledged.
 				f = storedFacts(f, d)
 				d = decide(f)
-				assert.LessOrEqual(t, len(d.status.Hold.Causes), maxCauses)
+				assert.LessOrEqual(t, len(d.status.Hold.Causes), v1alpha1.MaxHoldCauses)
 				storable(t, f, d)
 				assert.Equal(t, latch.ID, orderOf(f.unit, f.runtime).LatchAcknowledged)
 			})
@@ -173,8 +173,7 @@ func TestHoldOfThousandsOfModulesFitsStore(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), modules...)
 	d := decide(f)
 	assert.Equal(t, v1alpha1.UnitHolding, d.status.State)
-	assert.Len(t, d.status.Hold.Causes, maxCauses)
-	assert.Len(t, d.status.Hold.Modules, maxModules)
+	assert.Len(t, d.status.Hold.Causes, v1alpha1.MaxHoldCauses)
 	storable(t, f, d)
 
 	// An override must leave room for a later hold.

@@ -84,8 +84,8 @@ func (c *Controller) countHold(unit *v1alpha1.Unit) {
 	if unit.Status.Hold == nil {
 		return
 	}
-	c.Metrics.holds.WithLabelValues(string(unit.Status.Hold.Cause)).Inc()
-	if since, found := c.timers.failures.take(work.Key(unit)); found && unit.Status.Hold.Cause == v1alpha1.HoldCauseDevice {
+	c.Metrics.holds.WithLabelValues(string(unit.Status.Hold.Cause())).Inc()
+	if since, found := c.timers.failures.take(work.Key(unit)); found && unit.Status.Hold.Cause() == v1alpha1.HoldCauseDevice {
 		c.Metrics.latency.Observe(c.timers.clock.Since(since).Seconds())
 	}
 }

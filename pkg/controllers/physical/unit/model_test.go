@@ -254,7 +254,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 		}
 	}
 	if u.episode != 0 {
-		unit.Status.Hold = &v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Episode: strconv.Itoa(int(u.episode))}
+		unit.Status.Hold = &v1alpha1.UnitHold{Episode: strconv.Itoa(int(u.episode))}
 		if u.listed {
 			unit.Status.Hold.Causes = latchCauses(modelLatch())
 		}

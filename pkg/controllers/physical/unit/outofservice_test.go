@@ -31,7 +31,7 @@ func TestDeviceOutOfServiceHoldsNothing(t *testing.T) {
 		f.now = *at(time.Minute)
 		d = decide(f)
 		assert.Equal(t, v1alpha1.UnitHolding, d.status.State, "%s, after the end", state)
-		assert.Equal(t, "press", d.status.Hold.Modules[0], "%s, after the end", state)
+		assert.Equal(t, "press", d.status.Hold.Modules()[0], "%s, after the end", state)
 	}
 }
 

@@ -85,7 +85,7 @@ func TestLeavingOutputsHoldTheUnit(t *testing.T) {
 	f.unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionRuntimeDeployed, Reason: v1alpha1.ReasonOutputsLeaving}}
 	hold := decide(f).status.Hold
 	require.NotNil(t, hold)
-	assert.Equal(t, v1alpha1.HoldCauseSystem, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseSystem, hold.Cause())
 }
 
 // Req: S-15
@@ -99,7 +99,7 @@ func TestDeviceProblemsHoldAndRefuseStart(t *testing.T) {
 		m := moduleIn("flow", v1alpha1.ModuleOnline)
 		m.connection = connectionOf(runtimeapi.ModuleConnection{Known: true, Connected: true, Answers: true, Problem: problem}, m)
 		running := decide(factsOf(unitIn(isa88.Running), m))
-		assert.Equal(t, cause, ptr.Deref(running.status.Hold, v1alpha1.UnitHold{}).Cause)
+		assert.Equal(t, cause, running.status.Hold.Cause())
 
 		f := factsOf(unitIn(isa88.Idle), m)
 		f.unit.Status.LastCommand = command(v1alpha1.CommandStart)

@@ -483,7 +483,6 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"store restored", func(s *scene, _ []string) {
 			now := at(s.now)
 			s.unit.Status.Hold = &v1alpha1.UnitHold{
-				Cause:     v1alpha1.HoldCauseSystem,
 				StartedAt: now,
 				Episode:   "restored",
 				Causes:    []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: now}},

@@ -364,8 +364,10 @@ func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) s
 	}
 	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
 		text += fmt.Sprintf("; held by %s", firstCause(hold))
-		isFirst := func(module string) bool { return hold.Cause == physical.HoldCauseDevice && module == firstObject(hold) }
-		if later := slices.DeleteFunc(slices.Clone(hold.Modules), isFirst); len(later) > 0 {
+		isFirst := func(module string) bool {
+			return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)
+		}
+		if later := slices.DeleteFunc(hold.Modules(), isFirst); len(later) > 0 {
 			text += ", then by " + shortList(later)
 		}
 	}

@@ -372,9 +372,10 @@ func TestDeletedUnitOnlyAcceptsStoppingCommands(t *testing.T) {
 // Req: P-16c. The error names the causes of the hold.
 func TestRefusalExplainsHold(t *testing.T) {
 	held := func(unit *physical.Unit) {
-		unit.Status.Hold = &physical.UnitHold{
-			Cause: physical.HoldCauseDevice, Modules: []string{"a", "b", "c", "d", "e", "f", "g"},
-			Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "b"}},
+		unit.Status.Hold = &physical.UnitHold{}
+		for _, module := range []string{"b", "a", "c", "d", "e", "f", "g"} {
+			cause := physical.UnitHoldCause{Cause: physical.HoldCauseDevice, Object: module}
+			unit.Status.Hold.Causes = append(unit.Status.Hold.Causes, cause)
 		}
 	}
 	for _, test := range []struct {
@@ -390,7 +391,7 @@ func TestRefusalExplainsHold(t *testing.T) {
 		},
 		{in(physical.UnitHeld, func(unit *physical.Unit) {
 			unit.Status.Hold = &physical.UnitHold{
-				Cause: physical.HoldCauseOperator, Modules: []string{"a", "b"}, Causes: []physical.UnitHoldCause{
+				Causes: []physical.UnitHoldCause{
 					{Cause: physical.HoldCauseOperator, Object: "ada"},
 					{Cause: physical.HoldCauseDevice, Object: "a"},
 					{Cause: physical.HoldCauseDevice, Object: "b"}},

@@ -122,7 +122,7 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 
 	held := in(physical.UnitHeld)
 	held.Status.Hold = &physical.UnitHold{
-		Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "door"}}, PreviousState: physical.UnitResetting,
+		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "door"}}, PreviousState: physical.UnitResetting,
 	}
 	held.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonNoRunToContinue}}
 	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))

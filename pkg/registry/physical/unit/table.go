@@ -86,10 +86,10 @@ func withDetail(text, detail string) string {
 
 // firstCause returns the cause that began a hold, with its object. It leaves out the name of a user, which can be very long.
 func firstCause(hold *physical.UnitHold) string {
-	if hold.Cause == physical.HoldCauseOperator {
-		return string(hold.Cause)
+	if hold.Cause() == physical.HoldCauseOperator {
+		return string(hold.Cause())
 	}
-	return withDetail(string(hold.Cause), firstObject(hold))
+	return withDetail(string(hold.Cause()), firstObject(hold))
 }
 
 func firstObject(hold *physical.UnitHold) string {
@@ -109,10 +109,7 @@ func currentStep(u *physical.Unit) string {
 }
 
 func holdModules(u *physical.Unit) string {
-	if u.Status.Hold == nil {
-		return ""
-	}
-	return shortList(u.Status.Hold.Modules)
+	return shortList(u.Status.Hold.Modules())
 }
 
 func lastCommand(u *physical.Unit) string {

@@ -25,9 +25,11 @@ func TestTableOfUnits(t *testing.T) {
 		{
 			name: "Unit held by two modules",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
-				State:              physical.UnitHeld,
-				RuntimePodName:     "reactor-0",
-				Hold:               &physical.UnitHold{Cause: "Device", Modules: []string{"plc1", "plc2"}},
+				State:          physical.UnitHeld,
+				RuntimePodName: "reactor-0",
+				Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{
+					{Cause: "Device", Object: "plc1"}, {Cause: "Device", Object: "plc2"},
+				}},
 				LastTransitionTime: &metav1.Time{Time: now.Add(-time.Minute)},
 				AlarmCount:         40,
 				Alarms:             make([]physical.UnitAlarm, 32),
@@ -36,14 +38,14 @@ func TestTableOfUnits(t *testing.T) {
 				},
 			}},
 			want: []any{
-				"reactor", "Held", "60s", "Device", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
+				"reactor", "Held", "60s", "Device(plc1)", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
 				"reactor-0", "60m",
 			},
 		},
 		{
 			name: "output without its hold value",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
-				State: physical.UnitHeld, Hold: &physical.UnitHold{Cause: "Operator"},
+				State: physical.UnitHeld, Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: "Operator"}}},
 				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
 			}},
 			want: []any{
@@ -67,8 +69,8 @@ func TestTableOfUnits(t *testing.T) {
 
 // Req: E-01, E-02
 func TestTableNamesInterlockAndStep(t *testing.T) {
-	overfill := &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "overfill"}}}
-	failed := &physical.UnitHold{Cause: physical.HoldCauseSequence, Causes: []physical.UnitHoldCause{{Object: "start"}}}
+	overfill := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "overfill"}}}
+	failed := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseSequence, Object: "start"}}}
 	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
 		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}
 	}

@@ -1,0 +1,29 @@
+package v1alpha1
+
+import "slices"
+
+// MaxHoldCauses is the maximum number of causes that a hold lists. etcd refuses large objects, and a hold that is not stored has no effect.
+const MaxHoldCauses = 64
+
+// Cause returns the kind of the cause that began the hold, or "" if the hold is nil or has no cause.
+func (h *UnitHold) Cause() HoldCause {
+	if h == nil || len(h.Causes) == 0 {
+		return ""
+	}
+	return h.Causes[0].Cause
+}
+
+// Modules returns the sorted names of the IOModules among the causes. The hold may be nil.
+func (h *UnitHold) Modules() []string {
+	if h == nil {
+		return nil
+	}
+	var names []string
+	for _, cause := range h.Causes {
+		if cause.Cause == HoldCauseDevice {
+			names = append(names, cause.Object)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

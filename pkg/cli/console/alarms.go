@@ -422,7 +422,8 @@ func (a *alarms) holdAlarms(s *snapshot, unit *physical.Unit, held bool) []Alarm
 	}
 	for _, cause := range unit.Status.Hold.Causes {
 		if cause.Cause == physical.HoldCauseSystem && cause.Object == physical.ObjectHoldPlan {
-			add("edit/"+cause.Message, sentence(cause.Message), "Check the edit and the equipment, then "+restartAdvice(unit), cause.DetectedAt)
+			todo := "Check the edit and the equipment, then " + restartAdvice(unit)
+			add("edit/"+cause.Message, sentence(cause.Message), todo, cause.DetectedAt)
 		}
 	}
 	return all

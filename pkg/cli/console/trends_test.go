@@ -54,7 +54,9 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 						ControlModule: controlModule,
 						Name:          tag,
 						Quality:       test.quality,
-						Trend:         []physical.TagInterval{{StartedAt: metav1.NewTime(present.Add(test.ahead)), Min: 1, Max: 3, Last: 2.5}},
+						Trend: []physical.TagInterval{
+							{StartedAt: metav1.NewTime(present.Add(test.ahead)), Min: 1, Max: 3, Last: 2.5},
+						},
 					})
 				}
 				return true, read, nil

@@ -84,7 +84,8 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", "plc-1"),
 			func(u *physical.Unit) {
 				u.Status.LastCommand = &physical.UnitCommandRecord{
-					Command: physical.CommandRestart, Actor: "bob", RequestedAt: plugintest.Ago(time.Minute), Outcome: physical.CommandAccepted,
+					Command: physical.CommandRestart, Actor: "bob", RequestedAt: plugintest.Ago(time.Minute),
+					Outcome: physical.CommandAccepted,
 				}
 			}),
 		unit("d-unsure", plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionUnknown, "ModuleUnknown", "plc-9"),

@@ -103,7 +103,9 @@ func UnitCondition(kind string, status metav1.ConditionStatus, reason, message s
 
 // Recorded returns the record of the session's first command.
 func Recorded(command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome, message string) *v1alpha1.UnitCommandRecord {
-	return &v1alpha1.UnitCommandRecord{ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, RequestedAt: Ago(0)}
+	return &v1alpha1.UnitCommandRecord{
+		ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, RequestedAt: Ago(0),
+	}
 }
 
 // AnswerUnits answers commands and tags, which the fake clientset does not support.
@@ -224,7 +226,9 @@ func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32
 
 // Overfilled trips the interlock overfill of WithLogic.
 func Overfilled(u *v1alpha1.Unit) {
-	u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93 %, above 90", TrippedAt: Ago(time.Minute)}}
+	u.Status.Interlocks = []v1alpha1.TrippedInterlock{
+		{Name: "overfill", Message: "tank/level is 93 %, above 90", TrippedAt: Ago(time.Minute)},
+	}
 }
 
 // Bypassed bypasses the interlock overfill of WithLogic until the given time from now.

@@ -565,7 +565,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 	step("another module fails", flow, moduleIn("level", v1alpha1.ModuleFault), moduleIn("valve", v1alpha1.ModuleFault))
 	extended := d.status.Hold
 	require.Len(t, extended.Causes, 3)
-	assert.Equal(t, []string{"flow", "level", "valve"}, extended.Modules)
+	assert.Equal(t, []string{"flow", "level", "valve"}, extended.Modules())
 	assert.Equal(t, []string{v1alpha1.ReasonHoldCauseAdded}, reasons(d))
 	online := []module{
 		moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleOnline),

@@ -326,7 +326,8 @@ func (p *plant) send(unit string, name v1alpha1.UnitCommandName, override bool) 
 	now := metav1.NewTime(p.clock.Now()).Rfc3339Copy()
 	p.change(unit, func(u *v1alpha1.Unit) {
 		u.Status.LastCommand = &v1alpha1.UnitCommandRecord{
-			ID: "id", Command: name, Actor: "alice", Reason: "batch 7", RequestedAt: &now, Outcome: v1alpha1.CommandAccepted, Override: override,
+			ID: "id", Command: name, Actor: "alice", Reason: "batch 7", RequestedAt: &now,
+			Outcome: v1alpha1.CommandAccepted, Override: override,
 		}
 	})
 }

@@ -27,7 +27,9 @@ func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
 		return
 	}
 	why := describeCommand(string(c.Command), c)
-	d.addCause(v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: why})
+	d.addCause(v1alpha1.UnitHoldCause{
+		Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: why,
+	})
 	d.status.Hold.PreviousState = v1alpha1.UnitIdle
 	d.changeState(next, why)
 	d.finishCommand(v1alpha1.CommandDone, "%s", transition(isa88.Idle, next))

@@ -297,7 +297,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 			at = earlier.RequestedAt.Add(time.Microsecond)
 		}
 		if earlier.Outcome == physical.WritePending {
-			if earlier.RequestedAt == nil || now.Sub(earlier.RequestedAt.Time) > pendingTimeout || earlier.RequestedAt.Sub(now) > pendingTimeout {
+			if earlier.RequestedAt == nil || now.Sub(earlier.RequestedAt.Time).Abs() > pendingTimeout {
 				earlier.Outcome = physical.WriteUncertain
 				earlier.Message = "the server ended before it received the outcome"
 			} else {

@@ -65,11 +65,10 @@ func longPlant() []runtime.Object {
 		unit("labeller-1", func(u *physical.Unit) {
 			u.Status.AlarmCount = 1
 			u.Status.Alarms = []physical.UnitAlarm{{
-				ControlModule: "carbonation-flow-meter",
-				Name:          "volume-flow-behind-degasser-0",
-				Priority:      physical.AlarmMedium,
-				RaisedAt:      plugintest.Ago(12 * time.Minute),
-				Message:       "below 1450.25 hl/h",
+				Tag:      "carbonation-flow-meter/volume-flow-behind-degasser-0",
+				Priority: physical.AlarmMedium,
+				RaisedAt: plugintest.Ago(12 * time.Minute),
+				Message:  "below 1450.25 hl/h",
 				Response: "Open the bypass valve V7 of the degasser, " +
 					"then call the shift leader and check the strainer in front of the pump",
 			}}

@@ -345,12 +345,13 @@ func (c *consumer) add(tags []v1alpha1.TagValue) {
 	c.items += len(tags)
 	for i := range tags {
 		tag := &tags[i]
-		register, isRegister := strings.CutPrefix(tag.Name, "tag-")
+		controlModule, name, _ := strings.Cut(tag.Tag, "/")
+		register, isRegister := strings.CutPrefix(name, "tag-")
 		if !isRegister || tag.Quality != v1alpha1.QualityGood {
 			continue
 		}
 		// A text that is no number gives 0, which counts as a loss.
-		device, _ := strconv.Atoi(strings.TrimPrefix(tag.ControlModule, "module-"))
+		device, _ := strconv.Atoi(strings.TrimPrefix(controlModule, "module-"))
 		place, _ := strconv.Atoi(register)
 		value, _ := strconv.ParseFloat(ptr.Deref(tag.Value, ""), 64)
 		c.arrivals.add(device*tagsPerDevice+place, value)

@@ -421,8 +421,8 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "mixer", tags.Name)
 	require.NotEmpty(t, tags.UID)
-	require.Equal(t, "level", tags.Items[0].Name)
-	require.Equal(t, "speed", tags.Items[1].Name)
+	require.Equal(t, "drive/level", tags.Items[0].Tag)
+	require.Equal(t, "drive/speed", tags.Items[1].Tag)
 	require.NotNil(t, tags.Items[1].SourceTimestamp)
 	require.Equal(t, "tank", tags.Items[1].IOModule)
 
@@ -431,7 +431,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	page, err = units.ListTags(t.Context(), "mixer", v1alpha1.TagListOptions{Limit: 1, Continue: page.Continue})
 	require.NoError(t, err)
 	require.Len(t, page.Items, 1)
-	assert.Equal(t, "speed", page.Items[0].Name)
+	assert.Equal(t, "drive/speed", page.Items[0].Tag)
 	assert.Empty(t, page.Continue)
 
 	selected, err := units.WatchTags(t.Context(), "mixer", metav1.ListOptions{}, "*/speed")
@@ -439,13 +439,13 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	defer selected.Stop()
 	first := nextEvent(t, selected).Object.(*v1alpha1.UnitTags)
 	require.Len(t, first.Items, 1)
-	assert.Equal(t, "speed", first.Items[0].Name)
+	assert.Equal(t, "drive/speed", first.Items[0].Tag)
 	assert.NotNil(t, first.ObservedAt)
 
 	write := func(value, reason string) error {
 		_, err := units.WriteTags(t.Context(), "mixer", &v1alpha1.UnitTags{
 			ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Reason: reason,
-			Writes: []v1alpha1.TagWrite{{ControlModule: "drive", Name: "speed", Value: value}},
+			Writes: []v1alpha1.TagWrite{{Tag: "drive/speed", Value: value}},
 		}, metav1.UpdateOptions{})
 		return err
 	}
@@ -469,8 +469,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 		return ""
 	})
 	record := e.unit(t).Status.Writes[0]
-	assert.Equal(t, "drive", record.ControlModule)
-	assert.Equal(t, "speed", record.Name)
+	assert.Equal(t, "drive/speed", record.Tag)
 	assert.Equal(t, "7.5", record.Value)
 	assert.Equal(t, v1alpha1.WriteDone, record.Outcome)
 	assert.NotEmpty(t, record.Actor)
@@ -482,7 +481,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 			t.Fatalf("the watch shows %s %s", event.Type, toJSON(event.Object))
 		}
 		for _, tag := range event.Object.(*v1alpha1.UnitTags).Items {
-			shown = shown || (tag.Name == "speed" && tag.Value != nil && *tag.Value == "7.5")
+			shown = shown || (tag.Tag == "drive/speed" && tag.Value != nil && *tag.Value == "7.5")
 		}
 	}
 
@@ -579,7 +578,7 @@ func TestRightsForTags(t *testing.T) {
 			}
 			_, written := client.Units(e.namespace).WriteTags(t.Context(), "mixer", &v1alpha1.UnitTags{
 				ObjectMeta: metav1.ObjectMeta{Name: "mixer"},
-				Writes:     []v1alpha1.TagWrite{{ControlModule: "drive", Name: "speed", Value: "1"}},
+				Writes:     []v1alpha1.TagWrite{{Tag: "drive/speed", Value: "1"}},
 			}, metav1.UpdateOptions{})
 			// Allowed users get another error than Forbidden.
 			for what, have := range map[string]struct {
@@ -601,7 +600,7 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 	body := func(name, value string) string {
 		return toJSON(fields{
 			"apiVersion": "physical.fieldplane.dev/v1alpha1", "kind": "UnitTags", "metadata": fields{"name": name},
-			"writes": []any{fields{"controlModule": "drive", "name": "speed", "value": value}},
+			"writes": []any{fields{"tag": "drive/speed", "value": value}},
 		})
 	}
 	for name, tc := range map[string]struct {
@@ -641,7 +640,7 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 			"apiVersion": "physical.fieldplane.dev/v1alpha1",
 			"kind":       "UnitTags",
 			"metadata":   fields{"name": "mixer"},
-			"writes":     slices.Repeat([]any{fields{"controlModule": "drive", "name": "speed", "value": "1"}}, 33),
+			"writes":     slices.Repeat([]any{fields{"tag": "drive/speed", "value": "1"}}, 33),
 		}), http.StatusUnprocessableEntity, "must have at most 32"},
 		"nothing to write": {
 			http.MethodPut, path, "", `{"apiVersion":"physical.fieldplane.dev/v1alpha1","kind":"UnitTags","metadata":{"name":"mixer"}}`,

@@ -88,7 +88,7 @@ func (r *run) restoreSetpoints(ctx context.Context, unit string) {
 	}
 	for _, tag := range tags.Items {
 		if tag.BeforeHold != nil {
-			before := v1alpha1.TagWrite{ControlModule: tag.ControlModule, Name: tag.Name, Value: *tag.BeforeHold}
+			before := v1alpha1.TagWrite{Tag: tag.Tag, Value: *tag.BeforeHold}
 			r.write(ctx, history.Write{Unit: unit, Tag: before})
 			// The user looks at each result.
 			sleep(ctx, 2*time.Second)

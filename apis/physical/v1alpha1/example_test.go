@@ -44,12 +44,12 @@ func Example_watchTags() {
 			log.Fatalf("the watch ended: %v", event.Object)
 		}
 		for _, tag := range changed.Items {
-			fmt.Println(tag.ControlModule, tag.Name, ptr.Deref(tag.Value, "no value"), tag.Quality)
+			fmt.Println(tag.Tag, ptr.Deref(tag.Value, "no value"), tag.Quality)
 		}
 	}
 	// Output:
-	// drive speed 1450 Good
-	// drive speed 1460 Good
+	// drive/speed 1450 Good
+	// drive/speed 1460 Good
 }
 
 // newClient returns a client whose server has the Unit mixer.
@@ -65,7 +65,7 @@ func newClient() versioned.Interface {
 	values := watch.NewFakeWithChanSize(2, false)
 	speed := func(value string) *v1alpha1.UnitTags {
 		return &v1alpha1.UnitTags{
-			Items: []v1alpha1.TagValue{{ControlModule: "drive", Name: "speed", Value: ptr.To(value), Quality: v1alpha1.QualityGood}},
+			Items: []v1alpha1.TagValue{{Tag: "drive/speed", Value: ptr.To(value), Quality: v1alpha1.QualityGood}},
 		}
 	}
 	values.Add(speed("1450"))

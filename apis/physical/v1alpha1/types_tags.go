@@ -101,18 +101,14 @@ const (
 
 // TagReference names a tag of a Unit.
 type TagReference struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 }
 
 // TagValue is the value of a tag.
 type TagValue struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Last value in engineering units, as text ("25.5", "true"). Absent before the first value.
 	// +optional
 	// +k8s:optional
@@ -184,10 +180,8 @@ type TagInterval struct {
 
 // TagWrite is a value to write.
 type TagWrite struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text ("25.5", "true").
 	// +optional
 	// +k8s:optional

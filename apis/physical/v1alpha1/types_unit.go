@@ -274,12 +274,9 @@ type UnitBlocker struct {
 
 // UnitAlarm is an active alarm of a tag.
 type UnitAlarm struct {
-	// ControlModule that has the tag.
+	// The tag, as CONTROLMODULE/TAG.
 	// +k8s:required
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	// +k8s:required
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Which limit the value exceeds, for example "above 80 bar", or "true" for a bool.
 	// +optional
 	// +k8s:optional
@@ -507,10 +504,8 @@ const (
 
 // TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.
 type TagWriteRecord struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text.
 	Value string `json:"value" protobuf:"bytes,3,opt,name=value"`
 	// Authenticated user who wrote the value.

@@ -174,7 +174,7 @@ func TestStartNeedsRestartUnlessStoredWithout(t *testing.T) {
 
 // Req: E-07
 func TestWriteWithOverrideNeedsReason(t *testing.T) {
-	tags := &physical.UnitTags{Override: true, Writes: []physical.TagWrite{{ControlModule: "a", Name: "b"}}}
+	tags := &physical.UnitTags{Override: true, Writes: []physical.TagWrite{{Tag: "a/b"}}}
 	assertOnlyError(t, "reason: Required", ValidateUnitTags(tags))
 	tags.Reason = "test of the valve"
 	assertOnlyError(t, "", ValidateUnitTags(tags))

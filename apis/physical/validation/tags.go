@@ -11,9 +11,8 @@ import (
 // Limits of a request to write tags.
 const (
 	// maxTagWrites is also the length of the Unit's status.writes, because each write is recorded before it is sent.
-	maxTagWrites   = 32
-	maxTagValue    = 1024
-	maxTagNameSize = 253
+	maxTagWrites = 32
+	maxTagValue  = 1024
 )
 
 // ValidateUnitTags checks the values that a request writes. It ignores items, which contains only values that were read.
@@ -29,22 +28,15 @@ func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
 	case len(tags.Writes) > maxTagWrites:
 		return append(errs, field.TooMany(writes, len(tags.Writes), maxTagWrites))
 	}
-	seen := map[physical.TagReference]bool{}
+	seen := map[string]bool{}
 	for i, write := range tags.Writes {
 		path := writes.Index(i)
-		tag := physical.TagReference{ControlModule: write.ControlModule, Name: write.Name}
-		for name, text := range map[string]string{"controlModule": write.ControlModule, "name": write.Name} {
-			if text == "" {
-				errs = append(errs, field.Required(path.Child(name), ""))
-				continue
-			}
-			errs = append(errs, validateText(path.Child(name), text, maxTagNameSize)...)
-		}
+		errs = append(errs, validateTagPath(path.Child("tag"), write.Tag)...)
 		errs = append(errs, validateText(path.Child("value"), write.Value, maxTagValue)...)
-		if seen[tag] {
-			errs = append(errs, field.Duplicate(path, Cut(write.ControlModule+"/"+write.Name)))
+		if seen[write.Tag] {
+			errs = append(errs, field.Duplicate(path, Cut(write.Tag)))
 		}
-		seen[tag] = true
+		seen[write.Tag] = true
 	}
 	return errs
 }

@@ -81,8 +81,7 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 	case a.Write != nil:
 		var writes []physical.TagWrite
 		for name, value := range a.Write.Values {
-			module, tag, _ := strings.Cut(name, "/")
-			writes = append(writes, physical.TagWrite{ControlModule: module, Name: tag, Value: value})
+			writes = append(writes, physical.TagWrite{Tag: name, Value: value})
 		}
 		return nil, units.Write(ctx, env, t, a.Write.Unit, writes, a.Write.Reason)
 	case a.Approve != nil:

@@ -100,7 +100,7 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		}
 		one.Writable = !tag.Watchdog && (resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite)
 		one.Low, one.High = rangeOf(resolved)
-		declared[physical.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = one
+		declared[physical.TagReference{Tag: tag.Path()}] = one
 	}
 	d.tags[unit] = declared
 	d.excerpts[unit] = excerptOf(declared)

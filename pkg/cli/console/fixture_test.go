@@ -110,13 +110,12 @@ func tagAlarms(alarms ...string) func(*physical.Unit) {
 				reason = physical.ReasonBadMeasurement
 			}
 			u.Status.Alarms = append(u.Status.Alarms, physical.UnitAlarm{
-				Reason:        reason,
-				ControlModule: u.Name,
-				Name:          tag,
-				Message:       rest[:end],
-				Priority:      physical.AlarmPriority(rest[end+1:]),
-				Response:      "close valve V7",
-				RaisedAt:      plugintest.Ago(2 * time.Minute),
+				Reason:   reason,
+				Tag:      u.Name + "/" + tag,
+				Message:  rest[:end],
+				Priority: physical.AlarmPriority(rest[end+1:]),
+				Response: "close valve V7",
+				RaisedAt: plugintest.Ago(2 * time.Minute),
 			})
 		}
 		u.Status.AlarmCount = int32(len(u.Status.Alarms))

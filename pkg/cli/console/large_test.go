@@ -22,7 +22,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 		all := &physical.UnitTags{}
 		for i := range 2 * maxTagRows {
 			tags = append(tags, fmt.Sprintf("t%05d", i))
-			all.Items = append(all.Items, physical.TagValue{ControlModule: "mixing", Name: tags[i]})
+			all.Items = append(all.Items, physical.TagValue{Tag: "mixing/" + tags[i]})
 		}
 		part := wire("mixing", tags...)
 		for i := range part.Spec.Tags {

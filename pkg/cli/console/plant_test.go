@@ -58,11 +58,11 @@ func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {
 	part.Spec.Tags[0].Scaling = &physical.Scaling{Factor: ptr.To(0.1)}
 	part.Spec.TagsFrom = []physical.TagSource{{IOModuleRef: physical.IOModuleReference{Name: "pump"}, Channels: []string{"*"}}}
 	all := plantOf(mixer("mixing"), part, pump).declarations("mixing")
-	from := all[physical.TagReference{ControlModule: "mixing", Name: "speed"}]
+	from := all[physical.TagReference{Tag: "mixing/speed"}]
 	require.NotNil(t, from.High)
 	assert.Equal(t, 50.0, *from.High)
 	assert.False(t, from.Writable)
-	declared := all[physical.TagReference{ControlModule: "mixing", Name: "pump"}]
+	declared := all[physical.TagReference{Tag: "mixing/pump"}]
 	require.NotNil(t, declared.Low)
 	assert.Zero(t, *declared.Low)
 	require.NotNil(t, declared.High)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -25,7 +26,7 @@ func (a *alarms) addTags(s *snapshot) {
 		for i := range unit.Status.Alarms {
 			active := &unit.Status.Alarms[i]
 			alarm := tagAlarm(name, active)
-			tag := s.declarations(name)[physical.TagReference{ControlModule: active.ControlModule, Name: active.Name}]
+			tag := s.declarations(name)[tagReference(active.Tag)]
 			if repeatsSafeState(unit, active) {
 				continue
 			}
@@ -44,7 +45,7 @@ func (a *alarms) addTags(s *snapshot) {
 					shared[key] = a.add(&Alarm{
 						key:      "tags/" + key,
 						Priority: alarm.Priority,
-						Subject:  active.Name,
+						Subject:  runtimeapi.ParseTagKey(active.Tag).Name,
 						What:     alarm.What,
 						Todo:     alarm.Todo,
 						Link:     "plant",
@@ -78,15 +79,15 @@ func unitsWithSameAlarm(s *snapshot, names []string) map[string]int {
 
 // commonKey returns a key that alarms with the same tag, limit, response and priority share.
 func commonKey(active *physical.UnitAlarm) string {
-	return active.Name + "/" + active.Message + "/" + active.Response + "/" + string(active.Priority)
+	name := runtimeapi.ParseTagKey(active.Tag).Name
+	return name + "/" + active.Message + "/" + active.Response + "/" + string(active.Priority)
 }
 
 func tagAlarm(unit string, active *physical.UnitAlarm) *Alarm {
-	tag := active.ControlModule + "/" + active.Name
 	return &Alarm{
-		key:      "tag/" + unit + "/" + tag + "/" + active.Message,
+		key:      "tag/" + unit + "/" + active.Tag + "/" + active.Message,
 		Priority: active.Priority.Rank(),
-		Subject:  tag,
+		Subject:  active.Tag,
 		What:     predicate(active),
 		Todo:     sentence(active.Response),
 		Since:    milliseconds(active.RaisedAt),

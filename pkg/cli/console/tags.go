@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 const (
@@ -49,7 +49,7 @@ type TagValue struct {
 
 func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
 	v := TagValue{
-		Name:   tag.ControlModule + "/" + tag.Name,
+		Name:   tag.Tag,
 		Text:   tag.Text,
 		Unit:   tag.Unit,
 		Low:    declared.Low,
@@ -76,7 +76,7 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		v.Outside = outside(v.Value, cmp.Or(v.AlarmLow, v.Low), cmp.Or(v.AlarmHigh, v.High))
 	}
 	for i := range unit.Status.Alarms {
-		if active := &unit.Status.Alarms[i]; active.Name == tag.Name && active.ControlModule == tag.ControlModule {
+		if active := &unit.Status.Alarms[i]; active.Tag == tag.Tag {
 			v.Alarm = active.Priority.Rank()
 			break // The most urgent alarm is first.
 		}
@@ -127,17 +127,16 @@ func keyValuesOf(
 			out = append(out, valueOf(unit, &tag, declared[key]))
 		} else {
 			out = append(out, TagValue{
-				Name: key.ControlModule + "/" + key.Name, Quality: string(physical.QualityBad), Problem: "The Unit has no such tag.",
+				Name: key.Tag, Quality: string(physical.QualityBad), Problem: "The Unit has no such tag.",
 			})
 		}
 	}
 	return out
 }
 
-// tagReference parses MODULE/TAG.
+// tagReference returns the key for MODULE/TAG.
 func tagReference(name string) physical.TagReference {
-	controlModule, tag, _ := strings.Cut(name, "/")
-	return physical.TagReference{ControlModule: controlModule, Name: tag}
+	return physical.TagReference{Tag: name}
 }
 
 func keyRank(tag physical.TagValue, declared declaration) int {
@@ -197,5 +196,5 @@ func tagRows(
 }
 
 func compareTags(x, y physical.TagReference) int {
-	return cmp.Or(cmp.Compare(x.ControlModule, y.ControlModule), cmp.Compare(x.Name, y.Name))
+	return runtimeapi.ParseTagKey(x.Tag).Compare(runtimeapi.ParseTagKey(y.Tag))
 }

@@ -17,9 +17,9 @@ import (
 func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 	tags := map[physical.TagReference]physical.TagValue{}
 	for _, tag := range plugintest.MixerTags().Items {
-		tags[physical.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = tag
+		tags[physical.TagReference{Tag: tag.Tag}] = tag
 	}
-	declared := map[physical.TagReference]declaration{{ControlModule: "valve-1", Name: "open"}: {Low: ptr.To(0.0), High: ptr.To(100.0)}}
+	declared := map[physical.TagReference]declaration{{Tag: "valve-1/open"}: {Low: ptr.To(0.0), High: ptr.To(100.0)}}
 	for name, test := range map[string]struct {
 		chosen []string
 		want   string
@@ -71,7 +71,7 @@ func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
 			if test.edit != nil {
 				test.edit(unit)
 			}
-			v := valueOf(unit, &physical.TagValue{ControlModule: "mixing", Name: "value", Value: &test.value, Quality: test.quality},
+			v := valueOf(unit, &physical.TagValue{Tag: "mixing/value", Value: &test.value, Quality: test.quality},
 				test.declared)
 			have := v.Outside
 			if v.Alarm > 0 {

@@ -33,7 +33,7 @@ func readTrends(
 			for i, one := range tag.Trend {
 				trend[i] = Interval{float64(one.StartedAt.Add(-ahead).UnixMilli()), one.Min, one.Max, one.Last}
 			}
-			trends[tag.ControlModule+"/"+tag.Name] = trend
+			trends[tag.Tag] = trend
 		}
 	}
 	return trends, nil

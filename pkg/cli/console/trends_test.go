@@ -51,9 +51,8 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 				for _, name := range list.Options.Tags {
 					controlModule, tag, _ := strings.Cut(name, "/")
 					read.Items = append(read.Items, physical.TagValue{
-						ControlModule: controlModule,
-						Name:          tag,
-						Quality:       test.quality,
+						Tag:     controlModule + "/" + tag,
+						Quality: test.quality,
 						Trend: []physical.TagInterval{
 							{StartedAt: metav1.NewTime(present.Add(test.ahead)), Min: 1, Max: 3, Last: 2.5},
 						},

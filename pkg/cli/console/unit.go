@@ -241,7 +241,7 @@ func historyOf(unit *physical.Unit) []HistoryEntry {
 			if write.Outcome != physical.WriteDone {
 				outcome = "– " + strings.ToLower(string(write.Outcome)) + strings.TrimSuffix(": "+write.Message, ": ")
 			}
-			add(write.RequestedAt.UnixMilli(), write.Outcome == physical.WriteRefused, write.ControlModule+"/"+write.Name, "=", write.Value,
+			add(write.RequestedAt.UnixMilli(), write.Outcome == physical.WriteRefused, write.Tag, "=", write.Value,
 				"by "+write.Actor, outcome)
 		}
 	}

@@ -244,7 +244,7 @@ func (p *plant) alarms() section {
 		for j := range unit.Status.Alarms {
 			alarm := &unit.Status.Alarms[j]
 			alarms.rows = append(alarms.rows, plantRow{
-				namespace: unit.Namespace, name: alarm.ControlModule + "/" + alarm.Name, Row: units.AlarmRow(unit, alarm, p.now),
+				namespace: unit.Namespace, name: alarm.Tag, Row: units.AlarmRow(unit, alarm, p.now),
 			})
 		}
 	}

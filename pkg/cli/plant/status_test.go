@@ -70,12 +70,11 @@ func ailing() []runtime.Object {
 			u.Status.AlarmCount = 1
 			u.Status.Alarms = []physical.UnitAlarm{
 				{
-					ControlModule: "tank",
-					Name:          "level",
-					Message:       "below 20 %",
-					Priority:      physical.AlarmMedium,
-					RaisedAt:      plugintest.Ago(5 * time.Minute),
-					Response:      "Open valve V7.",
+					Tag:      "tank/level",
+					Message:  "below 20 %",
+					Priority: physical.AlarmMedium,
+					RaisedAt: plugintest.Ago(5 * time.Minute),
+					Response: "Open valve V7.",
 				},
 			}
 		}),
@@ -102,14 +101,13 @@ func ailing() []runtime.Object {
 			u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc-1"}}
 			u.Status.AlarmCount = 40
 			u.Status.Alarms = []physical.UnitAlarm{
-				{ControlModule: "drive", Name: "speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},
+				{Tag: "drive/speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},
 				{
-					ControlModule: "drive",
-					Name:          "temperature",
-					Message:       "above 80 °C\x1b",
-					Priority:      physical.AlarmHigh,
-					RaisedAt:      plugintest.Ago(time.Minute),
-					Response:      "Stop the Unit.",
+					Tag:      "drive/temperature",
+					Message:  "above 80 °C\x1b",
+					Priority: physical.AlarmHigh,
+					RaisedAt: plugintest.Ago(time.Minute),
+					Response: "Stop the Unit.",
 				},
 			}
 		}),

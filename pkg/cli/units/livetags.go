@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // LiveTags are the values of a Unit's tags, kept up to date by Follow.
@@ -31,7 +32,10 @@ func (l *LiveTags) Follow(
 	ctx context.Context, env connection.Environment, t connection.Target, unit string, only ...v1alpha1.TagReference,
 ) error {
 	env.Terminal = env.Silent()
-	c := &tagsCommand{Environment: env, Target: t, unit: unit, only: only}
+	c := &tagsCommand{Environment: env, Target: t, unit: unit}
+	for _, reference := range only {
+		c.only = append(c.only, runtimeapi.ParseTagKey(reference.Tag))
+	}
 	err := c.follow(ctx, newTagBoard(env.Clock.Now()), liveView{l, env.Clock})
 	l.set(false)
 	return err
@@ -82,7 +86,7 @@ func (v liveView) changed(board *tagBoard, _ watch.EventType, tags *v1alpha1.Uni
 		v.tags = map[v1alpha1.TagReference]v1alpha1.TagValue{}
 	}
 	for _, tag := range tags.Items {
-		v.tags[v1alpha1.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = tag
+		v.tags[v1alpha1.TagReference{Tag: tag.Tag}] = tag
 	}
 	for _, key := range board.removedTags {
 		delete(v.tags, key)

@@ -52,7 +52,7 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		}
 		first.Add(plugintest.MixerTags())
 		look("after the first values", 4, true)
-		first.Modify(&v1alpha1.UnitTags{Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "open"}}})
+		first.Modify(&v1alpha1.UnitTags{Removed: []v1alpha1.TagReference{{Tag: "valve-1/open"}}})
 		look("after a tag was removed", 3, true)
 		time.Sleep(streamQuiet + time.Second)
 		look("after a silence", 3, false)

@@ -88,7 +88,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 		{Name: "UNIT"},
 	}}
 	for i := range tags {
-		table.Add(terminal.Cells(tagName(tags[i].ControlModule, tags[i].Name), terminal.Value(tags[i].Value, tags[i].Text),
+		table.Add(terminal.Cells(tags[i].Tag, terminal.Value(tags[i].Value, tags[i].Text),
 			*tags[i].BeforeHold, tags[i].Unit)...)
 	}
 	r.PrintTable(table, false)
@@ -101,7 +101,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 	for part := range slices.Chunk(tags, maxWrites) {
 		writes := make([]v1alpha1.TagWrite, len(part))
 		for i, tag := range part {
-			writes[i] = v1alpha1.TagWrite{ControlModule: tag.ControlModule, Name: tag.Name, Value: *tag.BeforeHold}
+			writes[i] = v1alpha1.TagWrite{Tag: tag.Tag, Value: *tag.BeforeHold}
 		}
 		if err := r.send(ctx, writes); err != nil {
 			return err
@@ -141,7 +141,7 @@ func (c *unitCommand) printAtHoldValues(ctx context.Context) {
 	const shown = 8
 	var names []string
 	for _, tag := range tags {
-		names = append(names, fmt.Sprintf("%s (was %s)", tagName(tag.ControlModule, tag.Name), *tag.BeforeHold))
+		names = append(names, fmt.Sprintf("%s (was %s)", tag.Tag, *tag.BeforeHold))
 	}
 	are := "still have their hold values"
 	them := "them"

@@ -14,9 +14,9 @@ import (
 // heldTags are tags. Two of them still have their hold values.
 func heldTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{
-		{ControlModule: "pump-3", Name: "level", Value: ptr.To("7"), Quality: v1alpha1.QualityGood},
-		{ControlModule: "pump-3", Name: "limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood, Unit: "%", BeforeHold: ptr.To("35")},
-		{ControlModule: "valve-1", Name: "open", Value: ptr.To("false"), Quality: v1alpha1.QualityGood, BeforeHold: ptr.To("true\x1b")},
+		{Tag: "pump-3/level", Value: ptr.To("7"), Quality: v1alpha1.QualityGood},
+		{Tag: "pump-3/limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood, Unit: "%", BeforeHold: ptr.To("35")},
+		{Tag: "valve-1/open", Value: ptr.To("false"), Quality: v1alpha1.QualityGood, BeforeHold: ptr.To("true\x1b")},
 	}}
 }
 
@@ -39,7 +39,7 @@ func TestRestartWithoutSetpointsGivesNoAdvice(t *testing.T) {
 // Req: S-07
 func TestRestoreSetpoints(t *testing.T) {
 	want := []v1alpha1.TagWrite{
-		{ControlModule: "pump-3", Name: "limit", Value: "35"}, {ControlModule: "valve-1", Name: "open", Value: "true\x1b"},
+		{Tag: "pump-3/limit", Value: "35"}, {Tag: "valve-1/open", Value: "true\x1b"},
 	}
 	for _, test := range []struct {
 		name, input string

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // tagBoard has the last known tags of a Unit.
@@ -40,7 +41,7 @@ func newTagBoard(now time.Time) *tagBoard {
 
 // put applies an event. Added has all tags, Modified the changed ones. If the stream was lost, put returns for how long.
 func (b *tagBoard) put(
-	now time.Time, event watch.EventType, tags *v1alpha1.UnitTags, shows func(controlModule, tag string) bool,
+	now time.Time, event watch.EventType, tags *v1alpha1.UnitTags, shows func(tag string) bool,
 ) (time.Duration, bool) {
 	reconnected := !b.live && b.streamErr != nil
 	after := now.Sub(b.lostAt)
@@ -67,8 +68,8 @@ func (b *tagBoard) put(
 	}
 	slices.SortFunc(b.removedTags, compareTags)
 	for _, tag := range tags.Items {
-		key := v1alpha1.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}
-		if !shows(key.ControlModule, key.Name) {
+		key := v1alpha1.TagReference{Tag: tag.Tag}
+		if !shows(key.Tag) {
 			continue
 		}
 		old, exists := b.tags[key]
@@ -94,7 +95,7 @@ func (b *tagBoard) removed(event watch.EventType, tags *v1alpha1.UnitTags) []v1a
 	}
 	kept := make(map[v1alpha1.TagReference]bool, len(tags.Items))
 	for _, tag := range tags.Items {
-		kept[v1alpha1.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = true
+		kept[v1alpha1.TagReference{Tag: tag.Tag}] = true
 	}
 	var removed []v1alpha1.TagReference
 	for key := range b.tags {
@@ -131,7 +132,7 @@ func (b *tagBoard) sorted() []v1alpha1.TagReference {
 }
 
 func compareTags(x, y v1alpha1.TagReference) int {
-	return cmp.Or(cmp.Compare(x.ControlModule, y.ControlModule), cmp.Compare(x.Name, y.Name))
+	return runtimeapi.ParseTagKey(x.Tag).Compare(runtimeapi.ParseTagKey(y.Tag))
 }
 
 // values returns the values of tags. A steady Good value gets the time at which the runtime last confirmed it.

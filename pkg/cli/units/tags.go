@@ -57,7 +57,7 @@ type tagsCommand struct {
 
 	unit string
 	// only selects ControlModules and tags; empty selects all.
-	only      []v1alpha1.TagReference
+	only      []runtimeapi.TagKey
 	watching  bool
 	output    string
 	noHeaders bool
@@ -89,8 +89,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			for _, arg := range args[1:] {
-				controlModule, tag, _ := strings.Cut(arg, "/")
-				command.only = append(command.only, v1alpha1.TagReference{ControlModule: controlModule, Name: tag})
+				command.only = append(command.only, runtimeapi.ParseTagKey(arg))
 			}
 			switch {
 			case command.output != "" && !slices.Contains(outputs, command.output):
@@ -156,10 +155,14 @@ func controlModulesOf(ctx context.Context, t connection.Target, unit string) ([]
 }
 
 // shows reports whether a tag is selected.
-func (c *tagsCommand) shows(controlModule, tag string) bool {
-	return len(c.only) == 0 || slices.ContainsFunc(c.only, func(only v1alpha1.TagReference) bool {
-		return only.ControlModule == controlModule && (only.Name == "" || only.Name == tag)
-	})
+func (c *tagsCommand) shows(tag string) bool {
+	return len(c.only) == 0 || slices.ContainsFunc(c.only, func(only runtimeapi.TagKey) bool { return selects(only, tag) })
+}
+
+// selects reports whether an argument selects a tag. An argument without a name selects all tags of its ControlModule.
+func selects(only runtimeapi.TagKey, tag string) bool {
+	key := runtimeapi.ParseTagKey(tag)
+	return only.ControlModule == key.ControlModule && (only.Name == "" || only.Name == key.Name)
 }
 
 // show shows the values once.
@@ -169,7 +172,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		return c.explain(err)
 	}
 	missing := c.missing(tags.Items)
-	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.shows(tag.ControlModule, tag.Name) })
+	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.shows(tag.Tag) })
 	switch c.output {
 	case "json", "yaml":
 		if err := c.printObject(tags); err != nil {
@@ -178,7 +181,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		return missing
 	case "name":
 		for _, tag := range tags.Items {
-			fmt.Fprintln(c.Out, terminal.Clean(tagName(tag.ControlModule, tag.Name)))
+			fmt.Fprintln(c.Out, terminal.Clean(tag.Tag))
 		}
 		return missing
 	}
@@ -268,14 +271,12 @@ func (c *tagsCommand) explainEmpty() {
 func (c *tagsCommand) missing(tags []v1alpha1.TagValue) error {
 	var names []string
 	for _, only := range c.only {
-		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool {
-			return only.ControlModule == tag.ControlModule && (only.Name == "" || only.Name == tag.Name)
-		}) {
+		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return selects(only, tag.Tag) }) {
 			continue
 		}
 		name := only.ControlModule
 		if only.Name != "" {
-			name = tagName(only.ControlModule, only.Name)
+			name = only.Path()
 		}
 		names = append(names, terminal.Clean(name))
 	}
@@ -319,7 +320,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 			status = terminal.Span{Text: "was " + status.Text, Tone: terminal.Dim}
 		}
 		row := []terminal.Span{
-			{Text: tagName(tag.ControlModule, tag.Name)},
+			{Text: tag.Tag},
 			{Text: terminal.Value(tag.Value, tag.Text)},
 			{Text: tag.Unit},
 			quality,

@@ -168,7 +168,7 @@ valve-1/open                      Bad         Bad_NoCommunication`)
 
 		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
 			Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "temp", "62", v1alpha1.QualityGood)},
-			Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "batch"}, {ControlModule: "valve-1", Name: "open"}},
+			Removed: []v1alpha1.TagReference{{Tag: "valve-1/batch"}, {Tag: "valve-1/open"}},
 		})
 		plugintest.WantText(t, w.Tick(3*time.Second).Picture(),
 			`Unit site-a/mixer   2 tags: 2 Good, 0 Uncertain, 0 Bad                            12:00:03
@@ -344,7 +344,7 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 		w.Tick(1500 * time.Millisecond)
 		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
 			Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "speed", "1451", v1alpha1.QualityGood)},
-			Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "open"}},
+			Removed: []v1alpha1.TagReference{{Tag: "valve-1/open"}},
 		})
 		w.Tick(0)
 		stream.Stop()

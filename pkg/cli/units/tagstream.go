@@ -161,7 +161,7 @@ func (s *tagStream) show(event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if first := s.first; first != nil {
 		for _, removed := range tags.Removed {
 			first.Items = slices.DeleteFunc(first.Items, func(tag v1alpha1.TagValue) bool {
-				return tag.ControlModule == removed.ControlModule && tag.Name == removed.Name
+				return tag.Tag == removed.Tag
 			})
 		}
 		tags.Items = append(first.Items, tags.Items...)

@@ -52,8 +52,8 @@ func (v *tagObjects) changed(_ *tagBoard, event watch.EventType, tags *v1alpha1.
 		return nil
 	}
 	shown := tags.DeepCopy()
-	shown.Items = slices.DeleteFunc(shown.Items, func(tag v1alpha1.TagValue) bool { return !v.shows(tag.ControlModule, tag.Name) })
-	shown.Removed = slices.DeleteFunc(shown.Removed, func(tag v1alpha1.TagReference) bool { return !v.shows(tag.ControlModule, tag.Name) })
+	shown.Items = slices.DeleteFunc(shown.Items, func(tag v1alpha1.TagValue) bool { return !v.shows(tag.Tag) })
+	shown.Removed = slices.DeleteFunc(shown.Removed, func(tag v1alpha1.TagReference) bool { return !v.shows(tag.Tag) })
 	if len(shown.Items)+len(shown.Removed) == 0 && event != watch.Added {
 		return nil
 	}
@@ -80,16 +80,16 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 	}
 	for i := range tags.Items {
 		tag := &tags.Items[i]
-		if !v.shows(tag.ControlModule, tag.Name) {
+		if !v.shows(tag.Tag) {
 			continue
 		}
-		old, exists := board.previousValues[v1alpha1.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}]
+		old, exists := board.previousValues[v1alpha1.TagReference{Tag: tag.Tag}]
 		if exists && sameReading(&old, tag) {
 			continue
 		}
 		row := []terminal.Span{
 			{Text: v.stamp()},
-			{Text: tagName(tag.ControlModule, tag.Name)},
+			{Text: tag.Tag},
 			{Text: terminal.Value(tag.Value, tag.Text)},
 			{Text: tag.Unit},
 			{Text: string(tag.Quality)},
@@ -103,7 +103,7 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 	for _, tag := range board.removedTags {
 		row := make([]terminal.Span, len(table.Header))
 		row[0] = terminal.Span{Text: v.stamp()}
-		row[1] = terminal.Span{Text: tagName(tag.ControlModule, tag.Name)}
+		row[1] = terminal.Span{Text: tag.Tag}
 		row[4] = terminal.Span{Text: "removed"}
 		table.Add(row...)
 	}

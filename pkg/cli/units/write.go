@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -133,7 +134,7 @@ func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWr
 		return v1alpha1.TagWrite{}, terminal.NewError(fmt.Sprintf("the value of %s/%s has %d bytes, the limit is %d",
 			controlModule, name, len(value), maxWriteValue), "Use a shorter value.")
 	}
-	return v1alpha1.TagWrite{ControlModule: controlModule, Name: name, Value: value}, nil
+	return v1alpha1.TagWrite{Tag: tagName(controlModule, name), Value: value}, nil
 }
 
 func (w *writeCommand) run(ctx context.Context) error {
@@ -143,11 +144,8 @@ func (w *writeCommand) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(writes, func(other v1alpha1.TagWrite) bool {
-			return other.ControlModule == write.ControlModule && other.Name == write.Name
-		}) {
-			return terminal.NewError(fmt.Sprintf("%s/%s is given twice", write.ControlModule, write.Name),
-				"Nothing was written. Name each tag once.")
+		if slices.ContainsFunc(writes, func(other v1alpha1.TagWrite) bool { return other.Tag == write.Tag }) {
+			return terminal.NewError(write.Tag+" is given twice", "Nothing was written. Name each tag once.")
 		}
 		writes = append(writes, write)
 	}
@@ -165,7 +163,7 @@ func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) err
 	switch {
 	case err == nil:
 		for _, write := range request.Writes {
-			fmt.Fprintf(w.Out, "%s = %s\n", terminal.Clean(tagName(write.ControlModule, write.Name)), terminal.Clean(write.Value))
+			fmt.Fprintf(w.Out, "%s = %s\n", terminal.Clean(write.Tag), terminal.Clean(write.Value))
 		}
 		return nil
 	case writeOutcomeUnknown(err):
@@ -177,7 +175,7 @@ func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) err
 		named := func(field string) string {
 			for i, write := range writes {
 				if strings.HasPrefix(field, fmt.Sprintf("writes[%d].", i)) {
-					return tagName(write.ControlModule, write.Name)
+					return write.Tag
 				}
 			}
 			return field
@@ -216,7 +214,8 @@ func (w *writeCommand) parse(ctx context.Context, assignment string) (v1alpha1.T
 	}
 	reading, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
 	defer cancel()
-	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, write.ControlModule, metav1.GetOptions{})
+	name := runtimeapi.ParseTagKey(write.Tag).ControlModule
+	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, name, metav1.GetOptions{})
 	if err != nil {
 		// The server reports the problem.
 		return write, nil

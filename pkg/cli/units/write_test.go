@@ -43,17 +43,17 @@ func TestValuesAreWrittenInOneRequest(t *testing.T) {
 		want []v1alpha1.TagWrite
 		out  string
 	}{
-		{"one", []string{"pump-3/speed=-14.5"}, []v1alpha1.TagWrite{{ControlModule: "pump-3", Name: "speed", Value: "-14.5"}},
+		{"one", []string{"pump-3/speed=-14.5"}, []v1alpha1.TagWrite{{Tag: "pump-3/speed", Value: "-14.5"}},
 			"pump-3/speed = -14.5\n"},
 		{"several, with an empty value and a slash in a name", []string{"a/x=", "a/y/z=true", "b/x= 1\x1b"},
 			[]v1alpha1.TagWrite{
-				{ControlModule: "a", Name: "x"},
-				{ControlModule: "a", Name: "y/z", Value: "true"},
-				{ControlModule: "b", Name: "x", Value: " 1\x1b"},
+				{Tag: "a/x"},
+				{Tag: "a/y/z", Value: "true"},
+				{Tag: "b/x", Value: " 1\x1b"},
 			}, "a/x = \na/y/z = true\nb/x =  1\uFFFD\n"},
 		{"name with an equals sign", []string{"odd/a=b=1", "odd/c=d=2"},
-			[]v1alpha1.TagWrite{{ControlModule: "odd", Name: "a=b", Value: "1"}, {ControlModule: "odd", Name: "c", Value: "d=2"}}, ""},
-		{"value with an equals sign", []string{"none/a=b=1"}, []v1alpha1.TagWrite{{ControlModule: "none", Name: "a", Value: "b=1"}}, ""},
+			[]v1alpha1.TagWrite{{Tag: "odd/a=b", Value: "1"}, {Tag: "odd/c", Value: "d=2"}}, ""},
+		{"value with an equals sign", []string{"none/a=b=1"}, []v1alpha1.TagWrite{{Tag: "none/a", Value: "b=1"}}, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(), odd).AnswerUnits(nil, nil, nil).Run(t,

@@ -318,7 +318,7 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 					ID: "1", Command: physical.CommandReset, RequestedAt: tc.at, Outcome: physical.CommandAccepted,
 				}
 				u.Status.Writes = []physical.TagWriteRecord{
-					{Name: "speed", Outcome: physical.WritePending}, {Name: "speed", Outcome: physical.WriteDone},
+					{Tag: "drive/speed", Outcome: physical.WritePending}, {Tag: "drive/speed", Outcome: physical.WriteDone},
 				}
 				if tc.at != nil {
 					u.Status.Writes[0].RequestedAt = &metav1.MicroTime{Time: tc.at.Time}

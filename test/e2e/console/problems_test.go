@@ -22,7 +22,7 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 	cleaning := unit(name, physical.UnitRunning, time.Hour)
 	cleaning.Status.AlarmCount = 1
 	cleaning.Status.Alarms = []physical.UnitAlarm{{
-		ControlModule: name, Name: "pressure", Reason: physical.ReasonOutsideLimits, Message: "above 4 bar", Priority: physical.AlarmHigh,
+		Tag: name + "/pressure", Reason: physical.ReasonOutsideLimits, Message: "above 4 bar", Priority: physical.AlarmHigh,
 		Response: strings.Repeat("Close the valve and call the shift leader. ", 6),
 	}}
 	s.add(t, cleaning,

@@ -304,8 +304,7 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
-			ControlModule:   unit,
-			Name:            d.name,
+			Tag:             unit + "/" + d.name,
 			Value:           &d.value,
 			Unit:            d.unit,
 			Quality:         physical.QualityGood,
@@ -361,13 +360,12 @@ func dayShift(t testing.TB) *site {
 	}
 	mixing.Status.Alarms = []physical.UnitAlarm{
 		{
-			ControlModule: "mixing",
-			Name:          "temperature",
-			Reason:        physical.ReasonOutsideLimits,
-			Message:       "below 25 °C",
-			Priority:      physical.AlarmLow,
-			Response:      "Open the steam valve.",
-			RaisedAt:      ago(100 * time.Second),
+			Tag:      "mixing/temperature",
+			Reason:   physical.ReasonOutsideLimits,
+			Message:  "below 25 °C",
+			Priority: physical.AlarmLow,
+			Response: "Open the steam valve.",
+			RaisedAt: ago(100 * time.Second),
 		},
 	}
 	mixing.Status.AlarmCount = 1
@@ -375,13 +373,12 @@ func dayShift(t testing.TB) *site {
 	drying.Spec.KeyValues = []string{"drying/outlet", "drying/flow"}
 	drying.Status.Alarms = []physical.UnitAlarm{
 		{
-			ControlModule: "drying",
-			Name:          "outlet",
-			Reason:        physical.ReasonOutsideLimits,
-			Message:       "above 90 °C",
-			Priority:      physical.AlarmMedium,
-			Response:      "Reduce the burner to 60 %.",
-			RaisedAt:      ago(130 * time.Second),
+			Tag:      "drying/outlet",
+			Reason:   physical.ReasonOutsideLimits,
+			Message:  "above 90 °C",
+			Priority: physical.AlarmMedium,
+			Response: "Reduce the burner to 60 %.",
+			RaisedAt: ago(130 * time.Second),
 		},
 	}
 	drying.Status.AlarmCount = 1

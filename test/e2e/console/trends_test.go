@@ -36,11 +36,11 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 	last := time.Now().Truncate(10 * time.Second)
 	for _, tag := range s.tags[unit] {
 		var value float64
-		if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err != nil || !slices.Contains(options.Tags, tag.ControlModule+"/"+tag.Name) {
+		if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err != nil || !slices.Contains(options.Tags, tag.Tag) {
 			continue
 		}
 		length := 360
-		if strings.HasPrefix(tag.Name, "flow") {
+		if strings.Contains(tag.Tag, "/flow") {
 			length = 60
 		}
 		for i := length - 1; i >= 0; i-- {

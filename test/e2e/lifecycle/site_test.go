@@ -298,7 +298,7 @@ func (s *site) runUnits(nodeSelectors ...map[string]string) {
 		s.command(name, physical.CommandStart)
 		write := &physical.UnitTags{
 			ObjectMeta: metav1.ObjectMeta{Name: name}, Reason: "a test",
-			Writes: []physical.TagWrite{{ControlModule: name, Name: "pump", Value: fmt.Sprint(setpoint)}},
+			Writes: []physical.TagWrite{{Tag: name + "/pump", Value: fmt.Sprint(setpoint)}},
 		}
 		s.retry(func() error {
 			_, err := client.Units(s.namespace).WriteTags(s.Context(), name, write, metav1.UpdateOptions{})

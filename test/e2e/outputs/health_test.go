@@ -53,7 +53,7 @@ func oneReadIgnored(s *site) {
 		}
 		qualities := map[string]v1alpha1.TagQuality{}
 		for _, tag := range tags.Items {
-			qualities[tag.Name] = tag.Quality
+			qualities[strings.TrimPrefix(tag.Tag, controlName+"/")] = tag.Quality
 		}
 		if got := fmt.Sprint(qualities); got != "map[agitator:Good discharge:Bad level:Good pump:Good]" {
 			return fmt.Errorf("the qualities are %s", got)

@@ -150,7 +150,7 @@ func (s *site) command(name v1alpha1.UnitCommandName) error {
 func (s *site) write(value int, points ...int) error {
 	request := &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: unitName}, Reason: "a test"}
 	for _, point := range points {
-		write := v1alpha1.TagWrite{ControlModule: controlName, Name: s.tags[point].Name, Value: fmt.Sprint(value)}
+		write := v1alpha1.TagWrite{Tag: controlName + "/" + s.tags[point].Name, Value: fmt.Sprint(value)}
 		request.Writes = append(request.Writes, write)
 	}
 	_, err := s.admin.Units(s.namespace).WriteTags(s.Context(), unitName, request, metav1.UpdateOptions{})
@@ -231,7 +231,7 @@ func (s *site) waitForHeld(cause v1alpha1.HoldCause, object, pattern string) {
 // alarm returns the message of a tag's alarm, or "".
 func (s *site) alarm(point int) string {
 	for _, alarm := range s.status().Alarms {
-		if alarm.Name == s.tags[point].Name {
+		if alarm.Tag == controlName+"/"+s.tags[point].Name {
 			return alarm.Message
 		}
 	}

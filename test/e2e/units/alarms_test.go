@@ -47,7 +47,7 @@ func TestAlarmsOfTagsReachStatus(t *testing.T) {
 
 	d.Unit(1).SetHolding(0, 90)
 	began := alarms(1).Status.Alarms[0]
-	assert.Equal(t, "level", began.Name)
+	assert.Equal(t, "mixing/level", began.Tag)
 	assert.Equal(t, "above 80 %", began.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, began.Priority)
 	assert.NotNil(t, began.RaisedAt)
@@ -80,8 +80,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	d.Unit(1).SetHolding(0, 321)
 	began := units.FirstSince(t, left, settleLimit, "an alarm", func(u *v1alpha1.Unit) bool { return u.Status.AlarmCount == 1 })
 	alarm := began.Object.Status.Alarms[0]
-	assert.Equal(t, "mixing", alarm.ControlModule)
-	assert.Equal(t, "temperature", alarm.Name)
+	assert.Equal(t, "mixing/temperature", alarm.Tag)
 	assert.Equal(t, "above 300 °C", alarm.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
 	assert.Equal(t, "Close valve V7.", alarm.Response)

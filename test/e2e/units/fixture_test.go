@@ -281,7 +281,7 @@ func (s site) write(t *testing.T, unit, tag, value string) error {
 	t.Helper()
 	_, err := s.units().WriteTags(t.Context(), unit, &v1alpha1.UnitTags{
 		ObjectMeta: metav1.ObjectMeta{Name: unit}, Reason: "a test",
-		Writes: []v1alpha1.TagWrite{{ControlModule: unit, Name: tag, Value: value}},
+		Writes: []v1alpha1.TagWrite{{Tag: unit + "/" + tag, Value: value}},
 	}, metav1.UpdateOptions{})
 	return err
 }
@@ -305,7 +305,7 @@ func (s site) tag(t *testing.T, unit, name string) (v1alpha1.TagValue, error) {
 		return v1alpha1.TagValue{}, err
 	}
 	for _, tag := range tags.Items {
-		if tag.Name == name {
+		if tag.Tag == unit+"/"+name {
 			return tag, nil
 		}
 	}

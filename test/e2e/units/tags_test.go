@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,12 +38,11 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	assert.Equal(t, v1alpha1.WriteDone, record.Outcome)
 	assert.NotEmpty(t, record.Actor)
 	assert.Equal(t, "a test", record.Reason)
-	assert.Equal(t, "mixing", record.ControlModule)
-	assert.Equal(t, "speed", record.Name)
+	assert.Equal(t, "mixing/speed", record.Tag)
 	shown := func(name, value string, quality v1alpha1.TagQuality) func(*v1alpha1.UnitTags) bool {
 		return func(tags *v1alpha1.UnitTags) bool {
 			return slices.ContainsFunc(tags.Items, func(tag v1alpha1.TagValue) bool {
-				return tag.Name == name && tag.Quality == quality && (value == "" || (tag.Value != nil && *tag.Value == value))
+				return tag.Tag == "mixing/"+name && tag.Quality == quality && (value == "" || (tag.Value != nil && *tag.Value == value))
 			})
 		}
 	}
@@ -57,7 +57,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 		first := tags.FirstSince(t, at, faultLimit, name+" is Bad", shown(name, "", v1alpha1.QualityBad))
 		bad[name] = first.At
 		t.Logf("%s -> Bad reported %v", name, first.At.Sub(at).Round(time.Millisecond))
-		i := slices.IndexFunc(first.Object.Items, func(tag v1alpha1.TagValue) bool { return tag.Name == name })
+		i := slices.IndexFunc(first.Object.Items, func(tag v1alpha1.TagValue) bool { return tag.Tag == "mixing/"+name })
 		tag := first.Object.Items[i]
 		assert.Equal(t, "Bad_NoCommunication", tag.Status, name)
 		require.NotNil(t, tag.Value, name)
@@ -84,14 +84,15 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	// No tag was Good while its device was away.
 	for _, m := range tags.All() {
 		for _, tag := range m.Object.Items {
-			if tag.Quality != v1alpha1.QualityGood || tag.Name == "speed" {
+			name := strings.TrimPrefix(tag.Tag, "mixing/")
+			if tag.Quality != v1alpha1.QualityGood || name == "speed" {
 				continue
 			}
-			if m.At.After(bad[tag.Name]) && m.At.Before(good[tag.Name]) {
-				t.Errorf("%s was reported as Good while its device was away: %+v", tag.Name, tag)
+			if m.At.After(bad[name]) && m.At.Before(good[name]) {
+				t.Errorf("%s was reported as Good while its device was away: %+v", name, tag)
 			}
 			age := m.At.Sub(tag.SourceTimestamp.Time)
-			assert.LessOrEqual(t, age, 3*time.Second+harness.Loaded, "%s was reported as Good when it was %v old", tag.Name, age)
+			assert.LessOrEqual(t, age, 3*time.Second+harness.Loaded, "%s was reported as Good when it was %v old", name, age)
 		}
 	}
 	have := pump.written(1)

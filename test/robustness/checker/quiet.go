@@ -146,7 +146,7 @@ func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
 	}
 	sent := requested(m.Writes, m.before(entry.At, t.module.requestTime()), func(w history.Write) bool {
 		raw := t.raw(w.Tag.Value)
-		return w.Tag.ControlModule+"/"+w.Tag.Name == t.name && (raw == entry.Requested || math.IsNaN(raw))
+		return w.Tag.Tag == t.name && (raw == entry.Requested || math.IsNaN(raw))
 	})
 	states := []v1alpha1.UnitState{v1alpha1.UnitRunning}
 	if t.spec.Parameter {

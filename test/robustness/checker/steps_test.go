@@ -55,7 +55,7 @@ func (s *script) loseServer(from, to float64) *script {
 }
 
 func (s *script) userWrites(second float64, tag string, point int) *script {
-	write := history.Write{Tag: v1alpha1.TagWrite{ControlModule: "m", Name: tag, Value: "40"}}
+	write := history.Write{Tag: v1alpha1.TagWrite{Tag: "m/" + tag, Value: "40"}}
 	s.Writes = append(s.Writes, history.Request[history.Write]{Span: span(second, second), Event: write})
 	return s.write(second, point, 40)
 }

@@ -39,7 +39,7 @@ type Write struct {
 }
 
 func (w Write) String() string {
-	return fmt.Sprintf("write %s/%s=%s", w.Tag.ControlModule, w.Tag.Name, w.Tag.Value)
+	return fmt.Sprintf("write %s=%s", w.Tag.Tag, w.Tag.Value)
 }
 
 // Edit is a create, update or delete that the server did not refuse.

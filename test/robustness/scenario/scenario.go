@@ -173,7 +173,7 @@ func (g *generator) write(unit Unit) {
 
 func (g *generator) writeTag(unit Unit, tag Tag) {
 	value := g.Plant.text(tag, history.FirstUserValue+g.writes)
-	write := v1alpha1.TagWrite{ControlModule: controlModuleName(unit, tag.Device), Name: tag.Name, Value: value}
+	write := v1alpha1.TagWrite{Tag: controlModuleName(unit, tag.Device) + "/" + tag.Name, Value: value}
 	g.add(history.Write{Unit: unit.Name, Tag: write}, 0)
 	g.writes++
 	g.now += 20 * time.Millisecond

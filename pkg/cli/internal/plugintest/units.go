@@ -16,8 +16,7 @@ import (
 
 func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits ...func(*v1alpha1.TagValue)) v1alpha1.TagValue {
 	tag := v1alpha1.TagValue{
-		ControlModule:   controlModule,
-		Name:            name,
+		Tag:             controlModule + "/" + name,
 		Value:           &value,
 		Quality:         quality,
 		Status:          string(quality),
@@ -211,7 +210,7 @@ func WithSafeWhen(u *v1alpha1.Unit) {
 func NotReached(u *v1alpha1.Unit) {
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonNotReached, "plc/state is not 2 or 17")(u)
 	u.Status.Alarms = append(u.Status.Alarms, v1alpha1.UnitAlarm{
-		ControlModule: "plc", Name: "state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
+		Tag: "plc/state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
 	})
 	u.Status.AlarmCount++
 }

@@ -106,9 +106,9 @@ func newAlarms(before, after []v1alpha1.UnitAlarm) []string {
 	var began []string
 	for _, a := range after {
 		if !slices.ContainsFunc(before, func(b v1alpha1.UnitAlarm) bool {
-			return a.ControlModule == b.ControlModule && a.Name == b.Name && a.Message == b.Message
+			return a.Tag == b.Tag && a.Message == b.Message
 		}) {
-			began = append(began, fmt.Sprintf("%s/%s %s: %s", a.ControlModule, a.Name, a.Message, a.Response))
+			began = append(began, fmt.Sprintf("%s %s: %s", a.Tag, a.Message, a.Response))
 		}
 	}
 	return began
@@ -125,8 +125,11 @@ func (r runtime) knowsAlarms(unit *v1alpha1.Unit) bool {
 func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 	var alarms []v1alpha1.UnitAlarm
 	for _, a := range r.report.Alarms[:min(len(r.report.Alarms), runtimeapi.MaxAlarms)] {
-		alarm := v1alpha1.UnitAlarm{
+		key := runtimeapi.TagKey{
 			ControlModule: notice.Printable(a.ControlModule, maxAlarmText), Name: notice.Printable(a.Name, maxAlarmText),
+		}
+		alarm := v1alpha1.UnitAlarm{
+			Tag:     key.Path(),
 			Message: notice.Printable(a.Message, maxAlarmText), Response: notice.Printable(a.Response, maxAlarmText),
 			Priority: v1alpha1.AlarmPriority(a.Priority), RaisedAt: reportedTime(a.Since),
 			Reason: notice.Printable(a.Reason, maxAlarmReason),
@@ -134,7 +137,7 @@ func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 		if alarm.Priority != v1alpha1.AlarmHigh && alarm.Priority != v1alpha1.AlarmMedium {
 			alarm.Priority = v1alpha1.AlarmLow
 		}
-		if alarm.ControlModule != "" && alarm.Name != "" {
+		if key.ControlModule != "" && key.Name != "" {
 			alarms = append(alarms, alarm)
 		}
 	}
@@ -149,7 +152,7 @@ func continuedAlarms(unit *v1alpha1.Unit) string {
 	alarms := make([]runtimeapi.Alarm, 0, len(unit.Status.Alarms))
 	for _, a := range unit.Status.Alarms {
 		alarm := runtimeapi.Alarm{
-			TagKey:   runtimeapi.TagKey{ControlModule: a.ControlModule, Name: a.Name},
+			TagKey:   runtimeapi.ParseTagKey(a.Tag),
 			Reason:   a.Reason,
 			Message:  a.Message,
 			Priority: string(a.Priority),

@@ -53,7 +53,7 @@ func TestStatusHasAlarmsOfWriter(t *testing.T) {
 			unit := p.want("reactor", isa88.Running)
 			var got []string
 			for _, a := range unit.Status.Alarms {
-				got = append(got, a.Name)
+				got = append(got, strings.TrimPrefix(a.Tag, "tank/"))
 			}
 			assert.Equal(t, names, got, step)
 			assert.Equal(t, len(names), int(unit.Status.AlarmCount), step)

@@ -47,7 +47,7 @@ func logHold(ctx context.Context, before *v1alpha1.Unit, hold *v1alpha1.UnitHold
 func logAlarms(ctx context.Context, before, after *v1alpha1.Unit) {
 	log := func(message string, alarms []v1alpha1.UnitAlarm) {
 		for _, a := range alarms {
-			klog.FromContext(ctx).Info(message, "unit", klog.KObj(after), "tag", a.ControlModule+"/"+a.Name,
+			klog.FromContext(ctx).Info(message, "unit", klog.KObj(after), "tag", a.Tag,
 				"reason", a.Message, "priority", a.Priority, "since", a.RaisedAt)
 		}
 	}
@@ -64,7 +64,7 @@ func logAlarms(ctx context.Context, before, after *v1alpha1.Unit) {
 func alarmsWithout(alarms, others []v1alpha1.UnitAlarm) []v1alpha1.UnitAlarm {
 	return slices.DeleteFunc(slices.Clone(alarms), func(a v1alpha1.UnitAlarm) bool {
 		return slices.ContainsFunc(others, func(b v1alpha1.UnitAlarm) bool {
-			return a.ControlModule == b.ControlModule && a.Name == b.Name && a.Message == b.Message && a.RaisedAt.Equal(b.RaisedAt)
+			return a.Tag == b.Tag && a.Message == b.Message && a.RaisedAt.Equal(b.RaisedAt)
 		})
 	})
 }

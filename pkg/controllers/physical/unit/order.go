@@ -48,7 +48,7 @@ func commanded(unit *v1alpha1.Unit) string {
 	var writes []runtimeapi.TagWrite
 	seen := map[runtimeapi.TagKey]bool{}
 	for _, w := range unit.Status.Writes {
-		key := runtimeapi.TagKey{ControlModule: w.ControlModule, Name: w.Name}
+		key := runtimeapi.ParseTagKey(w.Tag)
 		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.RequestedAt == nil || w.RequestedAt.Time.Before(since.Time) {
 			continue
 		}

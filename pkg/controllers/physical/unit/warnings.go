@@ -25,7 +25,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		}
 	}
 	for _, a := range d.status.Alarms {
-		alarms = append(alarms, fmt.Sprintf("%s/%s %s", a.ControlModule, a.Name, a.Message))
+		alarms = append(alarms, fmt.Sprintf("%s %s", a.Tag, a.Message))
 	}
 	for _, m := range d.modules {
 		if m.faultTime > effective.MaxFaultTime {

@@ -102,7 +102,7 @@ func TestWarningsAreShort(t *testing.T) {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
-			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Name: name})
+			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Tag: "tank/" + name})
 			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
 		}
 		d.withoutHeartbeat = []string{name}

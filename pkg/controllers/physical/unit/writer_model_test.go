@@ -160,7 +160,7 @@ func (m *writerModel) reconcile(w doubled) doubled {
 	unit.Status.RuntimePodUID = w.writer
 	if w.commanded {
 		unit.Status.Writes = []v1alpha1.TagWriteRecord{
-			{ControlModule: "drive", Name: "speed", Value: "7", RequestedAt: &metav1.MicroTime{Time: begin()}, Outcome: v1alpha1.WriteDone},
+			{Tag: "drive/speed", Value: "7", RequestedAt: &metav1.MicroTime{Time: begin()}, Outcome: v1alpha1.WriteDone},
 		}
 	}
 	if !w.episode {

@@ -671,7 +671,7 @@ func TestRestartListsTagsAtHoldValues(t *testing.T) {
 		require.NoError(t, err)
 		have := obj.(*physical.UnitCommand).Status.AtHoldValues
 		require.Len(t, have, 1)
-		assert.Equal(t, "limit", have[0].Name)
+		assert.Equal(t, "pump/limit", have[0].Tag)
 		assert.Equal(t, "0", *have[0].Value)
 		assert.Equal(t, "48.125", *have[0].BeforeHold)
 		stored, err := json.Marshal(store.unit.Status)

@@ -58,7 +58,7 @@ func logWrites(ctx context.Context, unit string, request *physical.UnitTags, out
 		} else {
 			o = outcomes[i]
 		}
-		unitLogger(ctx, unit).Info("Write", "tag", logged(write.ControlModule+"/"+write.Name), "value", logged(write.Value),
+		unitLogger(ctx, unit).Info("Write", "tag", logged(write.Tag), "value", logged(write.Value),
 			"user", actorOf(ctx), "reason", logged(request.Reason), "outcome", o.outcome, "message", logged(o.message),
 			"override", request.Override)
 	}

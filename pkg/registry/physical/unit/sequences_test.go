@@ -26,7 +26,7 @@ import (
 func writeOnes(tags *Tags, names ...string) error {
 	request := &physical.UnitTags{}
 	for _, name := range names {
-		request.Writes = append(request.Writes, physical.TagWrite{ControlModule: "drive", Name: name, Value: "1"})
+		request.Writes = append(request.Writes, physical.TagWrite{Tag: "drive/" + name, Value: "1"})
 	}
 	admit := func(context.Context, runtime.Object, runtime.Object) error { return nil }
 	_, _, err := tags.Update(as("ada"), "mixer", rest.DefaultUpdatedObjectInfo(request), nil, admit, false, &metav1.UpdateOptions{})

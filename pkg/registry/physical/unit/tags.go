@@ -190,9 +190,10 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 		if tag.SourceTimestamp != nil {
 			at = tag.SourceTimestamp.UTC().Format("2006-01-02T15:04:05.000Z")
 		}
+		key := runtimeapi.ParseTagKey(tag.Tag)
 		table.Rows = append(table.Rows, metav1.TableRow{
 			Cells: []any{
-				tag.ControlModule, tag.Name, value, tag.Unit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
+				key.ControlModule, key.Name, value, tag.Unit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
 				string(tag.Access), tag.Message,
 			},
 			// kubectl does not print rows without an object.

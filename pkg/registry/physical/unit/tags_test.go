@@ -198,7 +198,7 @@ func TestTagsAreSortedAndHaveQuality(t *testing.T) {
 	assert.Nil(t, have.Removed)
 	var lines []string
 	for _, tag := range have.Items {
-		lines = append(lines, fmt.Sprintf("%s/%s %s %s %d", tag.ControlModule, tag.Name, tag.Quality, tag.Status, tag.StatusCode))
+		lines = append(lines, fmt.Sprintf("%s %s %s %d", tag.Tag, tag.Quality, tag.Status, tag.StatusCode))
 	}
 	want := []string{
 		"drive/age Uncertain Uncertain_LastUsableValue 1083179008", "drive/level Bad Bad_WaitingForInitialData 2150760448",
@@ -276,10 +276,10 @@ func format(event watch.Event) string {
 	}
 	text := string(event.Type)
 	for _, tag := range tags.Items {
-		text += fmt.Sprintf(" %s=%s", tag.Name, *tag.Value)
+		text += fmt.Sprintf(" %s=%s", runtimeapi.ParseTagKey(tag.Tag).Name, *tag.Value)
 	}
 	for _, tag := range tags.Removed {
-		text += " -" + tag.Name
+		text += " -" + runtimeapi.ParseTagKey(tag.Tag).Name
 	}
 	return text
 }
@@ -457,8 +457,7 @@ func put(t *testing.T, tags *Tags, user string, sent *physical.UnitTags, dryRun 
 func writing(pairs ...string) *physical.UnitTags {
 	sent := &physical.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Reason: "trial"}
 	for i := 0; i < len(pairs); i += 2 {
-		module, name, _ := strings.Cut(pairs[i], "/")
-		sent.Writes = append(sent.Writes, physical.TagWrite{ControlModule: module, Name: name, Value: pairs[i+1]})
+		sent.Writes = append(sent.Writes, physical.TagWrite{Tag: pairs[i], Value: pairs[i+1]})
 	}
 	return sent
 }
@@ -467,14 +466,14 @@ func writing(pairs ...string) *physical.UnitTags {
 func TestInvalidWritesAreRefused(t *testing.T) {
 	many := writing()
 	for i := range 33 {
-		many.Writes = append(many.Writes, physical.TagWrite{ControlModule: "drive", Name: fmt.Sprint("t", i), Value: "1"})
+		many.Writes = append(many.Writes, physical.TagWrite{Tag: fmt.Sprint("drive/t", i), Value: "1"})
 	}
 	otherUID := writing("drive/speed", "1")
 	otherUID.UID = "u-0"
 	long := writing("drive/speed", "1")
 	long.Reason = strings.Repeat("x", 1025)
 	read := writing()
-	read.Items = []physical.TagValue{{ControlModule: "drive", Name: "speed", Value: ptr.To("9")}}
+	read.Items = []physical.TagValue{{Tag: "drive/speed", Value: ptr.To("9")}}
 	for name, test := range map[string]struct {
 		unit *physical.Unit
 		sent *physical.UnitTags
@@ -489,31 +488,37 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 			sent: writing("drive/speed", "1", "drive/speed", "2"), code: http.StatusUnprocessableEntity, text: "writes[1]: Duplicate",
 		},
 		"tag name missing": {
-			sent: writing("drive/", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].name: Required",
+			sent: writing("drive/", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
 		},
 		"ControlModule missing": {
-			sent: writing("/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].controlModule: Required",
+			sent: writing("/speed", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
+		},
+		"no slash": {
+			sent: writing("speed", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
+		},
+		"tag missing": {
+			sent: writing("", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Invalid",
 		},
 		"unknown tag": {
 			sent: writing("drive/speed", "1", "drive/nothing", "1"),
 			code: http.StatusUnprocessableEntity,
-			text: "writes[1].name: Not found",
+			text: "writes[1].tag: Not found",
 		},
 		"unknown ControlModule": {
-			sent: writing("nothing/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].controlModule: Not found",
+			sent: writing("nothing/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Not found",
 		},
 		"tag of another Unit": {
-			sent: writing("other/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].controlModule: Not found",
+			sent: writing("other/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Not found",
 		},
 		"read-only tag": {
 			sent: writing("drive/speed", "1", "drive/level", "1"),
 			code: http.StatusUnprocessableEntity,
-			text: "writes[1].name: Invalid value: \"level\": is read-only",
+			text: "writes[1].tag: Invalid value: \"drive/level\": is read-only",
 		},
 		"tag without access": {
 			sent: writing("drive/quiet", "1"),
 			code: http.StatusUnprocessableEntity,
-			text: "writes[0].name: Invalid value: \"quiet\": is read-only",
+			text: "writes[0].tag: Invalid value: \"drive/quiet\": is read-only",
 		},
 		"text for a number": {
 			sent: writing("drive/speed", "fast"),
@@ -644,9 +649,8 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 					assert.Equal(t, "ada", record.Actor, "during the request")
 					assert.Equal(t, "trial", record.Reason, "during the request")
 					assert.NotNil(t, record.RequestedAt, "during the request")
-					assert.Equal(t, writes[i].Name, record.Name, "during the request")
+					assert.Equal(t, writes[i].Path(), record.Tag, "during the request")
 					assert.Equal(t, writes[i].Value, record.Value, "during the request")
-					assert.Equal(t, "drive", record.ControlModule, "during the request")
 				}
 				assert.Len(t, store.unit.Status.Writes, len(writes))
 				return test.answer(writes)
@@ -725,7 +729,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		var records []physical.TagWriteRecord
 		for _, name := range names {
 			records = append(records, physical.TagWriteRecord{
-				ControlModule: "drive", Name: name, Actor: "bo", Outcome: outcome, RequestedAt: &metav1.MicroTime{Time: now.Add(-age)},
+				Tag: "drive/" + name, Actor: "bo", Outcome: outcome, RequestedAt: &metav1.MicroTime{Time: now.Add(-age)},
 			})
 		}
 		return records
@@ -772,7 +776,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, test.want, have, name)
 		require.LessOrEqual(t, len(unit.Status.Writes), 32, name)
-		assert.Equal(t, "speed", unit.Status.Writes[0].Name, name)
+		assert.Equal(t, "drive/speed", unit.Status.Writes[0].Tag, name)
 	}
 
 	// Two requests at the same time have different timestamps, and each updates only its own records.

@@ -132,9 +132,10 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 	var errs field.ErrorList
 	for i, write := range request.Writes {
 		path := field.NewPath("writes").Index(i)
-		module, known := modules[write.ControlModule]
+		key := runtimeapi.ParseTagKey(write.Tag)
+		module, known := modules[key.ControlModule]
 		if !known {
-			obj, err := t.plant.ControlModules.Get(ctx, write.ControlModule, &metav1.GetOptions{})
+			obj, err := t.plant.ControlModules.Get(ctx, key.ControlModule, &metav1.GetOptions{})
 			switch {
 			case err == nil:
 				module = obj.(*physical.ControlModule)
@@ -144,15 +145,17 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			if module != nil && module.Spec.UnitRef.Name != unit.Name {
 				module = nil
 			}
-			modules[write.ControlModule] = module
+			modules[key.ControlModule] = module
 		}
 		if module == nil {
-			errs = append(errs, field.NotFound(path.Child("controlModule"), write.ControlModule))
+			missing := field.NotFound(path.Child("tag"), write.Tag)
+			missing.Detail = "the Unit has no ControlModule " + key.ControlModule
+			errs = append(errs, missing)
 			continue
 		}
-		n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == write.Name })
+		n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == key.Name })
 		if n < 0 {
-			missing := field.NotFound(path.Child("name"), write.Name)
+			missing := field.NotFound(path.Child("tag"), write.Tag)
 			if len(module.Spec.TagsFrom) > 0 {
 				missing.Detail = "tags of spec.tagsFrom are read-only; to write one, list it in spec.tags with access ReadWrite"
 			}
@@ -161,11 +164,11 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		}
 		tag := &module.Spec.Tags[n]
 		if tag.Watchdog {
-			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is a watchdog: only the Unit's runtime writes it"))
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is a watchdog: only the Unit's runtime writes it"))
 			continue
 		}
 		if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
-			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is read-only: set its access to ReadWrite to write it"))
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
 			continue
 		}
 		if acceptsParameters(unit) {
@@ -179,8 +182,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		}
 		// If only the device knows that the tag is a bool, the runtime refuses the write.
 		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(tag) == physical.DataTypeBool
-		key := runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}
-		if !request.Override && commandOrBool && writtenByStep(unit, key.Path()) {
+		if !request.Override && commandOrBool && writtenByStep(unit, write.Tag) {
 			return refuse(unit, "%s", runtimeapi.NeedsOverride(key))
 		}
 		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
@@ -264,7 +266,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 	writes := make([]runtimeapi.TagWrite, 0, len(request.Writes))
 	for _, write := range request.Writes {
 		writes = append(writes, runtimeapi.TagWrite{
-			TagKey: runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}, Value: write.Value,
+			TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value,
 		})
 	}
 	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes, request.Override)
@@ -315,7 +317,7 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	all := make([]physical.TagWriteRecord, 0, maxWrites)
 	for _, write := range request.Writes {
 		all = append(all, physical.TagWriteRecord{
-			ControlModule: write.ControlModule, Name: write.Name, Value: write.Value,
+			Tag: write.Tag, Value: write.Value,
 			Actor: actor, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
 		})
 	}
@@ -390,7 +392,7 @@ func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outc
 			continue
 		}
 		for _, o := range outcomes {
-			if record.ControlModule == o.ControlModule && record.Name == o.Name {
+			if record.Tag == o.Path() {
 				record.Outcome = o.outcome
 				record.Message = o.message
 			}

@@ -158,11 +158,11 @@ func (c *client) readFor(t *testing.T, d time.Duration) {
 			assert.Equal(t, c.last == nil, event.Type == watch.Added)
 			assert.LessOrEqual(t, len(tags.Items)+len(tags.Removed), tagsInEvent)
 			for _, key := range tags.Removed {
-				assert.Contains(t, c.values, runtimeapi.TagKey(key).Path(), "removed")
-				delete(c.values, runtimeapi.TagKey(key).Path())
+				assert.Contains(t, c.values, key.Tag, "removed")
+				delete(c.values, key.Tag)
 			}
 			for _, tag := range tags.Items {
-				c.values[keyOf(&tag).Path()] = *tag.Value
+				c.values[tag.Tag] = *tag.Value
 			}
 			c.received += len(tags.Items)
 			c.last = tags

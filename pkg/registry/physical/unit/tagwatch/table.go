@@ -69,11 +69,12 @@ func (t *table) continueVersions(former *table) {
 func (t *table) update(event *runtimeapi.TagEvent) error {
 	for i := range event.Tags {
 		event.Tags[i].Trend = nil
-		tag := TagOf(&event.Tags[i])
-		place, exists := t.find(keyOf(&tag))
+		place, exists := t.find(limitedKey(&event.Tags[i]))
 		if !exists {
 			return errUnknownTag
 		}
+		// The name from the table saves an allocation for each change.
+		tag := namedTag(t.tags[place].Tag, &event.Tags[i])
 		if !sameResult(t.tags[place], tag) {
 			t.versions[place]++
 		}
@@ -106,29 +107,36 @@ func sameResult(a, b physical.TagValue) bool {
 }
 
 func sizeOf(tag *physical.TagValue) int {
-	return tagOverhead + len(tag.ControlModule) + len(tag.Name) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.Unit) +
+	return tagOverhead + len(tag.Tag) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.Unit) +
 		len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
 }
 
 func keyOf(tag *physical.TagValue) runtimeapi.TagKey {
-	return runtimeapi.TagKey{ControlModule: tag.ControlModule, Name: tag.Name}
+	return runtimeapi.ParseTagKey(tag.Tag)
+}
+
+func limitedKey(value *runtimeapi.TagValue) runtimeapi.TagKey {
+	return runtimeapi.TagKey{ControlModule: cut(value.ControlModule, maxText), Name: cut(value.Name, maxText)}
 }
 
 // TagOf converts a tag of a runtime, and limits its texts.
 func TagOf(value *runtimeapi.TagValue) physical.TagValue {
+	return namedTag(limitedKey(value).Path(), value)
+}
+
+func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 	tag := physical.TagValue{
-		ControlModule: cut(value.ControlModule, maxText),
-		Name:          cut(value.Name, maxText),
-		Quality:       qualityOf(value),
-		Status:        value.Status.String(),
-		StatusCode:    int64(value.Status),
-		Unit:          cut(value.Unit, maxText),
-		IOModule:      cut(value.IOModule, maxText),
-		Address:       cut(value.Address, maxValue),
-		Access:        physical.Access(cut(value.Access, maxText)),
-		Reason:        cut(value.Reason, maxText),
-		Message:       cut(value.Message, maxText),
-		Text:          cut(value.Text, maxText),
+		Tag:        name,
+		Quality:    qualityOf(value),
+		Status:     value.Status.String(),
+		StatusCode: int64(value.Status),
+		Unit:       cut(value.Unit, maxText),
+		IOModule:   cut(value.IOModule, maxText),
+		Address:    cut(value.Address, maxValue),
+		Access:     physical.Access(cut(value.Access, maxText)),
+		Reason:     cut(value.Reason, maxText),
+		Message:    cut(value.Message, maxText),
+		Text:       cut(value.Text, maxText),
 	}
 	if value.Value != nil {
 		tag.Value = new(cut(*value.Value, maxValue))

@@ -84,7 +84,7 @@ func (w *watcher) refusal() error {
 func (w *watcher) size() int {
 	size := watchOverhead*(1+w.patterns.searches()) + placeSize*len(w.tags) + bufferPerTag*min(len(w.tags), tagsInEvent)
 	for _, key := range w.removed {
-		size += 2*placeSize + len(key.ControlModule) + len(key.Name)
+		size += 2*placeSize + len(key.Tag)
 	}
 	return size
 }
@@ -120,7 +120,7 @@ func (w *watcher) selectTags(former, next *table) {
 func (w *watcher) remove(from *table, tag watchedTag) {
 	w.next = 0
 	if tag.sent > 0 {
-		w.removed = append(w.removed, physical.TagReference(from.key(tag.place)))
+		w.removed = append(w.removed, physical.TagReference{Tag: from.tags[tag.place].Tag})
 	}
 }
 

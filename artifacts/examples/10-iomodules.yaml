@@ -15,11 +15,11 @@ spec:
     dataType: int16
     scaling:
       factor: 0.1
-    unit: "°C"
+    engineeringUnit: "°C"
   - name: speed
     address: holding:1
     dataType: uint16
-    unit: rpm
+    engineeringUnit: rpm
 ---
 # The tank is in another zone of the network. Only nodes with this label reach it.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -40,7 +40,7 @@ spec:
     dataType: uint16
     scaling:
       factor: 0.1
-    unit: l
+    engineeringUnit: l
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
@@ -128,7 +128,7 @@ spec:
   - name: load
     address: load
     dataType: uint16
-    unit: kg
+    engineeringUnit: kg
   - name: running
     address: running
     dataType: bool

@@ -12,14 +12,15 @@ spec:
   - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
   # Users can write a parameter before the start.
   - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, parameter: true,
-     unit: "%", range: {low: 10, high: 100}}
+     engineeringUnit: "%", range: {low: 10, high: 100}}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
-     unit: l/min, range: {low: 0, high: 400}}
-  - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, unit: l}
+     engineeringUnit: l/min, range: {low: 0, high: 400}}
+  - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l}
   - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
   - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
-     unit: "%", range: {low: 0, high: 100}}
-  - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16, unit: "%", range: {low: 0, high: 100}}
+     engineeringUnit: "%", range: {low: 0, high: 100}}
+  - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16,
+     engineeringUnit: "%", range: {low: 0, high: 100}}
   - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
   - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
 ---

@@ -8,7 +8,7 @@ spec:
   # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
   - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, parameter: true,
-     unit: rpm, range: {low: 300, high: 1500}}
+     engineeringUnit: rpm, range: {low: 300, high: 1500}}
   # The drive trips if this value stands still for 20 s while it is enabled.
   - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
   # Bits of the status word.
@@ -16,9 +16,9 @@ spec:
   - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}
   - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool}
   - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool}
-  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, unit: rpm, range: {low: 0, high: 1600}}
+  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, engineeringUnit: rpm, range: {low: 0, high: 1600}}
   - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},
-     unit: A, range: {low: 0, high: 10}}
+     engineeringUnit: A, range: {low: 0, high: 10}}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

@@ -6,19 +6,19 @@ spec:
   unitRef: {name: pressing}
   tags:
   - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
-     access: ReadWrite, holdValue: "0", unit: kN}
+     access: ReadWrite, holdValue: "0", engineeringUnit: kN}
   # The press clears its setpoint if this bit stands still for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
      access: ReadWrite, watchdog: true}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
-     unit: kN, range: {low: 0, high: 1000}}
+     engineeringUnit: kN, range: {low: 0, high: 1000}}
   - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64}
   - {name: door-closed, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Doors/Front/Closed", dataType: bool}
   - name: oil-temperature
     ioModuleRef: {name: press}
     address: "nsu=urn:fieldplane:plant;s=Press/Cylinders/3/Temperature"
     dataType: float64
-    unit: "°C"
+    engineeringUnit: "°C"
     range: {low: 0, high: 100}
     alarm: {high: 60, deadband: 2, delay: 1s, priority: Medium, response: Clean the oil cooler of cylinder 3.}
 ---

@@ -16,27 +16,27 @@ spec:
   modbus:
     wordOrder: CDAB
   channels:
-  - {name: voltage-l1, address: "input:0", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: voltage-l2, address: "input:2", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: voltage-l3, address: "input:4", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: voltage-l1-l2, address: "input:6", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: voltage-l2-l3, address: "input:8", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: voltage-l3-l1, address: "input:10", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: V}
-  - {name: current-l1, address: "input:12", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], unit: A}
-  - {name: current-l2, address: "input:14", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], unit: A}
-  - {name: current-l3, address: "input:16", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], unit: A}
-  - {name: power, address: "input:40", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: W}
-  - {name: power-l1, address: "input:18", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: W}
-  - {name: power-l2, address: "input:20", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: W}
-  - {name: power-l3, address: "input:22", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: W}
-  - {name: apparent-power, address: "input:42", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: VA}
-  - {name: reactive-power, address: "input:44", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], unit: var}
+  - {name: voltage-l1, address: "input:0", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: voltage-l2, address: "input:2", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: voltage-l3, address: "input:4", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: voltage-l1-l2, address: "input:6", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: voltage-l2-l3, address: "input:8", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: voltage-l3-l1, address: "input:10", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: V}
+  - {name: current-l1, address: "input:12", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], engineeringUnit: A}
+  - {name: current-l2, address: "input:14", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], engineeringUnit: A}
+  - {name: current-l3, address: "input:16", dataType: int32, scaling: {factor: 0.001}, noValue: ["0x7FFFFFFF"], engineeringUnit: A}
+  - {name: power, address: "input:40", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: W}
+  - {name: power-l1, address: "input:18", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: W}
+  - {name: power-l2, address: "input:20", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: W}
+  - {name: power-l3, address: "input:22", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: W}
+  - {name: apparent-power, address: "input:42", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: VA}
+  - {name: reactive-power, address: "input:44", dataType: int32, scaling: {factor: 0.1}, noValue: ["0x7FFFFFFF"], engineeringUnit: var}
   - {name: power-factor, address: "input:49", dataType: int16, scaling: {factor: 0.001}}
-  - {name: frequency, address: "input:51", dataType: int16, scaling: {factor: 0.1}, unit: Hz}
-  - {name: energy-import, address: "input:52", dataType: int32, scaling: {factor: 0.1}, unit: kWh}
-  - {name: energy-import-l1, address: "input:64", dataType: int32, scaling: {factor: 0.1}, unit: kWh}
-  - {name: energy-import-l2, address: "input:66", dataType: int32, scaling: {factor: 0.1}, unit: kWh}
-  - {name: energy-import-l3, address: "input:68", dataType: int32, scaling: {factor: 0.1}, unit: kWh}
-  - {name: energy-export, address: "input:78", dataType: int32, scaling: {factor: 0.1}, unit: kWh}
-  - {name: reactive-energy-import, address: "input:54", dataType: int32, scaling: {factor: 0.1}, unit: kvarh}
-  - {name: reactive-energy-export, address: "input:80", dataType: int32, scaling: {factor: 0.1}, unit: kvarh}
+  - {name: frequency, address: "input:51", dataType: int16, scaling: {factor: 0.1}, engineeringUnit: Hz}
+  - {name: energy-import, address: "input:52", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kWh}
+  - {name: energy-import-l1, address: "input:64", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kWh}
+  - {name: energy-import-l2, address: "input:66", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kWh}
+  - {name: energy-import-l3, address: "input:68", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kWh}
+  - {name: energy-export, address: "input:78", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kWh}
+  - {name: reactive-energy-import, address: "input:54", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kvarh}
+  - {name: reactive-energy-export, address: "input:80", dataType: int32, scaling: {factor: 0.1}, engineeringUnit: kvarh}

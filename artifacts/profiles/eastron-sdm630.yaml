@@ -10,26 +10,26 @@ metadata:
 spec:
   protocol: modbus
   channels:
-  - {name: voltage-l1, address: "input:0", dataType: float32, unit: V}
-  - {name: voltage-l2, address: "input:2", dataType: float32, unit: V}
-  - {name: voltage-l3, address: "input:4", dataType: float32, unit: V}
-  - {name: voltage-l1-l2, address: "input:200", dataType: float32, unit: V}
-  - {name: voltage-l2-l3, address: "input:202", dataType: float32, unit: V}
-  - {name: voltage-l3-l1, address: "input:204", dataType: float32, unit: V}
-  - {name: current-l1, address: "input:6", dataType: float32, unit: A}
-  - {name: current-l2, address: "input:8", dataType: float32, unit: A}
-  - {name: current-l3, address: "input:10", dataType: float32, unit: A}
-  - {name: current-n, address: "input:224", dataType: float32, unit: A}
-  - {name: current, address: "input:48", dataType: float32, unit: A}
-  - {name: power, address: "input:52", dataType: float32, unit: W}
-  - {name: power-l1, address: "input:12", dataType: float32, unit: W}
-  - {name: power-l2, address: "input:14", dataType: float32, unit: W}
-  - {name: power-l3, address: "input:16", dataType: float32, unit: W}
-  - {name: apparent-power, address: "input:56", dataType: float32, unit: VA}
-  - {name: reactive-power, address: "input:60", dataType: float32, unit: var}
+  - {name: voltage-l1, address: "input:0", dataType: float32, engineeringUnit: V}
+  - {name: voltage-l2, address: "input:2", dataType: float32, engineeringUnit: V}
+  - {name: voltage-l3, address: "input:4", dataType: float32, engineeringUnit: V}
+  - {name: voltage-l1-l2, address: "input:200", dataType: float32, engineeringUnit: V}
+  - {name: voltage-l2-l3, address: "input:202", dataType: float32, engineeringUnit: V}
+  - {name: voltage-l3-l1, address: "input:204", dataType: float32, engineeringUnit: V}
+  - {name: current-l1, address: "input:6", dataType: float32, engineeringUnit: A}
+  - {name: current-l2, address: "input:8", dataType: float32, engineeringUnit: A}
+  - {name: current-l3, address: "input:10", dataType: float32, engineeringUnit: A}
+  - {name: current-n, address: "input:224", dataType: float32, engineeringUnit: A}
+  - {name: current, address: "input:48", dataType: float32, engineeringUnit: A}
+  - {name: power, address: "input:52", dataType: float32, engineeringUnit: W}
+  - {name: power-l1, address: "input:12", dataType: float32, engineeringUnit: W}
+  - {name: power-l2, address: "input:14", dataType: float32, engineeringUnit: W}
+  - {name: power-l3, address: "input:16", dataType: float32, engineeringUnit: W}
+  - {name: apparent-power, address: "input:56", dataType: float32, engineeringUnit: VA}
+  - {name: reactive-power, address: "input:60", dataType: float32, engineeringUnit: var}
   - {name: power-factor, address: "input:62", dataType: float32}
-  - {name: frequency, address: "input:70", dataType: float32, unit: Hz}
-  - {name: energy-import, address: "input:72", dataType: float32, unit: kWh}
-  - {name: energy-export, address: "input:74", dataType: float32, unit: kWh}
-  - {name: reactive-energy-import, address: "input:76", dataType: float32, unit: kvarh}
-  - {name: reactive-energy-export, address: "input:78", dataType: float32, unit: kvarh}
+  - {name: frequency, address: "input:70", dataType: float32, engineeringUnit: Hz}
+  - {name: energy-import, address: "input:72", dataType: float32, engineeringUnit: kWh}
+  - {name: energy-export, address: "input:74", dataType: float32, engineeringUnit: kWh}
+  - {name: reactive-energy-import, address: "input:76", dataType: float32, engineeringUnit: kvarh}
+  - {name: reactive-energy-export, address: "input:78", dataType: float32, engineeringUnit: kvarh}

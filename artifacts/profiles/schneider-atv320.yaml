@@ -20,8 +20,9 @@ spec:
   # Control
   - {name: command, address: "holding:8501", dataType: uint16, access: ReadWrite}
   - {name: frequency-reference, address: "holding:8502", dataType: int16, access: ReadWrite, scaling: {factor: 0.1},
-     range: {low: -599, high: 599}, unit: Hz}
-  - {name: speed-reference, address: "holding:8602", dataType: int16, access: ReadWrite, range: {low: -32767, high: 32767}, unit: rpm}
+     range: {low: -599, high: 599}, engineeringUnit: Hz}
+  - {name: speed-reference, address: "holding:8602", dataType: int16, access: ReadWrite, range: {low: -32767, high: 32767},
+     engineeringUnit: rpm}
   # State
   - {name: status-word, address: "holding:3201", dataType: uint16, access: Read}
   - {name: running, address: "holding:3201.2", dataType: bool, access: Read}
@@ -125,10 +126,10 @@ spec:
       "108": Function blocks
       "109": Function blocks stopped
   # Measured values
-  - {name: frequency, address: "holding:3202", dataType: int16, access: Read, scaling: {factor: 0.1}, unit: Hz}
-  - {name: speed, address: "holding:8604", dataType: int16, access: Read, unit: rpm}
-  - {name: current, address: "holding:3204", dataType: uint16, access: Read, scaling: {factor: 0.1}, unit: A}
-  - {name: torque, address: "holding:3205", dataType: int16, access: Read, scaling: {factor: 0.1}, unit: "%"}
-  - {name: mains-voltage, address: "holding:3207", dataType: uint16, access: Read, scaling: {factor: 0.1}, unit: V}
-  - {name: thermal-state-drive, address: "holding:3209", dataType: uint16, access: Read, unit: "%"}
-  - {name: thermal-state-motor, address: "holding:9630", dataType: uint16, access: Read, unit: "%"}
+  - {name: frequency, address: "holding:3202", dataType: int16, access: Read, scaling: {factor: 0.1}, engineeringUnit: Hz}
+  - {name: speed, address: "holding:8604", dataType: int16, access: Read, engineeringUnit: rpm}
+  - {name: current, address: "holding:3204", dataType: uint16, access: Read, scaling: {factor: 0.1}, engineeringUnit: A}
+  - {name: torque, address: "holding:3205", dataType: int16, access: Read, scaling: {factor: 0.1}, engineeringUnit: "%"}
+  - {name: mains-voltage, address: "holding:3207", dataType: uint16, access: Read, scaling: {factor: 0.1}, engineeringUnit: V}
+  - {name: thermal-state-drive, address: "holding:3209", dataType: uint16, access: Read, engineeringUnit: "%"}
+  - {name: thermal-state-motor, address: "holding:9630", dataType: uint16, access: Read, engineeringUnit: "%"}

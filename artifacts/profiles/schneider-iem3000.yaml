@@ -15,23 +15,23 @@ spec:
   - {vendor: "Schneider Electric", product: "A9MEM32*"}
   - {vendor: "Schneider Electric", product: "A9MEM33*"}
   channels:
-  - {name: current-l1, address: "holding:2999", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: current-l2, address: "holding:3001", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: current-l3, address: "holding:3003", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: voltage-l1-l2, address: "holding:3019", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l2-l3, address: "holding:3021", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l3-l1, address: "holding:3023", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l1, address: "holding:3027", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l2, address: "holding:3029", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l3, address: "holding:3031", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: power, address: "holding:3059", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: W}
-  - {name: power-l1, address: "holding:3053", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: W}
-  - {name: power-l2, address: "holding:3055", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: W}
-  - {name: power-l3, address: "holding:3057", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: W}
-  - {name: reactive-power, address: "holding:3067", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: var}
-  - {name: apparent-power, address: "holding:3075", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], unit: VA}
-  - {name: frequency, address: "holding:3109", dataType: float32, noValue: ["NaN"], unit: Hz}
-  - {name: energy-import, address: "holding:3203", dataType: int64, scaling: {factor: 0.001}, unit: kWh}
-  - {name: energy-export, address: "holding:3207", dataType: int64, scaling: {factor: 0.001}, unit: kWh}
-  - {name: reactive-energy-import, address: "holding:3219", dataType: int64, scaling: {factor: 0.001}, unit: kvarh}
-  - {name: reactive-energy-export, address: "holding:3223", dataType: int64, scaling: {factor: 0.001}, unit: kvarh}
+  - {name: current-l1, address: "holding:2999", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: current-l2, address: "holding:3001", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: current-l3, address: "holding:3003", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: voltage-l1-l2, address: "holding:3019", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l2-l3, address: "holding:3021", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l3-l1, address: "holding:3023", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l1, address: "holding:3027", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l2, address: "holding:3029", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l3, address: "holding:3031", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: power, address: "holding:3059", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: W}
+  - {name: power-l1, address: "holding:3053", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: W}
+  - {name: power-l2, address: "holding:3055", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: W}
+  - {name: power-l3, address: "holding:3057", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: W}
+  - {name: reactive-power, address: "holding:3067", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: var}
+  - {name: apparent-power, address: "holding:3075", dataType: float32, scaling: {factor: 1000}, noValue: ["NaN"], engineeringUnit: VA}
+  - {name: frequency, address: "holding:3109", dataType: float32, noValue: ["NaN"], engineeringUnit: Hz}
+  - {name: energy-import, address: "holding:3203", dataType: int64, scaling: {factor: 0.001}, engineeringUnit: kWh}
+  - {name: energy-export, address: "holding:3207", dataType: int64, scaling: {factor: 0.001}, engineeringUnit: kWh}
+  - {name: reactive-energy-import, address: "holding:3219", dataType: int64, scaling: {factor: 0.001}, engineeringUnit: kvarh}
+  - {name: reactive-energy-export, address: "holding:3223", dataType: int64, scaling: {factor: 0.001}, engineeringUnit: kvarh}

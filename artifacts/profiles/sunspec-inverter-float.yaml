@@ -23,29 +23,30 @@ spec:
   # 13 under temperature, 14 memory loss, 15 hardware test failure. A tag can name one of them, such as "events.7".
   - {name: events, address: "sunspec:111-113:50", dataType: uint32, noValue: ["0xFFFFFFFF"]}
 
-  - {name: power, address: "sunspec:111-113:22", dataType: float32, noValue: ["NaN"], unit: W}
-  - {name: apparent-power, address: "sunspec:111-113:26", dataType: float32, noValue: ["NaN"], unit: VA}
-  - {name: reactive-power, address: "sunspec:111-113:28", dataType: float32, noValue: ["NaN"], unit: var}
+  - {name: power, address: "sunspec:111-113:22", dataType: float32, noValue: ["NaN"], engineeringUnit: W}
+  - {name: apparent-power, address: "sunspec:111-113:26", dataType: float32, noValue: ["NaN"], engineeringUnit: VA}
+  - {name: reactive-power, address: "sunspec:111-113:28", dataType: float32, noValue: ["NaN"], engineeringUnit: var}
   - {name: power-factor, address: "sunspec:111-113:30", dataType: float32, scaling: {factor: 0.01}, noValue: ["NaN"]}
-  - {name: energy-export, address: "sunspec:111-113:32", dataType: float32, scaling: {factor: 0.001}, noValue: ["NaN", "0"], unit: kWh}
-  - {name: frequency, address: "sunspec:111-113:24", dataType: float32, noValue: ["NaN"], unit: Hz}
+  - {name: energy-export, address: "sunspec:111-113:32", dataType: float32, scaling: {factor: 0.001}, noValue: ["NaN", "0"],
+     engineeringUnit: kWh}
+  - {name: frequency, address: "sunspec:111-113:24", dataType: float32, noValue: ["NaN"], engineeringUnit: Hz}
 
-  - {name: current, address: "sunspec:111-113:2", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: current-l1, address: "sunspec:111-113:4", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: current-l2, address: "sunspec:111-113:6", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: current-l3, address: "sunspec:111-113:8", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: voltage-l1-l2, address: "sunspec:111-113:10", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l2-l3, address: "sunspec:111-113:12", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l3-l1, address: "sunspec:111-113:14", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l1, address: "sunspec:111-113:16", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l2, address: "sunspec:111-113:18", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: voltage-l3, address: "sunspec:111-113:20", dataType: float32, noValue: ["NaN"], unit: V}
+  - {name: current, address: "sunspec:111-113:2", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: current-l1, address: "sunspec:111-113:4", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: current-l2, address: "sunspec:111-113:6", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: current-l3, address: "sunspec:111-113:8", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: voltage-l1-l2, address: "sunspec:111-113:10", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l2-l3, address: "sunspec:111-113:12", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l3-l1, address: "sunspec:111-113:14", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l1, address: "sunspec:111-113:16", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l2, address: "sunspec:111-113:18", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: voltage-l3, address: "sunspec:111-113:20", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
 
-  - {name: dc-current, address: "sunspec:111-113:34", dataType: float32, noValue: ["NaN"], unit: A}
-  - {name: dc-voltage, address: "sunspec:111-113:36", dataType: float32, noValue: ["NaN"], unit: V}
-  - {name: dc-power, address: "sunspec:111-113:38", dataType: float32, noValue: ["NaN"], unit: W}
+  - {name: dc-current, address: "sunspec:111-113:34", dataType: float32, noValue: ["NaN"], engineeringUnit: A}
+  - {name: dc-voltage, address: "sunspec:111-113:36", dataType: float32, noValue: ["NaN"], engineeringUnit: V}
+  - {name: dc-power, address: "sunspec:111-113:38", dataType: float32, noValue: ["NaN"], engineeringUnit: W}
 
-  - {name: temperature-cabinet, address: "sunspec:111-113:40", dataType: float32, noValue: ["NaN"], unit: "°C"}
-  - {name: temperature-heat-sink, address: "sunspec:111-113:42", dataType: float32, noValue: ["NaN"], unit: "°C"}
-  - {name: temperature-transformer, address: "sunspec:111-113:44", dataType: float32, noValue: ["NaN"], unit: "°C"}
-  - {name: temperature-other, address: "sunspec:111-113:46", dataType: float32, noValue: ["NaN"], unit: "°C"}
+  - {name: temperature-cabinet, address: "sunspec:111-113:40", dataType: float32, noValue: ["NaN"], engineeringUnit: "°C"}
+  - {name: temperature-heat-sink, address: "sunspec:111-113:42", dataType: float32, noValue: ["NaN"], engineeringUnit: "°C"}
+  - {name: temperature-transformer, address: "sunspec:111-113:44", dataType: float32, noValue: ["NaN"], engineeringUnit: "°C"}
+  - {name: temperature-other, address: "sunspec:111-113:46", dataType: float32, noValue: ["NaN"], engineeringUnit: "°C"}

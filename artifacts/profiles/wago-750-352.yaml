@@ -47,6 +47,6 @@ spec:
   - {name: digital-input-bits, address: "holding:4133", dataType: uint16, access: Read}
 
   - {name: watchdog-time, address: "holding:4096", dataType: uint16, access: ReadWrite, scaling: {factor: 0.1},
-     range: {low: 0, high: 6553.5}, unit: s}
+     range: {low: 0, high: 6553.5}, engineeringUnit: s}
   - {name: watchdog-trigger, address: "holding:4099", dataType: uint16, access: ReadWrite}
   - {name: watchdog-state, address: "holding:4102", dataType: uint16, access: Read, texts: {"0": Inactive, "1": Active, "2": Expired}}

@@ -87,7 +87,7 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 		edited.Labels = map[string]string{"edit": fmt.Sprint(i)}
 		sameSpec := random.IntN(2) == 0
 		if !sameSpec {
-			edited.Spec.Channels[0].Unit = fmt.Sprint(i)
+			edited.Spec.Channels[0].EngineeringUnit = fmt.Sprint(i)
 		}
 		stored, _, err := modules.Update(ctx, "meter", rest.DefaultUpdatedObjectInfo(edited), nil, nil, false, &metav1.UpdateOptions{})
 		require.NoError(t, err)

@@ -149,7 +149,7 @@ func longTags() *physical.UnitTags {
 	for i, value := range []string{"1450.25", "-3", "true", "Batch 2026-11-29/0173, Apfelschorle naturtrüb 0,5 l PET"} {
 		tags.Items = append(tags.Items, plugintest.Tag("carbonation-flow-meter", fmt.Sprintf("volume-flow-behind-degasser-%d", i), value,
 			physical.QualityUncertain, func(t *physical.TagValue) {
-				t.Unit = "hl/h"
+				t.EngineeringUnit = "hl/h"
 				t.Status = "Uncertain_LastUsableValue"
 				t.BeforeHold = ptr.To(value + " ")
 			}))
@@ -160,14 +160,14 @@ func longTags() *physical.UnitTags {
 func longChannels(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 	channel := func(path string) physical.ModuleChannel {
 		return physical.ModuleChannel{
-			Name:     "DeviceSet/CODESYS Control for Linux ARM SL/Resources/Application/GlobalVars/" + path,
-			Address:  "nsu=http://codesys.com/UA/Lib/;s=|var|CODESYS Control for Linux ARM SL.Application." + path,
-			DataType: physical.DataTypeFloat64,
-			Count:    16,
-			Access:   physical.AccessReadWrite,
-			Unit:     "mbar",
-			Problem:  "ConfigurationError",
-			Message:  "the device refuses the address: Bad_NodeIdUnknown",
+			Name:            "DeviceSet/CODESYS Control for Linux ARM SL/Resources/Application/GlobalVars/" + path,
+			Address:         "nsu=http://codesys.com/UA/Lib/;s=|var|CODESYS Control for Linux ARM SL.Application." + path,
+			DataType:        physical.DataTypeFloat64,
+			Count:           16,
+			Access:          physical.AccessReadWrite,
+			EngineeringUnit: "mbar",
+			Problem:         "ConfigurationError",
+			Message:         "the device refuses the address: Bad_NodeIdUnknown",
 		}
 	}
 	return &physical.IOModuleChannels{

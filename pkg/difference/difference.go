@@ -12,7 +12,7 @@ import (
 )
 
 // Describe returns each change with its values, except for those of the ignored fields. A field is named by its JSON path without
-// indexes, such as "channels.unit".
+// indexes, such as "channels.texts".
 func Describe(before, after any, ignored ...string) []string {
 	var found []string
 	walk(before, after, ignored, func(_, path string, a, b reflect.Value) {

@@ -187,14 +187,14 @@ func ioModule(name string, i int) *v1alpha1.IOModule {
 			},
 			Channels: []v1alpha1.Channel{
 				{
-					Name:     "temperature",
-					Address:  "holding:0",
-					DataType: v1alpha1.DataTypeFloat32,
-					Unit:     "°C",
-					Scaling:  &v1alpha1.Scaling{Factor: ptr.To(0.1)},
+					Name:            "temperature",
+					Address:         "holding:0",
+					DataType:        v1alpha1.DataTypeFloat32,
+					EngineeringUnit: "°C",
+					Scaling:         &v1alpha1.Scaling{Factor: ptr.To(0.1)},
 				},
-				{Name: "pressure", Address: "holding:2", DataType: v1alpha1.DataTypeFloat32, Unit: "bar"},
-				{Name: "speed", Address: "input:0", DataType: v1alpha1.DataTypeUint16, Unit: "1/min"},
+				{Name: "pressure", Address: "holding:2", DataType: v1alpha1.DataTypeFloat32, EngineeringUnit: "bar"},
+				{Name: "speed", Address: "input:0", DataType: v1alpha1.DataTypeUint16, EngineeringUnit: "1/min"},
 				{Name: "running", Address: "coil:0", DataType: v1alpha1.DataTypeBool},
 			},
 		},
@@ -210,11 +210,11 @@ func controlModule(name string) *v1alpha1.ControlModule {
 			UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 			Tags: []v1alpha1.Tag{
 				{
-					Name:        "temperature",
-					IOModuleRef: v1alpha1.IOModuleReference{Name: "module-1"},
-					Address:     "holding:0",
-					DataType:    v1alpha1.DataTypeFloat32,
-					Unit:        "°C",
+					Name:            "temperature",
+					IOModuleRef:     v1alpha1.IOModuleReference{Name: "module-1"},
+					Address:         "holding:0",
+					DataType:        v1alpha1.DataTypeFloat32,
+					EngineeringUnit: "°C",
 				},
 				{
 					Name:        "valve",

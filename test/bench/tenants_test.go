@@ -82,7 +82,7 @@ func requests(b *testing.B, s side, site string, done <-chan time.Time) []time.D
 		began := time.Now()
 		require.NoError(b, s.get(b.Context(), site, "controlmodules", "pump", module))
 		took = append(took, time.Since(began))
-		module.Spec.Tags[0].Unit = fmt.Sprint(i)
+		module.Spec.Tags[0].EngineeringUnit = fmt.Sprint(i)
 		began = time.Now()
 		err := s.typed.Put().Namespace(site).Resource("controlmodules").Name("pump").Body(module).Do(b.Context()).Error()
 		if apierrors.IsConflict(err) {

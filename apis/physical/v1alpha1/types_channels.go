@@ -93,7 +93,7 @@ type ModuleChannel struct {
 	// Engineering unit, for example "bar".
 	// +optional
 	// +k8s:optional
-	Unit string `json:"unit,omitempty" protobuf:"bytes,7,opt,name=unit"`
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,7,opt,name=engineeringUnit"`
 	// Range of values in engineering units, as the device reports it.
 	// +optional
 	// +k8s:optional

@@ -129,7 +129,7 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=32
-	Unit string `json:"unit,omitempty" protobuf:"bytes,8,opt,name=unit"`
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
 	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
 	// +optional

@@ -562,7 +562,7 @@ type Channel struct {
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=32
-	Unit string `json:"unit,omitempty" protobuf:"bytes,8,opt,name=unit"`
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
 	// Values that users may write, in engineering units. Hold values must be in the range too.
 	// +optional
 	// +k8s:optional

@@ -129,7 +129,7 @@ type TagValue struct {
 	// Engineering unit.
 	// +optional
 	// +k8s:optional
-	Unit string `json:"unit,omitempty" protobuf:"bytes,7,opt,name=unit"`
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,7,opt,name=engineeringUnit"`
 	// Time of the value: the device's own timestamp if it has one, else the time of the read.
 	// A watch does not report later reads with the same result.
 	// +optional

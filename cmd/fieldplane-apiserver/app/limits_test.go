@@ -245,7 +245,7 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 	}
 
 	t.Run("the largest module can be written", func(t *testing.T) {
-		channel := `{"name": "temperature-§", "address": "holding:§", "dataType": "int16", "access": "ReadWrite", "unit": "°C",
+		channel := `{"name": "temperature-§", "address": "holding:§", "dataType": "int16", "access": "ReadWrite", "engineeringUnit": "°C",
 			"scaling": {"factor": 0.1, "offset": 1}, "range": {"low": 0, "high": 100}}`
 		o := subjectOf(t, "PATCH iomodules/ "+applyPatch)
 		manifest := encode(overlay(o.manifest(o.body), decode(`{"spec": {"channels": [`+items(4096, channel)+`]}}`)))

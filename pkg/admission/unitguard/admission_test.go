@@ -205,15 +205,15 @@ func storedControlModule() *physical.ControlModule {
 		UnitRef: physical.UnitReference{Name: "mixer"},
 		Tags: []physical.Tag{
 			{
-				Name:        "speed",
-				IOModuleRef: physical.IOModuleReference{Name: "press"},
-				Address:     "holding:1",
-				DataType:    physical.DataTypeUint16,
-				Access:      physical.AccessReadWrite,
-				Period:      &metav1.Duration{Duration: time.Second},
-				HoldValue:   ptr.To("0"),
-				Scaling:     &physical.Scaling{Factor: ptr.To(0.1)},
-				Unit:        "1/min",
+				Name:            "speed",
+				IOModuleRef:     physical.IOModuleReference{Name: "press"},
+				Address:         "holding:1",
+				DataType:        physical.DataTypeUint16,
+				Access:          physical.AccessReadWrite,
+				Period:          &metav1.Duration{Duration: time.Second},
+				HoldValue:       ptr.To("0"),
+				Scaling:         &physical.Scaling{Factor: ptr.To(0.1)},
+				EngineeringUnit: "1/min",
 			},
 			{
 				Name:        "level",
@@ -709,7 +709,7 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 		{"tag with another address", nil, extra(func(tag *physical.Tag) { tag.Address = "holding:1" }), false},
 		{"tag that starts to write", extra(func(tag *physical.Tag) { tag.Access = physical.AccessRead }), extra(func(*physical.Tag) {}),
 			true},
-		{"conflict that was stored before", extra(func(*physical.Tag) {}), extra(func(tag *physical.Tag) { tag.Unit = "1/min" }), false},
+		{"conflict that was stored before", extra(func(*physical.Tag) {}), extra(func(tag *physical.Tag) { tag.EngineeringUnit = "1/min" }), false},
 		{"IOModule with the endpoint of another", moved,
 			changed(moved, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.1:502" }), true},
 	} {

@@ -51,7 +51,7 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 	v := TagValue{
 		Name:   tag.ControlModule + "/" + tag.Name,
 		Text:   tag.Text,
-		Unit:   tag.Unit,
+		Unit:   tag.EngineeringUnit,
 		Low:    declared.Low,
 		High:   declared.High,
 		Before: tag.BeforeHold,
@@ -147,7 +147,7 @@ func keyRank(tag physical.TagValue, declared declaration) int {
 		return 0
 	case declared.Low != nil || declared.High != nil:
 		return 1
-	case tag.Unit != "":
+	case tag.EngineeringUnit != "":
 		return 2
 	case declared.Type != physical.DataTypeBool:
 		return 3

@@ -246,9 +246,9 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 		if channel.Count > 1 {
 			kind += "[" + strconv.Itoa(int(channel.Count)) + "]"
 		}
-		row := terminal.Cells(channel.Name, channel.Address, kind, string(channel.Access), channel.Unit, channel.Problem)
+		row := terminal.Cells(channel.Name, channel.Address, kind, string(channel.Access), channel.EngineeringUnit, channel.Problem)
 		if c.values {
-			row = terminal.Cells(channel.Name, terminal.Value(channel.Value, channel.Text), channel.Unit, "", channel.Status,
+			row = terminal.Cells(channel.Name, terminal.Value(channel.Value, channel.Text), channel.EngineeringUnit, "", channel.Status,
 				channel.Address)
 			row[3] = terminal.Quality(string(channel.Quality))
 		}

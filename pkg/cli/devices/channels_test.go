@@ -19,13 +19,13 @@ func twoPages(options physical.ChannelListOptions) (*physical.IOModuleChannels, 
 	case "":
 		return &physical.IOModuleChannels{ListMeta: metav1.ListMeta{Continue: "2"}, Items: []physical.ModuleChannel{
 			{
-				Name:     "Plant/Speed",
-				Address:  "nsu=urn:x;s=Speed",
-				DataType: physical.DataTypeFloat64,
-				Count:    1,
-				Access:   physical.AccessReadWrite,
-				Unit:     "1/min",
-				Range:    &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)},
+				Name:            "Plant/Speed",
+				Address:         "nsu=urn:x;s=Speed",
+				DataType:        physical.DataTypeFloat64,
+				Count:           1,
+				Access:          physical.AccessReadWrite,
+				EngineeringUnit: "1/min",
+				Range:           &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)},
 			},
 			{Name: "Recipe\x1b[2K", Address: "Program:Main.Recipe[0]", DeviceType: "Recipe", Count: 5},
 		}}, nil

@@ -308,12 +308,12 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target co
 	for _, channel := range reported.Items {
 		if channel.Source == v1alpha1.ChannelFromDevice && isReadable(channel) {
 			channels = append(channels, v1alpha1.Channel{
-				Name:     channel.Name,
-				Address:  channel.Address,
-				DataType: channel.DataType,
-				Access:   channel.Access,
-				Unit:     channel.Unit,
-				Range:    channel.Range,
+				Name:            channel.Name,
+				Address:         channel.Address,
+				DataType:        channel.DataType,
+				Access:          channel.Access,
+				EngineeringUnit: channel.EngineeringUnit,
+				Range:           channel.Range,
 			})
 		}
 	}

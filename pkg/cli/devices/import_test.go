@@ -36,10 +36,10 @@ spec:
   channels:
   - address: "40001"
     dataType: int16
+    engineeringUnit: W
     name: Power
     scaling:
       factor: 0.1
-    unit: W
   modbus:
     addressing: reference
   protocol: modbus
@@ -126,7 +126,7 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	s = newSession().Run(t, "import", fileOf(t, "plc.csv", s.Out), "--protocol", "opcua", "--endpoint", "opc.tcp://plc").WantOK(t)
 	var imported v1alpha1.IOModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &imported))
-	want := []v1alpha1.Channel{own, shared, {Name: "Pump/speed", Address: "ns=2;s=Speed", DataType: v1alpha1.DataTypeFloat64, Unit: "rpm"}}
+	want := []v1alpha1.Channel{own, shared, {Name: "Pump/speed", Address: "ns=2;s=Speed", DataType: v1alpha1.DataTypeFloat64, EngineeringUnit: "rpm"}}
 	assert.Equal(t, want, imported.Spec.Channels)
 
 	// The word order of a device is in the settings of its module, and a list has only channels.

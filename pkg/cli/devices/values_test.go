@@ -18,15 +18,15 @@ import (
 func pump(speed string) *v1alpha1.IOModuleChannels {
 	return &v1alpha1.IOModuleChannels{Items: []v1alpha1.ModuleChannel{
 		{
-			Name:     "Pump/speed",
-			Address:  "ns=2;s=Speed",
-			DataType: v1alpha1.DataTypeFloat64,
-			Count:    1,
-			Unit:     "rpm",
-			Source:   v1alpha1.ChannelFromDevice,
-			Value:    &speed,
-			Quality:  v1alpha1.QualityGood,
-			Status:   "Good",
+			Name:            "Pump/speed",
+			Address:         "ns=2;s=Speed",
+			DataType:        v1alpha1.DataTypeFloat64,
+			Count:           1,
+			EngineeringUnit: "rpm",
+			Source:          v1alpha1.ChannelFromDevice,
+			Value:           &speed,
+			Quality:         v1alpha1.QualityGood,
+			Status:          "Good",
 		},
 		{
 			Name:    "state",

@@ -89,7 +89,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 	}}
 	for i := range tags {
 		table.Add(terminal.Cells(tagName(tags[i].ControlModule, tags[i].Name), terminal.Value(tags[i].Value, tags[i].Text),
-			*tags[i].BeforeHold, tags[i].Unit)...)
+			*tags[i].BeforeHold, tags[i].EngineeringUnit)...)
 	}
 	r.PrintTable(table, false)
 	if !r.yes {

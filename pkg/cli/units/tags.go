@@ -321,7 +321,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		row := []terminal.Span{
 			{Text: tagName(tag.ControlModule, tag.Name)},
 			{Text: terminal.Value(tag.Value, tag.Text)},
-			{Text: tag.Unit},
+			{Text: tag.EngineeringUnit},
 			quality,
 			status,
 			{Text: tagAge(tag, now)},
@@ -379,7 +379,7 @@ func completeTags(
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
-					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(strings.TrimSpace(string(tag.DataType)+" "+tag.Unit))))
+					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(strings.TrimSpace(string(tag.DataType)+" "+tag.EngineeringUnit))))
 				}
 			}
 		}

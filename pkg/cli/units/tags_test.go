@@ -120,7 +120,7 @@ func TestCompletionOffersTags(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 			UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 			Tags: []v1alpha1.Tag{
-				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, Unit: "1/min"}, {Name: "temp"},
+				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, EngineeringUnit: "1/min"}, {Name: "temp"},
 			},
 		},
 	}
@@ -469,7 +469,7 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		for range routineEnd / streamQuiet {
-			w.Tick(streamQuiet + time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+			w.Tick(streamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		}
 		shown := w.Out.String()
 		stream.Stop()

@@ -91,7 +91,7 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 			{Text: v.stamp()},
 			{Text: tagName(tag.ControlModule, tag.Name)},
 			{Text: terminal.Value(tag.Value, tag.Text)},
-			{Text: tag.Unit},
+			{Text: tag.EngineeringUnit},
 			{Text: string(tag.Quality)},
 			{Text: tag.Status},
 		}

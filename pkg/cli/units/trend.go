@@ -50,7 +50,7 @@ func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table
 	for i := range tags {
 		tag := &tags[i]
 		low, high := rangeOf(tag.Trend)
-		row := []terminal.Span{{Text: tagName(tag.ControlModule, tag.Name)}, currentValue(tag), {}, {}, {Text: tag.Unit}, {}}
+		row := []terminal.Span{{Text: tagName(tag.ControlModule, tag.Name)}, currentValue(tag), {}, {}, {Text: tag.EngineeringUnit}, {}}
 		if len(tag.Trend) > 0 {
 			row[2].Text = numberText(tag, low)
 			row[3].Text = numberText(tag, high)

@@ -43,7 +43,7 @@ func TestTagsSinceShowTrend(t *testing.T) {
 		plugintest.Tag("pump-3", "temp", "61", v1alpha1.QualityBad, withTrend(60, 61, gap, gap, gap)),
 		plugintest.Tag("pump-3", "new", "7", v1alpha1.QualityUncertain, withTrend(7)),
 		plugintest.Tag("pump-3", "open", "true", v1alpha1.QualityGood, func(tag *v1alpha1.TagValue) {
-			tag.Unit = ""
+			tag.EngineeringUnit = ""
 			tag.Trend = trendOf(0, 1)
 			tag.Trend[0].Min = 0
 			tag.Trend[0].Max = 0

@@ -167,16 +167,16 @@ func TestResolveTag(t *testing.T) {
 	texts := map[string]string{"1": "On"}
 	spec.Channels = []v1alpha1.Channel{
 		{
-			Name:      "heat",
-			Address:   "holding:3",
-			DataType:  "int16",
-			Count:     ptr.To[int32](4),
-			WordOrder: "CDAB",
-			Access:    "ReadWrite",
-			Scaling:   tenth,
-			Unit:      "°C",
-			NoValue:   []string{"0x8000"},
-			Texts:     texts,
+			Name:            "heat",
+			Address:         "holding:3",
+			DataType:        "int16",
+			Count:           ptr.To[int32](4),
+			WordOrder:       "CDAB",
+			Access:          "ReadWrite",
+			Scaling:         tenth,
+			EngineeringUnit: "°C",
+			NoValue:         []string{"0x8000"},
+			Texts:           texts,
 		},
 		{Name: "heat[0]", Address: "holding:90", DataType: "float32"},
 		{Name: "power", Address: "holding:4", DataType: "int16", ScaleFrom: "power.SF"},
@@ -221,7 +221,7 @@ func TestResolveTag(t *testing.T) {
 			r, wrong := ChannelsOf(&spec).Resolve(&tc.tag)
 			have := strings.TrimSpace(
 				strings.Join([]string{r.Address, string(r.DataType), text(ptr.Deref(r.Count, 0)), string(r.WordOrder), string(r.Access),
-					text(ScalingOf(r.Scaling).ScaleFloat(1, 64, 0)), r.Unit, text(r.NoValue), text(len(r.Texts)), r.ScaleFrom}, " "))
+					text(ScalingOf(r.Scaling).ScaleFloat(1, 64, 0)), r.EngineeringUnit, text(r.NoValue), text(len(r.Texts)), r.ScaleFrom}, " "))
 			assert.Nil(t, wrong)
 			assert.Equal(t, tc.want, have)
 		})
@@ -232,7 +232,7 @@ func TestResolveTag(t *testing.T) {
 func TestResolvePartsOfChannels(t *testing.T) {
 	plc := ethernetipAt("tcp://h", "")
 	plc.Channels = []v1alpha1.Channel{
-		{Name: "motors", Address: "Motors", Unit: "rpm"},
+		{Name: "motors", Address: "Motors", EngineeringUnit: "rpm"},
 		{Name: "assembly", Address: "4/100/3", DataType: "int16", Count: ptr.To[int32](8)},
 	}
 	for channel, want := range map[string]string{
@@ -242,7 +242,7 @@ func TestResolvePartsOfChannels(t *testing.T) {
 		assert.Equal(t, want != "", wrong == nil, channel)
 		assert.Equal(t, want, r.Address, channel)
 		if strings.Contains(channel, ".Speed") {
-			assert.Empty(t, r.Unit, channel)
+			assert.Empty(t, r.EngineeringUnit, channel)
 		}
 	}
 }

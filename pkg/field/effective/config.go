@@ -127,7 +127,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		Access:       tag.Access,
 		Period:       tag.Period,
 		Scaling:      tag.Scaling,
-		Unit:         tag.Unit,
+		Unit:         tag.EngineeringUnit,
 		HoldValue:    tag.HoldValue,
 		Range:        tag.Range,
 		NoValue:      tag.NoValue,

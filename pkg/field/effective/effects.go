@@ -22,7 +22,7 @@ import (
 // name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
 var (
 	// These fields change no request, so they do not concern the Units of other modules on the same line.
-	harmlessForLine = []string{"channels.unit", "channels.texts", "outOfService"}
+	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts", "outOfService"}
 
 	// At rest, no fault holds the Unit and users write no values. The safe state and sequences have their own rule.
 	harmlessInUnitAtRest = []string{

@@ -124,7 +124,7 @@ func TestDigestCoversTagsOfTheLogic(t *testing.T) {
 		"address":     {func(v vessel) { v.plc.Channels[0].Address = "input:1" }, true},
 		"scaling":     {func(v vessel) { v.plc.Channels[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(2.)} }, true},
 		"device":      {func(v vessel) { v.plc.Modbus.Endpoint = "tcp://192.0.2.2" }, true},
-		"unit":        {func(v vessel) { v.plc.Channels[0].Unit = "%" }, false},
+		"unit":        {func(v vessel) { v.plc.Channels[0].EngineeringUnit = "%" }, false},
 		"another tag": {func(v vessel) { v.tank.Spec.Tags[0].Address = "holding:9" }, false},
 	} {
 		v := newVessel(unit)

@@ -24,8 +24,8 @@ func meter() *v1alpha1.DeviceProfile {
 			WordOrder: v1alpha1.WordOrderCDAB, Addressing: v1alpha1.ModbusAddressingReference, MaxConnections: ptr.To[int32](1),
 		},
 		Channels: []v1alpha1.Channel{
-			{Name: "power", Address: "30013", DataType: v1alpha1.DataTypeFloat32, Unit: "W"},
-			{Name: "current", Address: "30007", DataType: v1alpha1.DataTypeFloat32, Count: ptr.To[int32](3), Unit: "A"},
+			{Name: "power", Address: "30013", DataType: v1alpha1.DataTypeFloat32, EngineeringUnit: "W"},
+			{Name: "current", Address: "30007", DataType: v1alpha1.DataTypeFloat32, Count: ptr.To[int32](3), EngineeringUnit: "A"},
 			{Name: "reset", Address: "coil:0", Access: v1alpha1.AccessWrite},
 		},
 	}}
@@ -52,14 +52,14 @@ func TestModuleOverridesItsProfile(t *testing.T) {
 	assert.Len(t, spec.Channels, 3, "the profile's settings are missing")
 	resolved, problem := ChannelsOf(&spec).Resolve(&Tag{Channel: "power"})
 	assert.Nil(t, problem, "tag of the profile's channel")
-	assert.Equal(t, "W", resolved.Unit, "tag of the profile's channel")
+	assert.Equal(t, "W", resolved.EngineeringUnit, "tag of the profile's channel")
 	assert.Equal(t, v1alpha1.WordOrderCDAB, resolved.WordOrder, "tag of the profile's channel")
 
 	spec = WithProfile(metered("m1", func(spec *v1alpha1.IOModuleSpec) {
 		spec.Modbus.WordOrder = v1alpha1.WordOrderABCD
 		spec.Modbus.MaxConnections = ptr.To[int32](4)
 		spec.Channels = []v1alpha1.Channel{
-			{Name: "power", Address: "input:100", DataType: v1alpha1.DataTypeFloat32, Unit: "kW"},
+			{Name: "power", Address: "input:100", DataType: v1alpha1.DataTypeFloat32, EngineeringUnit: "kW"},
 			{Name: "door", Address: "discrete:0"},
 		}
 	}), meter()).Spec
@@ -72,7 +72,7 @@ func TestModuleOverridesItsProfile(t *testing.T) {
 	assert.Equal(t, []string{"power input:100", "current 30007", "reset coil:0", "door discrete:0"}, names)
 	resolved, problem = ChannelsOf(&spec).Resolve(&Tag{Channel: "power", Unit: "MW"})
 	require.Nil(t, problem, "tag that overrides the unit")
-	assert.Equal(t, "MW", resolved.Unit, "tag that overrides the unit")
+	assert.Equal(t, "MW", resolved.EngineeringUnit, "tag that overrides the unit")
 	assert.Equal(t, "input:100", resolved.Address, "tag that overrides the unit")
 }
 

@@ -50,7 +50,7 @@ func (l Limit) In(s driver.Scaling) driver.Range { return l.Convert(l.Scaling, s
 func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	r := Resolved{Channel: v1alpha1.Channel{
 		Name: nameOf(tag), Address: tag.Address, DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder,
-		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, Unit: tag.Unit, Range: tag.Range, NoValue: tag.NoValue,
+		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit, Range: tag.Range, NoValue: tag.NoValue,
 		ScaleFrom: tag.ScaleFrom, Texts: tag.Texts,
 	}}
 	var (
@@ -124,7 +124,7 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 		return
 	}
 	r.DataType = cmp.Or(r.DataType, from.DataType)
-	r.Unit = cmp.Or(r.Unit, from.Unit)
+	r.EngineeringUnit = cmp.Or(r.EngineeringUnit, from.EngineeringUnit)
 	if r.Count == nil && part == "" {
 		r.Count = from.Count
 	}

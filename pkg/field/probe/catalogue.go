@@ -193,8 +193,8 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 			continue
 		}
 		if d := byName[item.Name]; item.Declared && d != nil {
-			if d.Unit != "" {
-				item.Unit = d.Unit
+			if d.EngineeringUnit != "" {
+				item.Unit = d.EngineeringUnit
 			}
 			if d.Access != "" {
 				item.Access = driver.Access(d.Access)

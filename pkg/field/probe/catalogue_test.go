@@ -196,13 +196,13 @@ func TestDeclaredChannelsHaveSettingsOfSpecification(t *testing.T) {
 	m := device.Module{Name: "a"}
 	m.Spec.Channels = []v1alpha1.Channel{
 		{
-			Name:   "flow",
-			Unit:   "m³/h",
-			Access: v1alpha1.AccessRead,
-			Count:  ptr.To[int32](3),
-			Range:  &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(80.)},
+			Name:            "flow",
+			EngineeringUnit: "m³/h",
+			Access:          v1alpha1.AccessRead,
+			Count:           ptr.To[int32](3),
+			Range:           &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(80.)},
 		},
-		{Name: "other", Unit: "bar"},
+		{Name: "other", EngineeringUnit: "bar"},
 	}
 	c.put(m, 1, driver.ChannelList{Items: []driver.ChannelInfo{
 		{Name: "flow", Address: "1", Declared: true},

@@ -92,7 +92,7 @@ func TestWrittenRawValues(t *testing.T) {
 // Req: F-03
 func TestValuesOfSunSpecDevice(t *testing.T) {
 	const spec = `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"channels":[
-		{"name":"power","address":"W","dataType":"int16","unit":"W","scaleFrom":"power_SF","noValue":["0x8000"]},
+		{"name":"power","address":"W","dataType":"int16","engineeringUnit":"W","scaleFrom":"power_SF","noValue":["0x8000"]},
 		{"name":"power_SF","address":"W_SF","dataType":"int16","noValue":["0x8000"]},
 		{"name":"heat","address":"Tmp","dataType":"float32","noValue":["NaN"]},
 		{"name":"state","address":"St","dataType":"uint16","noValue":["65535"],"texts":{"1":"Off","4":"MPPT"}},

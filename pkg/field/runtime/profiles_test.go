@@ -517,7 +517,7 @@ func TestShippedProfilesUseTheSameUnits(t *testing.T) {
 		for _, channel := range profile.Spec.Channels {
 			for _, want := range units {
 				if regexp.MustCompile(want.quantity).MatchString(channel.Name) {
-					assert.Equal(t, want.unit, channel.Unit, "%s of %s", channel.Name, name)
+					assert.Equal(t, want.unit, channel.EngineeringUnit, "%s of %s", channel.Name, name)
 					break
 				}
 			}

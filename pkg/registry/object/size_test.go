@@ -112,13 +112,13 @@ func TestObjectSizeIsLimitedByKind(t *testing.T) {
 		high := 100.0
 		for i := range 4096 {
 			module.Spec.Channels = append(module.Spec.Channels, physical.Channel{
-				Name:     fmt.Sprintf("temperature-%04d", i),
-				Address:  fmt.Sprintf("holding:%d", i),
-				DataType: physical.DataTypeFloat32,
-				Access:   physical.AccessReadWrite,
-				Scaling:  &physical.Scaling{Factor: &high, Offset: &low},
-				Unit:     "°C",
-				Range:    &physical.ValueRange{Low: &low, High: &high},
+				Name:            fmt.Sprintf("temperature-%04d", i),
+				Address:         fmt.Sprintf("holding:%d", i),
+				DataType:        physical.DataTypeFloat32,
+				Access:          physical.AccessReadWrite,
+				Scaling:         &physical.Scaling{Factor: &high, Offset: &low},
+				EngineeringUnit: "°C",
+				Range:           &physical.ValueRange{Low: &low, High: &high},
 			})
 		}
 		errs := k.main.CreateStrategy.Validate(request(k, "create", ""), module)

@@ -135,7 +135,7 @@ func (s *site) serve(t testing.TB) string {
 				ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 					return &physical.IOModuleChannels{
 						Items: []physical.ModuleChannel{{
-							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, Unit: "rpm",
+							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, EngineeringUnit: "rpm",
 						}},
 					}, nil
 				},
@@ -290,12 +290,12 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 	part.Spec.UnitRef.Name = unit
 	for i, d := range tags {
 		tag := physical.Tag{
-			Name:        d.name,
-			IOModuleRef: physical.IOModuleReference{Name: module},
-			Address:     fmt.Sprintf("holding:%d", i),
-			DataType:    physical.DataTypeUint16,
-			Unit:        d.unit,
-			Alarm:       d.alarm,
+			Name:            d.name,
+			IOModuleRef:     physical.IOModuleReference{Name: module},
+			Address:         fmt.Sprintf("holding:%d", i),
+			DataType:        physical.DataTypeUint16,
+			EngineeringUnit: d.unit,
+			Alarm:           d.alarm,
 		}
 		if d.high > d.low {
 			tag.Range = &physical.ValueRange{Low: &d.low, High: &d.high}
@@ -305,12 +305,12 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
-			ControlModule: unit,
-			Name:          d.name,
-			Value:         &d.value,
-			Unit:          d.unit,
-			Quality:       physical.QualityGood,
-			SourceTime:    ptr.To(metav1.NowMicro()),
+			ControlModule:   unit,
+			Name:            d.name,
+			Value:           &d.value,
+			EngineeringUnit: d.unit,
+			Quality:         physical.QualityGood,
+			SourceTime:      ptr.To(metav1.NowMicro()),
 		}
 		if d.quality != "" {
 			value.Quality = d.quality

@@ -25,7 +25,7 @@ func TestAlarmsOfTagsReachStatus(t *testing.T) {
 	d.Unit(1).SetHolding(0, 60)
 	s.addModule(t, "pump", d, 1)
 	level := readOnlyTag("level", "pump", temperature)
-	level.Unit = "%"
+	level.EngineeringUnit = "%"
 	level.Alarm = &v1alpha1.TagAlarm{
 		High: ptr.To(80.), Delay: &metav1.Duration{Duration: time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
 	}
@@ -68,7 +68,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "tank", d, 1)
 	tag := readOnlyTag("temperature", "tank", temperature)
-	tag.Unit = "°C"
+	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
 		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
 	}

@@ -49,11 +49,11 @@ func TestPatternReadsChannelsOfLaterProfile(t *testing.T) {
 		&v1alpha1.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: v1alpha1.DeviceProfileSpec{
 			Protocol: v1alpha1.ProtocolModbus, Channels: []v1alpha1.Channel{
 				{
-					Name:     "temperature",
-					Address:  "holding:0",
-					DataType: v1alpha1.DataTypeInt16,
-					Unit:     "°C",
-					Scaling:  &v1alpha1.Scaling{Factor: ptr.To(0.1)},
+					Name:            "temperature",
+					Address:         "holding:0",
+					DataType:        v1alpha1.DataTypeInt16,
+					EngineeringUnit: "°C",
+					Scaling:         &v1alpha1.Scaling{Factor: ptr.To(0.1)},
 				},
 				{Name: "speed", Address: "holding:1"},
 			},
@@ -62,7 +62,7 @@ func TestPatternReadsChannelsOfLaterProfile(t *testing.T) {
 	s.ready(t, "mixing")
 	harness.Within(settleLimit).Until(t, func() string {
 		tag, err := s.tag(t, "mixing", "m1/temperature")
-		if err != nil || tag.Value == nil || *tag.Value != "21.5" || tag.Unit != "°C" {
+		if err != nil || tag.Value == nil || *tag.Value != "21.5" || tag.EngineeringUnit != "°C" {
 			return fmt.Sprintf("the tag is %+v, %v", tag, err)
 		}
 		return ""

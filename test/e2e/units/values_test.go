@@ -27,16 +27,16 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	tenth := &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	s.addModule(t, "inverter", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels = []v1alpha1.Channel{
-			{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeInt16, Scaling: tenth, Unit: "°C"},
-			{Name: "limit", Address: speed, DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite, Scaling: tenth, Unit: "%"},
+			{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeInt16, Scaling: tenth, EngineeringUnit: "°C"},
+			{Name: "limit", Address: speed, DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite, Scaling: tenth, EngineeringUnit: "%"},
 			{Name: "mode", Address: valve, DataType: v1alpha1.DataTypeUint16, Texts: map[string]string{"0": "Off", "3": "Running"}},
 			{
-				Name:      "power",
-				Address:   "holding:10",
-				DataType:  v1alpha1.DataTypeInt16,
-				ScaleFrom: "power_SF",
-				NoValue:   []string{"0x8000"},
-				Unit:      "W",
+				Name:            "power",
+				Address:         "holding:10",
+				DataType:        v1alpha1.DataTypeInt16,
+				ScaleFrom:       "power_SF",
+				NoValue:         []string{"0x8000"},
+				EngineeringUnit: "W",
 			},
 			{Name: "power_SF", Address: "holding:11", DataType: v1alpha1.DataTypeInt16, NoValue: []string{"0x8000"}},
 			{Name: "voltage", Address: "holding:12", DataType: v1alpha1.DataTypeInt16, NoValue: []string{"0x8000"}},
@@ -72,7 +72,7 @@ func TestTagsInheritFromChannels(t *testing.T) {
 				return err.Error()
 			}
 			have := strings.Join(
-				strings.Fields(strings.Join([]string{ptr.Deref(tag.Value, ""), tag.Text, tag.Unit, tag.Status, tag.Message}, " ")), " ")
+				strings.Fields(strings.Join([]string{ptr.Deref(tag.Value, ""), tag.Text, tag.EngineeringUnit, tag.Status, tag.Message}, " ")), " ")
 			if have != want {
 				return fmt.Sprintf("%s is %q, want %q", name, have, want)
 			}

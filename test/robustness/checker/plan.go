@@ -126,8 +126,8 @@ func (p *plan) outputAt(at devicePoint) *tag {
 
 // locate finds the point and the raw hold value of a tag, and reports whether both are known.
 func (t *tag) locate(device *history.Device) bool {
-	t.plain = t.module.plain && hasOnly(t.spec, "Name",
-		"IOModuleRef", "Address", "Channel", "DataType", "Access", "Period", "Unit", "HoldValue", "Alarm", "OnDifference", "Parameter")
+	t.plain = t.module.plain && hasOnly(t.spec, "Name", "IOModuleRef", "Address", "Channel", "DataType", "Access",
+		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Parameter")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType
@@ -183,7 +183,8 @@ func (m *moment) require(p *plan, namespace, name string) *module {
 func (m *module) isPlain(device *history.Device) bool {
 	for _, channel := range m.channels {
 		point := slices.Index(device.Addresses, channel.Address)
-		if point < 0 || channel.DataType != device.Points[point] || !hasOnly(channel, "Name", "Address", "DataType", "Access", "Unit") {
+		isPlain := hasOnly(channel, "Name", "Address", "DataType", "Access", "EngineeringUnit")
+		if point < 0 || channel.DataType != device.Points[point] || !isPlain {
 			return false
 		}
 		if channel.Access == v1alpha1.AccessWrite && device.Rewritten(point) != nil {

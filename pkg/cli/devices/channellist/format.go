@@ -37,7 +37,7 @@ var formats = []struct {
 	{columnOffset, func(c *v1alpha1.Channel) string {
 		return scalingCell(c, func(s *v1alpha1.Scaling) *float64 { return s.Offset })
 	}},
-	{columnUnit, func(c *v1alpha1.Channel) string { return c.Unit }},
+	{columnUnit, func(c *v1alpha1.Channel) string { return c.EngineeringUnit }},
 	{columnMin, func(c *v1alpha1.Channel) string {
 		return rangeCell(c, func(r *v1alpha1.ValueRange) *float64 { return r.Low })
 	}},

@@ -31,8 +31,8 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		}
 	}
 	c := v1alpha1.Channel{
-		Name: fmt.Sprintf("%s %d", pick("Pump/speed", `3/4" valve`, "a;b", "Füllstand, Tank", "x=1", "-", "=1+1", "'a"), n),
-		Unit: pick("", "bar", "°C", "m³/h", "1/min", "0.1 V", "-"), Access: v1alpha1.Access(pick("", "Read", "ReadWrite")),
+		Name:            fmt.Sprintf("%s %d", pick("Pump/speed", `3/4" valve`, "a;b", "Füllstand, Tank", "x=1", "-", "=1+1", "'a"), n),
+		EngineeringUnit: pick("", "bar", "°C", "m³/h", "1/min", "0.1 V", "-"), Access: v1alpha1.Access(pick("", "Read", "ReadWrite")),
 		DataType: v1alpha1.DataType(
 			pick("", "int8", "uint8", "int16", "uint16", "int32", "uint32", "int64", "uint64", "float32", "float64", "string", "bool")),
 	}

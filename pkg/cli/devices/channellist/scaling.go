@@ -78,7 +78,7 @@ func (e *entry) readFactor() *float64 {
 func (e *entry) readUnit() float64 {
 	text := e.cell(columnUnit)
 	if raw, _, _ := e.source(columnUnit); raw != text && e.exported {
-		e.channel.Unit = text
+		e.channel.EngineeringUnit = text
 		return 1
 	}
 	if e.channel.Texts = textsOf(text); e.channel.Texts != nil {
@@ -94,7 +94,7 @@ func (e *entry) readUnit() float64 {
 		e.askCell(columnUnit, err.Error())
 		return 1
 	}
-	e.channel.Unit = printable(name)
+	e.channel.EngineeringUnit = printable(name)
 	return factor
 }
 
@@ -186,10 +186,10 @@ func (e *entry) readLimits() {
 	text := e.cell(columnRange)
 	switch ends := rangeOfValues.FindStringSubmatch(text); {
 	case text == "":
-	case ends != nil && low+high == "" && unitsAgree(ends[3], e.channel.Unit):
+	case ends != nil && low+high == "" && unitsAgree(ends[3], e.channel.EngineeringUnit):
 		limits.Low = e.limit(columnRange, strings.TrimRight(ends[1], "."))
 		limits.High = e.limit(columnRange, ends[2])
-		e.channel.Unit = cmp.Or(e.channel.Unit, ends[3])
+		e.channel.EngineeringUnit = cmp.Or(e.channel.EngineeringUnit, ends[3])
 	case textsOf(text) != nil:
 		e.channel.Texts = textsOf(text)
 	default:

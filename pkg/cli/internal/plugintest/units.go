@@ -16,16 +16,16 @@ import (
 
 func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits ...func(*v1alpha1.TagValue)) v1alpha1.TagValue {
 	tag := v1alpha1.TagValue{
-		ControlModule: controlModule,
-		Name:          name,
-		Value:         &value,
-		Quality:       quality,
-		Status:        string(quality),
-		Unit:          "1/min",
-		SourceTime:    ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
-		IOModule:      "plc-1",
-		Address:       "holding:7",
-		Access:        v1alpha1.AccessReadWrite,
+		ControlModule:   controlModule,
+		Name:            name,
+		Value:           &value,
+		Quality:         quality,
+		Status:          string(quality),
+		EngineeringUnit: "1/min",
+		SourceTime:      ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
+		IOModule:        "plc-1",
+		Address:         "holding:7",
+		Access:          v1alpha1.AccessReadWrite,
 	}
 	for _, edit := range edits {
 		edit(&tag)
@@ -37,16 +37,16 @@ func MixerTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixer"}, Items: []v1alpha1.TagValue{
 		Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood),
 		Tag("pump-3", "temp", "61", v1alpha1.QualityUncertain, func(t *v1alpha1.TagValue) {
-			t.Unit = "°C"
+			t.EngineeringUnit = "°C"
 			t.Status = "Uncertain_LastUsableValue"
 			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
 		}),
 		Tag("valve-1", "batch", " \x1b[2J", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
+			t.EngineeringUnit = ""
 			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
 		}),
 		Tag("valve-1", "open", "", v1alpha1.QualityBad, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
+			t.EngineeringUnit = ""
 			t.Value = nil
 			t.Status = "Bad_NoCommunication"
 			t.SourceTime = nil

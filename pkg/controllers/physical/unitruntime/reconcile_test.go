@@ -101,7 +101,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 	outlet.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
 	outlet.Spec.Tags[0].HoldValue = ptr.To("0")
 	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(0.1)}
-	outlet.Spec.Tags[0].Unit = "bar"
+	outlet.Spec.Tags[0].EngineeringUnit = "bar"
 	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Response: "close V7"}
 	mixer := unitNamed("mixer")
 	mixer.Spec.KeyValues = []string{"inlet/of-flow"}

@@ -42,7 +42,7 @@ func TestProbeTextsAreShortAndPrintable(t *testing.T) {
 	got, err := reader.Page(t.Context(), module(), probeapi.ChannelQuery{Limit: 10})
 	require.NoError(t, err)
 	c := got.Items[0]
-	for _, text := range []string{c.Name, c.DeviceType, string(c.DataType), c.Unit, c.Message, c.Problem, string(c.Access)} {
+	for _, text := range []string{c.Name, c.DeviceType, string(c.DataType), c.EngineeringUnit, c.Message, c.Problem, string(c.Access)} {
 		require.LessOrEqual(t, len(text), 1024, "%.20q", text)
 		assert.False(t, strings.ContainsAny(text, "\x1b\x00\u202e"), "%.20q", text)
 		assert.True(t, strings.HasPrefix(text, "[2Jowned"), "%.20q", text)

@@ -201,7 +201,7 @@ func (r *Reader) simulated(
 		case len(out.Items) < query.Limit:
 			info := driver.ChannelInfo{
 				Name: c.Name, Address: c.Address, DataType: driver.DataType(c.DataType), Count: int(ptr.Deref(c.Count, 1)),
-				Access: driver.Access(c.Access), Unit: c.Unit, Declared: true,
+				Access: driver.Access(c.Access), Unit: c.EngineeringUnit, Declared: true,
 			}
 			out.Items = append(out.Items, channel(module, info))
 			listed = append(listed, info)
@@ -260,16 +260,16 @@ func sourceOf(module *physical.IOModule, info driver.ChannelInfo) physical.Chann
 
 func channel(module *physical.IOModule, info driver.ChannelInfo) physical.ModuleChannel {
 	out := physical.ModuleChannel{
-		Name:       text(info.Name),
-		Address:    info.Address,
-		DataType:   physical.DataType(text(string(info.DataType))),
-		DeviceType: text(info.DeviceType),
-		Count:      int32(min(max(info.Count, 0), 1<<30)),
-		Access:     physical.Access(text(string(info.Access))),
-		Unit:       text(info.Unit),
-		Source:     sourceOf(module, info),
-		Problem:    text(string(info.Problem)),
-		Message:    text(info.Message),
+		Name:            text(info.Name),
+		Address:         info.Address,
+		DataType:        physical.DataType(text(string(info.DataType))),
+		DeviceType:      text(info.DeviceType),
+		Count:           int32(min(max(info.Count, 0), 1<<30)),
+		Access:          physical.Access(text(string(info.Access))),
+		EngineeringUnit: text(info.Unit),
+		Source:          sourceOf(module, info),
+		Problem:         text(string(info.Problem)),
+		Message:         text(info.Message),
 	}
 	if info.Range != nil {
 		out.Range = &physical.ValueRange{Low: &info.Range.Low, High: &info.Range.High}

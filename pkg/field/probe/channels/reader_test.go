@@ -96,7 +96,7 @@ func TestPageComesFromProbeOfModule(t *testing.T) {
 	assert.Equal(t, "nsu=urn:x;s=Speed", speed.Address)
 	assert.Equal(t, physical.DataTypeFloat64, speed.DataType)
 	assert.Equal(t, physical.AccessReadWrite, speed.Access)
-	assert.Equal(t, "1/min", speed.Unit)
+	assert.Equal(t, "1/min", speed.EngineeringUnit)
 	require.NotNil(t, speed.Range)
 	assert.Equal(t, 3000.0, *speed.Range.High)
 	assert.EqualValues(t, 1, speed.Count)

@@ -75,7 +75,7 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	// Without the name of the ControlModule, equal devices have equal channels and can share them.
 	t.Channel.Name = cmp.Or(entry.Channel, entry.Name)
 	t.Address = resolved.Address
-	t.Unit = resolved.Unit
+	t.Unit = resolved.EngineeringUnit
 	t.Access = t.Channel.Access
 	t.Limits = resolved.Limits
 	scaled := t.Scaling.On() || resolved.ScaleFrom != ""

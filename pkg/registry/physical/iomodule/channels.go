@@ -96,7 +96,7 @@ func (*Channels) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*meta
 			kind = channel.DeviceType
 		}
 		table.Rows = append(table.Rows, metav1.TableRow{
-			Cells: []any{channel.Name, channel.Address, kind, string(channel.Access), channel.Unit, channel.Problem},
+			Cells: []any{channel.Name, channel.Address, kind, string(channel.Access), channel.EngineeringUnit, channel.Problem},
 			// kubectl does not print rows without an object.
 			Object: runtime.RawExtension{Object: &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: channel.Name}}},
 		})

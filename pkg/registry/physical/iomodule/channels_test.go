@@ -30,7 +30,7 @@ type pages struct{ probeapi.ChannelQuery }
 func (p *pages) Page(_ context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error) {
 	p.ChannelQuery = query
 	return &physical.IOModuleChannels{Items: []physical.ModuleChannel{
-		{Name: module.Name, Address: "a", DeviceType: "UDT", Access: physical.AccessRead, Unit: "bar", Problem: "Timeout"},
+		{Name: module.Name, Address: "a", DeviceType: "UDT", Access: physical.AccessRead, EngineeringUnit: "bar", Problem: "Timeout"},
 	}}, nil
 }
 

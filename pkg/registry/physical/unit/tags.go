@@ -192,7 +192,7 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 		}
 		table.Rows = append(table.Rows, metav1.TableRow{
 			Cells: []any{
-				tag.ControlModule, tag.Name, value, tag.Unit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
+				tag.ControlModule, tag.Name, value, tag.EngineeringUnit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
 				string(tag.Access), tag.Message,
 			},
 			// kubectl does not print rows without an object.

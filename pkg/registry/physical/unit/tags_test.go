@@ -209,7 +209,7 @@ func TestTagsAreSortedAndHaveQuality(t *testing.T) {
 	level := have.Items[1]
 	assert.Equal(t, "1.5", *speed.Value)
 	assert.True(t, speed.SourceTime.Time.Equal(now), speed)
-	assert.Equal(t, "bar", speed.Unit)
+	assert.Equal(t, "bar", speed.EngineeringUnit)
 	assert.Equal(t, "press", speed.IOModule)
 	assert.Equal(t, "holding:1", speed.Address)
 	assert.Equal(t, physical.AccessReadWrite, speed.Access)

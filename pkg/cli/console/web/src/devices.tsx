@@ -334,13 +334,13 @@ function ChannelRow({ channel, read }: { channel: ModuleChannel; read?: ModuleCh
             name: channel.name,
             value: read.value ?? '',
             text: read.text,
-            unit: channel.unit,
+            unit: channel.engineeringUnit,
             quality: read.quality === 'Good' ? undefined : read.quality,
           }}
           old={false}
         />
       ) : (
-        <span>{[channel.dataType || channel.deviceType, channel.unit].filter(part => part).join(', ')}</span>
+        <span>{[channel.dataType || channel.deviceType, channel.engineeringUnit].filter(part => part).join(', ')}</span>
       )}
       <span class="dim">{channel.access === 'Read' ? 'read-only' : ''}</span>
       {problem && <Cause what={problem} details={[status, message]} />}

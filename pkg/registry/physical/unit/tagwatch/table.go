@@ -101,12 +101,12 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 // sameResult reports whether two versions of a tag differ only in their time.
 func sameResult(a, b physical.TagValue) bool {
 	return ptr.Equal(a.Value, b.Value) && ptr.Equal(a.BeforeHold, b.BeforeHold) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
-		a.Reason == b.Reason && a.Text == b.Text && a.Unit == b.Unit && a.IOModule == b.IOModule &&
+		a.Reason == b.Reason && a.Text == b.Text && a.EngineeringUnit == b.EngineeringUnit && a.IOModule == b.IOModule &&
 		a.Address == b.Address && a.Access == b.Access
 }
 
 func sizeOf(tag *physical.TagValue) int {
-	return tagOverhead + len(tag.ControlModule) + len(tag.Name) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.Unit) +
+	return tagOverhead + len(tag.ControlModule) + len(tag.Name) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.EngineeringUnit) +
 		len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
 }
 
@@ -117,18 +117,18 @@ func keyOf(tag *physical.TagValue) runtimeapi.TagKey {
 // TagOf converts a tag of a runtime, and limits its texts.
 func TagOf(value *runtimeapi.TagValue) physical.TagValue {
 	tag := physical.TagValue{
-		ControlModule: cut(value.ControlModule, maxText),
-		Name:          cut(value.Name, maxText),
-		Quality:       qualityOf(value),
-		Status:        value.Status.String(),
-		StatusCode:    int64(value.Status),
-		Unit:          cut(value.Unit, maxText),
-		IOModule:      cut(value.IOModule, maxText),
-		Address:       cut(value.Address, maxValue),
-		Access:        physical.Access(cut(value.Access, maxText)),
-		Reason:        cut(value.Reason, maxText),
-		Message:       cut(value.Message, maxText),
-		Text:          cut(value.Text, maxText),
+		ControlModule:   cut(value.ControlModule, maxText),
+		Name:            cut(value.Name, maxText),
+		Quality:         qualityOf(value),
+		Status:          value.Status.String(),
+		StatusCode:      int64(value.Status),
+		EngineeringUnit: cut(value.Unit, maxText),
+		IOModule:        cut(value.IOModule, maxText),
+		Address:         cut(value.Address, maxValue),
+		Access:          physical.Access(cut(value.Access, maxText)),
+		Reason:          cut(value.Reason, maxText),
+		Message:         cut(value.Message, maxText),
+		Text:            cut(value.Text, maxText),
 	}
 	if value.Value != nil {
 		tag.Value = new(cut(*value.Value, maxValue))

@@ -11,7 +11,7 @@ spec:
   tags:
   - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
   # Users can write a parameter before the start.
-  - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, parameter: true,
+  - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Parameter,
      engineeringUnit: "%", range: {low: 10, high: 100}}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
      engineeringUnit: l/min, range: {low: 0, high: 400}}
@@ -21,8 +21,8 @@ spec:
      engineeringUnit: "%", range: {low: 0, high: 100}}
   - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16,
      engineeringUnit: "%", range: {low: 0, high: 100}}
-  - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
-  - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
+  - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
+  - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -34,7 +34,7 @@ spec:
   - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}}
   - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
   - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
-  - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
+  - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
 ---
 # No step writes the speed of the mixer. Users set it while the Unit runs, and HOLD sets it to the hold value.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -45,7 +45,7 @@ spec:
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
   - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0"}
-  - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
+  - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
 ---
 # A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
 apiVersion: physical.fieldplane.dev/v1alpha1

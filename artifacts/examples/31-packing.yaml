@@ -9,9 +9,9 @@ spec:
   - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite,
      texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}}
   # The machine aborts if this value stands still for 20 s while it produces.
-  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, watchdog: true}
+  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
-     parameter: true}
+     role: Parameter}
   - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32}
   - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32}
   - name: state

@@ -7,10 +7,10 @@ spec:
   tags:
   # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
   - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
-  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, parameter: true,
+  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Parameter,
      engineeringUnit: rpm, range: {low: 300, high: 1500}}
   # The drive trips if this value stands still for 20 s while it is enabled.
-  - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, watchdog: true}
+  - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
   # Bits of the status word.
   - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool}
   - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}

@@ -9,7 +9,7 @@ spec:
      access: ReadWrite, holdValue: "0", engineeringUnit: kN}
   # The press clears its setpoint if this bit stands still for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
-     access: ReadWrite, watchdog: true}
+     access: ReadWrite, role: Watchdog}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
      engineeringUnit: kN, range: {low: 0, high: 1000}}
   - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64}

@@ -4,7 +4,7 @@
 # first analog input is input:0, and the first analog output holding:512; their scaling depends on the terminal.
 #
 # The coupler switches its outputs off if it gets no requests for watchdog-time. Start this with a tag for watchdog-trigger that has
-# watchdog: true.
+# role: Watchdog.
 #
 # Source: WAGO, 750-352/040-000 FC ETHERNET G3 XTR Manual, Version 1.3.0, "MODBUS Register Mapping" and "Modbus Registers"; compared with
 # the manuals of 750-841, 750-843 and 750-880, which have the same registers.

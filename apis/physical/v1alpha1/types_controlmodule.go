@@ -141,13 +141,16 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
-	// Makes the tag a watchdog: while the runtime supervises the device, it writes a
-	// changing value to the tag each period. When the value stops changing, the device
-	// can go to its own safe state. Users cannot write the tag. A watchdog needs access
-	// Write or ReadWrite, dataType bool or an integer, no scaling and no holdValue.
+	// Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite,
+	// cannot have a holdValue, and cannot be written by a step.
+	// Watchdog: while the runtime supervises the device, it writes a changing value to the
+	// tag each period. When the value stops changing, the device can go to its own safe
+	// state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling.
+	// Parameter: users may also write the tag while the Unit is Idle or Held, for example
+	// the size of the next batch.
 	// +optional
 	// +k8s:optional
-	Watchdog bool `json:"watchdog,omitempty" protobuf:"varint,11,opt,name=watchdog"`
+	Role TagRole `json:"role,omitempty" protobuf:"bytes,11,opt,name=role,casttype=TagRole"`
 	// Name of a channel of the module, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	// +optional
@@ -191,12 +194,19 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
-	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write
-	// or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
-	// +optional
-	// +k8s:optional
-	Parameter bool `json:"parameter,omitempty" protobuf:"varint,20,opt,name=parameter"`
 }
+
+// TagRole is a special use of a tag.
+// +enum
+// +k8s:enum
+type TagRole string
+
+const (
+	// TagRoleWatchdog: the runtime writes a changing value, which shows the device that it is supervised.
+	TagRoleWatchdog TagRole = "Watchdog"
+	// TagRoleParameter: users may also write the tag while the Unit is Idle or Held.
+	TagRoleParameter TagRole = "Parameter"
+)
 
 // DifferencePolicy defines what the runtime does if an output shows another value than was written.
 // +enum

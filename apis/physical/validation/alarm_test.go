@@ -18,8 +18,8 @@ func TestAlarms(t *testing.T) {
 	banded := func(dataType physical.DataType, low *float64, deadband float64) physical.Tag {
 		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{Low: low, High: high, Deadband: &deadband, Response: response}}
 	}
-	reported := func(access physical.Access, watchdog bool) physical.Tag {
-		return physical.Tag{Access: access, Watchdog: watchdog, OnDifference: "Report"}
+	reported := func(access physical.Access, role physical.TagRole) physical.Tag {
+		return physical.Tag{Access: access, Role: role, OnDifference: "Report"}
 	}
 	for _, tc := range []struct {
 		name  string
@@ -37,9 +37,9 @@ func TestAlarms(t *testing.T) {
 		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband", "finite"},
 		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband", "finite"},
 		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband", "bool"},
-		{"difference of an output", reported(physical.AccessReadWrite, false), "", ""},
-		{"difference of an input", reported(physical.AccessRead, false), "onDifference", "access Read"},
-		{"difference of a watchdog", reported(physical.AccessReadWrite, true), "onDifference", "watchdog"},
+		{"difference of an output", reported(physical.AccessReadWrite, ""), "", ""},
+		{"difference of an input", reported(physical.AccessRead, ""), "onDifference", "access Read"},
+		{"difference of a watchdog", reported(physical.AccessReadWrite, physical.TagRoleWatchdog), "onDifference", "watchdog"},
 		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Response: response}}, "alarm.high", "set high, low or both"},
 		{"no response", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: " "}}, "alarm.response", "what the operator does"},
 		{"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Response: response}},

@@ -72,10 +72,10 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		if tag.OnDifference != "" && !writes {
 			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
 		}
-		if tag.Parameter {
+		if tag.Role == physical.TagRoleParameter {
 			errs = append(errs, validateParameter(tag, path)...)
 		}
-		if tag.Watchdog {
+		if tag.Role == physical.TagRoleWatchdog {
 			errs = append(errs, validateWatchdog(tag, path)...)
 			continue
 		}
@@ -102,9 +102,6 @@ func validateParameter(tag *physical.Tag, path *field.Path) field.ErrorList {
 	}
 	if tag.HoldValue != nil {
 		errs = append(errs, field.Forbidden(path.Child("holdValue"), "must be absent for a parameter: users also write it in Held"))
-	}
-	if tag.Watchdog {
-		errs = append(errs, field.Forbidden(path.Child("parameter"), "must be absent for a watchdog: only the runtime writes it"))
 	}
 	return errs
 }

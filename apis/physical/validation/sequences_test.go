@@ -125,10 +125,9 @@ func TestParameterIsWritableAndNothingElse(t *testing.T) {
 		"":                                  {Access: physical.AccessWrite},
 		"spec.tags[0].access: Invalid":      {Access: physical.AccessRead},
 		"spec.tags[0].holdValue: Forbidden": {Access: physical.AccessWrite, HoldValue: ptr.To("0")},
-		"spec.tags[0].parameter: Forbidden": {Access: physical.AccessWrite, Watchdog: true},
 	} {
 		tag.Address = "holding:1"
-		tag.Parameter = true
+		tag.Role = physical.TagRoleParameter
 		assertOnlyError(t, want, validateTags([]physical.Tag{tag}))
 	}
 }

@@ -96,9 +96,10 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		}
 		one := declaration{
 			Type: resolved.DataType, Texts: resolved.Texts, HoldValue: tag.HoldValue, Alarm: tag.Alarm, IOModule: tag.IOModule,
-			Parameter: tag.Parameter,
+			Parameter: tag.Role == physical.TagRoleParameter,
 		}
-		one.Writable = !tag.Watchdog && (resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite)
+		writes := resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite
+		one.Writable = writes && tag.Role != physical.TagRoleWatchdog
 		one.Low, one.High = rangeOf(resolved)
 		declared[physical.TagReference{ControlModule: tag.ControlModule, Name: tag.Name}] = one
 	}

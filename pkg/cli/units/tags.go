@@ -63,7 +63,7 @@ type tagsCommand struct {
 	noHeaders bool
 	// since is the time for which trends are shown, or 0.
 	since time.Duration
-	// parameters has the tags with parameter: true, as MODULE/TAG.
+	// parameters has the tags with role: Parameter, as MODULE/TAG.
 	parameters map[string]bool
 }
 
@@ -138,7 +138,7 @@ func (c *tagsCommand) readParameters(ctx context.Context) {
 	c.parameters = map[string]bool{}
 	for _, controlModule := range controlModules {
 		for _, tag := range controlModule.Spec.Tags {
-			if tag.Parameter {
+			if tag.Role == v1alpha1.TagRoleParameter {
 				c.parameters[tagName(controlModule.Name, tag.Name)] = true
 			}
 		}

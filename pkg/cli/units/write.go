@@ -109,7 +109,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 // writableIn reports whether users can write a tag in a state.
 func writableIn(state v1alpha1.UnitState, tag v1alpha1.Tag) bool {
 	if isa88.AcceptsParameters(isa88.State(state)) {
-		return tag.Parameter
+		return tag.Role == v1alpha1.TagRoleParameter
 	}
 	return tag.Access == v1alpha1.AccessWrite || tag.Access == v1alpha1.AccessReadWrite
 }

@@ -25,7 +25,7 @@ func TestBitFieldsAndBCDLimitTheirTags(t *testing.T) {
 		{v1alpha1.Tag{Channel: "status.4-6", HoldValue: new("0.7"), Scaling: tenths}, ""},
 		{v1alpha1.Tag{Channel: "status.4-6", HoldValue: new("0.8"), Scaling: tenths}, "0 to 7"},
 		{v1alpha1.Tag{Channel: "status.14-17"}, "must end at bit 15"},
-		{v1alpha1.Tag{Channel: "status.4-6", Watchdog: true}, "bit field"},
+		{v1alpha1.Tag{Channel: "status.4-6", Role: v1alpha1.TagRoleWatchdog}, "bit field"},
 		{v1alpha1.Tag{Address: "holding:3.6-4"}, "lowest and then"},
 		{v1alpha1.Tag{Address: "holding:3.6-16"}, "0 to 15"},
 		{v1alpha1.Tag{Address: "holding:3.4-6", DataType: v1alpha1.DataTypeInt16}, "must be uint16"},

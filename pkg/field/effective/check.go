@@ -48,10 +48,12 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		}
 	case ptr.Deref(r.Count, 1) > 1 && !c.isRegisterText(r.DataType):
 		return arrayError(&t, *r.Count, path)
-	case t.Watchdog && r.DataType != v1alpha1.DataTypeBool && !driver.DataType(r.DataType).Integer():
+	case t.Role == v1alpha1.TagRoleWatchdog && r.DataType != v1alpha1.DataTypeBool && !driver.DataType(r.DataType).Integer():
 		return field.ErrorList{field.Invalid(path.Child("dataType"), r.DataType, "must be bool or an integer type for a watchdog")}
-	case t.Watchdog && c.fieldLimits(&r) != nil:
-		return field.ErrorList{field.Forbidden(path.Child("watchdog"), "must be absent for a bit field. Use a bit, a byte or a register")}
+	case t.Role == v1alpha1.TagRoleWatchdog && c.fieldLimits(&r) != nil:
+		return field.ErrorList{
+			field.Forbidden(path.Child("role"), "must not be Watchdog for a bit field. Use a bit, a byte or a register"),
+		}
 	case t.Alarm != nil && r.DataType == v1alpha1.DataTypeString:
 		return field.ErrorList{
 			field.Forbidden(path.Child("alarm"), "must be absent: the channel has dataType string, and a string has no limits"),

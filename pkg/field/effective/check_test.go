@@ -143,11 +143,11 @@ func TestCheckTag(t *testing.T) {
 		{"a type that has no scale", modbus, v1alpha1.Tag{Channel: "heat", DataType: v1alpha1.DataTypeBool}, "", ""},
 		{"a noValue outside the tag's type", modbus, v1alpha1.Tag{Channel: "level", NoValue: []string{"-1"}}, "noValue[0]",
 			"from 0 to 65535"},
-		{"a watchdog with the type of its channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, Watchdog: true}, "", ""},
+		{"a watchdog with the type of its channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
 		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "", ""},
 		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm",
 			"a string has no limits"},
-		{"a watchdog without a type", opcua, v1alpha1.Tag{Address: "i=5", Access: readWrite, Watchdog: true}, "dataType", "watchdog"},
+		{"a watchdog without a type", opcua, v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType", "watchdog"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			errs := ChannelsOf(&tc.spec).Check(&tc.tag, field.NewPath("tag"))

@@ -36,7 +36,7 @@ func (c Config) checkCommands(
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
 		case r.Write == nil || r.Sequence == v1alpha1.SequenceComplete || r.Sequence == v1alpha1.SequenceReset:
-		case tag == nil || !tag.writes() || tag.Watchdog || tag.Parameter:
+		case tag == nil || !tag.writes() || tag.Role != "":
 			return nil
 		case tag.HoldValue == nil:
 			check.commands = append(check.commands, r)

@@ -52,8 +52,7 @@ type Tag struct {
 	NoValue   []string             `json:"noValue,omitempty"`
 	ScaleFrom string               `json:"scaleFrom,omitempty"`
 	Texts     map[string]string    `json:"texts,omitempty"`
-	Watchdog  bool                 `json:"watchdog,omitempty"`
-	Parameter bool                 `json:"parameter,omitempty"`
+	Role      v1alpha1.TagRole     `json:"role,omitempty"`
 	Alarm     *v1alpha1.TagAlarm   `json:"alarm,omitempty"`
 
 	OnDifference v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
@@ -133,8 +132,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		NoValue:      tag.NoValue,
 		ScaleFrom:    tag.ScaleFrom,
 		Texts:        tag.Texts,
-		Watchdog:     tag.Watchdog,
-		Parameter:    tag.Parameter,
+		Role:         tag.Role,
 		Alarm:        tag.Alarm,
 		OnDifference: tag.OnDifference,
 	}

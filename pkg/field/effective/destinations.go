@@ -55,13 +55,13 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 		tag := tagOf(controlModule.Name, &declared)
 		channels := r.channelsOf(tag.IOModule)
 		if channels.module == nil {
-			if tag.Watchdog {
+			if tag.Role == v1alpha1.TagRoleWatchdog {
 				d.watchdogs[fmt.Sprintf("%s %q %q", tag.IOModule, tag.Address, tag.Channel)] = nameOf(&tag)
 			}
 			continue
 		}
 		device := r.devices[tag.IOModule]
-		if tag.Watchdog {
+		if tag.Role == v1alpha1.TagRoleWatchdog {
 			resolved, _ := channels.Resolve(&tag)
 			location := locationOf(resolved.Address, channels.module)
 			order := cmp.Or(resolved.WordOrder, v1alpha1.WordOrderABCD)

@@ -196,7 +196,9 @@ func sequencesOf(spec *v1alpha1.UnitSpec) v1alpha1.Sequences {
 	return ptr.Deref(spec.Sequences, v1alpha1.Sequences{})
 }
 
-func writtenAtRest(tag v1alpha1.Tag) bool { return tag.HoldValue != nil || tag.Watchdog }
+func writtenAtRest(tag v1alpha1.Tag) bool {
+	return tag.HoldValue != nil || tag.Role == v1alpha1.TagRoleWatchdog
+}
 
 // inUnitOf returns a version of a ControlModule if it exists and belongs to the same Unit. Otherwise it returns an empty one.
 func inUnitOf(c *v1alpha1.ControlModule, version metav1.Object) *v1alpha1.ControlModule {

@@ -176,7 +176,7 @@ func TestAliasesAreOneLineAndDevice(t *testing.T) {
 // Req: S-12, S-16
 func TestModuleEditsMoveOutputsAndWatchdogs(t *testing.T) {
 	before := module("press", modbusAt("tcp://192.0.2.1"))
-	watchdog := writer("mixer", 1, "press", "holding:1", func(tag *v1alpha1.Tag) { tag.Watchdog = true })
+	watchdog := writer("mixer", 1, "press", "holding:1", func(tag *v1alpha1.Tag) { tag.Role = v1alpha1.TagRoleWatchdog })
 	watchdog.Name = "alive"
 	x := indexWith(before, watchdog, writer("mixer", 1, "press", "holding:2", withHoldValue))
 	for name, tc := range map[string]struct {

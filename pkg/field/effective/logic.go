@@ -272,10 +272,10 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag) field.ErrorList {
 	switch {
 	case !tag.writes():
 		rule = "is read-only: set its access to Write or ReadWrite"
-	case tag.Watchdog:
+	case tag.Role == v1alpha1.TagRoleWatchdog:
 		rule = "is a watchdog, which no step may write: use another tag"
-	case tag.Parameter:
-		rule = "is a parameter, which no step may write: use another tag, or remove parameter from this one"
+	case tag.Role == v1alpha1.TagRoleParameter:
+		rule = "is a parameter, which no step may write: use another tag, or remove the role of this one"
 	}
 	if rule != "" {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(), rule)}
@@ -292,7 +292,7 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 	if !tag.reads() {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is write-only: set its access to ReadWrite, or use another tag")}
 	}
-	if r.inSafeWhen && (tag.Watchdog || tag.Parameter) {
+	if r.inSafeWhen && tag.Role != "" {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
 			"is a watchdog or a parameter, which is also written during a hold: use a tag that shows the state of the equipment")}
 	}

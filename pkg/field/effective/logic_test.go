@@ -35,8 +35,8 @@ func newVessel(unit v1alpha1.UnitSpec) vessel {
 	ref := tank.Spec.Tags[0].IOModuleRef
 	tank.Spec.Tags = append(tank.Spec.Tags,
 		v1alpha1.Tag{Name: "command", IOModuleRef: ref, Address: "holding:2", Access: v1alpha1.AccessWrite},
-		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Watchdog: true},
-		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Parameter: true},
+		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
+		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleParameter},
 	)
 	tank.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: ref, Channels: []string{"*"}, Prefix: "in-"}}
 	return vessel{unit: unit, tank: tank, plc: &plc}

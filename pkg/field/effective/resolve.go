@@ -130,7 +130,7 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	}
 	isText := r.DataType == v1alpha1.DataTypeString
 	sameKind := isText == (from.DataType == v1alpha1.DataTypeString)
-	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && !tag.Watchdog {
+	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && tag.Role != v1alpha1.TagRoleWatchdog {
 		r.NoValue = from.NoValue
 	}
 	if isText {
@@ -139,7 +139,7 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	if r.Texts == nil {
 		r.Texts = from.Texts
 	}
-	if r.DataType == v1alpha1.DataTypeBool || tag.Watchdog {
+	if r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog {
 		return // A bool has no scaling, and a watchdog uses raw values.
 	}
 	if r.Scaling == nil {

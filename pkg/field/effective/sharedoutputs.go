@@ -16,7 +16,7 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
-		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Watchdog || tag.Parameter {
+		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Role != "" {
 			return false
 		}
 		return slices.ContainsFunc(x.outputs.writers[o.location], func(other *output) bool {
@@ -74,7 +74,7 @@ func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) 
 func (c Config) WithoutHoldValue() []runtimeapi.TagKey {
 	var tags []runtimeapi.TagKey
 	for _, tag := range c.Tags {
-		if !tag.writes() || tag.HoldValue != nil || tag.Watchdog || tag.Parameter {
+		if !tag.writes() || tag.HoldValue != nil || tag.Role != "" {
 			continue
 		}
 		omitsTag := func(name v1alpha1.SequenceName) bool { return !WritesTag(c.Logic.Sequences.Steps(name), tag.Path()) }

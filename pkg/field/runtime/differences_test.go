@@ -56,7 +56,7 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 		t.Run(policy, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				d := s.runWith(moduleEntry("io", 1), output("pump", `,"onDifference":"`+policy+`"`),
-					tagEntry("m/alive", "io", `"dataType":"bool","access":"Write","watchdog":true`))
+					tagEntry("m/alive", "io", `"dataType":"bool","access":"Write","role":"Watchdog"`))
 				d.with(func(d *fakeDevice) { d.onWrite = func(string, any) { d.values["pump"] = int16(20) } })
 				check := func(writes int) {
 					t.Helper()

@@ -34,7 +34,7 @@ func stopsWith(steps ...string) string {
 func (s *site) commandMachine(logic string, moreTags ...string) *fakeDevice {
 	s.device("uid-plc").set("state", executes)
 	plc := s.equip(safeWhenStopped+","+logic, time.Second, append(moreTags,
-		tagEntry("m/state", "plc", `"period":"1h"`), tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","watchdog":true`))...)
+		tagEntry("m/state", "plc", `"period":"1h"`), tagEntry("m/alive", "plc", `"dataType":"bool","access":"Write","role":"Watchdog"`))...)
 	obey(plc, true)
 	s.next(isa88.Running)
 	after(time.Second)

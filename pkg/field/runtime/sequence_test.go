@@ -43,7 +43,7 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 		tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
 		tagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`),
 		tagEntry("m/command", "plc", `"dataType":"uint16","access":"Write"`),
-		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","parameter":true`),
+		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","role":"Parameter"`),
 	}, moreTags...)
 	s.apply(strings.TrimSuffix(configFile([]string{moduleEntry("plc", 1)}, tags...), "}") + `,"logic":{` + logic + `}}`)
 	s.next(isa88.Idle)

@@ -364,7 +364,7 @@ func TestPulseWithoutAnswerIsEnded(t *testing.T) {
 // Req: E-05
 func TestOnlyDevicesThatStopLoseTheirWatchdog(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		const watchdog = `"dataType":"bool","access":"Write","watchdog":true`
+		const watchdog = `"dataType":"bool","access":"Write","role":"Watchdog"`
 		s.device("uid-sensor").set("state", executes)
 		s.runDevices([]string{moduleEntry("plc", 1), moduleEntry("valve", 1), moduleEntry("sensor", 1)},
 			safeWhenStopped+","+stopsWith(write("command", "4")),

@@ -17,7 +17,7 @@ import (
 func driveWithWatchdog(s *site) *fakeDevice {
 	drive := s.device("uid-drive")
 	s.apply(configFile([]string{moduleEntry("drive", 1)},
-		tagEntry("m/alive", "drive", `"dataType":"uint16","access":"Write","watchdog":true`),
+		tagEntry("m/alive", "drive", `"dataType":"uint16","access":"Write","role":"Watchdog"`),
 		tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`)))
 	return drive
 }

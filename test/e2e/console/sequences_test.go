@@ -37,7 +37,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	part := s.equip(name, "plc", declared{name: "batch-size", value: "500", unit: "l", writable: true},
 		declared{name: "flow", value: "3", unit: "l/min"}, declared{name: "level", value: level, unit: "%", high: 100},
 		declared{name: "pump", value: "60", unit: "%", writable: true})
-	part.Spec.Tags[0].Parameter = true
+	part.Spec.Tags[0].Role = physical.TagRoleParameter
 	s.add(t, batch, part)
 }
 

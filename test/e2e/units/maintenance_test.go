@@ -74,7 +74,7 @@ func TestWatchdogStopsWithRuntime(t *testing.T) {
 	s.addModule(t, "press", press, 1)
 	alive := readOnlyTag("alive", "press", valve)
 	alive.Access = v1alpha1.AccessReadWrite
-	alive.Watchdog = true
+	alive.Role = v1alpha1.TagRoleWatchdog
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("speed", "press", speed, "0"), alive)
 	s.ready(t, "mixing")
 

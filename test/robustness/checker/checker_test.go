@@ -42,9 +42,11 @@ func newScript() *script {
 	for _, name := range []string{"register", "parameter", "sensor"} {
 		device.Addresses = append(device.Addresses, name)
 		device.Points = append(device.Points, v1alpha1.DataTypeInt16)
-		s.tags.Spec.Tags = append(s.tags.Spec.Tags, v1alpha1.Tag{
-			Name: name, Address: name, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, Parameter: name == "parameter",
-		})
+		declared := v1alpha1.Tag{Name: name, Address: name, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite}
+		if name == "parameter" {
+			declared.Role = v1alpha1.TagRoleParameter
+		}
+		s.tags.Spec.Tags = append(s.tags.Spec.Tags, declared)
 	}
 	v1alpha1.SetObjectDefaults_ControlModule(s.tags)
 	s.Devices = []history.Device{device}

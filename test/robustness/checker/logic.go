@@ -100,7 +100,8 @@ func (m *moment) actionOf(p *plan, declared v1alpha1.Step) action {
 	if a.tag = p.tagNamed(declared.Write.Tag); a.tag != nil {
 		a.value = a.tag.raw(declared.Write.Value)
 	}
-	p.plain = p.plain && a.tag != nil && a.tag.spec.Access != v1alpha1.AccessRead && !a.tag.spec.Parameter && isStepValue(a.value)
+	stepMayWrite := a.tag != nil && a.tag.spec.Access != v1alpha1.AccessRead && a.tag.spec.Role != v1alpha1.TagRoleParameter
+	p.plain = p.plain && stepMayWrite && isStepValue(a.value)
 	return a
 }
 

@@ -126,8 +126,9 @@ func (p *plan) outputAt(at devicePoint) *tag {
 
 // locate finds the point and the raw hold value of a tag, and reports whether both are known.
 func (t *tag) locate(device *history.Device) bool {
-	t.plain = t.module.plain && hasOnly(t.spec, "Name", "IOModuleRef", "Address", "Channel", "DataType", "Access",
-		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Parameter")
+	isWatchdog := t.spec.Role == v1alpha1.TagRoleWatchdog
+	t.plain = t.module.plain && !isWatchdog && hasOnly(t.spec, "Name", "IOModuleRef", "Address", "Channel", "DataType", "Access",
+		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Role")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType
@@ -145,7 +146,7 @@ func (t *tag) locate(device *history.Device) bool {
 	}
 	otherEncoding := cmp.Or(t.spec.WordOrder, channel.WordOrder) != "" || cmp.Or(t.spec.ScaleFrom, channel.ScaleFrom) != "" ||
 		cmp.Or(t.spec.Count, channel.Count) != nil
-	return t.point >= 0 && t.spec.DataType == device.Points[t.point] && !otherEncoding && !math.IsNaN(t.hold) && !t.spec.Watchdog
+	return t.point >= 0 && t.spec.DataType == device.Points[t.point] && !otherEncoding && !math.IsNaN(t.hold) && !isWatchdog
 }
 
 // require adds a module to a plan. It returns nil if the module's device or encoding is unknown.

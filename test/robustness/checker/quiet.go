@@ -149,7 +149,7 @@ func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
 		return w.Tag.ControlModule+"/"+w.Tag.Name == t.name && (raw == entry.Requested || math.IsNaN(raw))
 	})
 	states := []v1alpha1.UnitState{v1alpha1.UnitRunning}
-	if t.spec.Parameter {
+	if t.spec.Role == v1alpha1.TagRoleParameter {
 		states = append(states, v1alpha1.UnitIdle, v1alpha1.UnitHeld)
 	}
 	return sent && u.wasIn(m.before(entry.At, delay), states...)

@@ -71,8 +71,12 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Access:       tag.Access,
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
-			Parameter:    tag.Name == parameterTag,
-			Watchdog:     tag.Name == watchdogTag,
+		}
+		switch tag.Name {
+		case parameterTag:
+			declared.Role = v1alpha1.TagRoleParameter
+		case watchdogTag:
+			declared.Role = v1alpha1.TagRoleWatchdog
 		}
 		if p.Equipment != nil && (tag.Name == levelTag || tag.Name == meterTag) {
 			declared.NoValue = []string{strconv.Itoa(devices.NoValue)}

@@ -24,7 +24,7 @@ func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpe
 	for tag := range config.AllTags(specs) {
 		load.Tags++
 		spec := specs[tag.IOModule]
-		noTraffic := tag.Access == v1alpha1.AccessWrite && !tag.Watchdog
+		noTraffic := tag.Access == v1alpha1.AccessWrite && tag.Role != v1alpha1.TagRoleWatchdog
 		if spec == nil || noTraffic {
 			continue
 		}

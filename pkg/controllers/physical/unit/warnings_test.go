@@ -48,7 +48,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		for i := 1; i < len(mixer.Spec.Tags); i++ {
 			mixer.Spec.Tags[i].HoldValue = nil
 		}
-		mixer.Spec.Tags[2].Watchdog = true
+		mixer.Spec.Tags[2].Role = v1alpha1.TagRoleWatchdog
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
 		p.raise("mixer", alarm("pressure"))

@@ -64,8 +64,12 @@ type settings struct {
 // newTag returns the tag for an entry. If the entry is invalid, it sets Tag.Problem.
 func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
-		Period: effective.DefaultPeriod, HoldValue: entry.HoldValue, Watchdog: entry.Watchdog, Alarm: entry.Alarm,
-		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite), Parameter: entry.Parameter,
+		Period:       effective.DefaultPeriod,
+		HoldValue:    entry.HoldValue,
+		Watchdog:     entry.Role == v1alpha1.TagRoleWatchdog,
+		Parameter:    entry.Role == v1alpha1.TagRoleParameter,
+		Alarm:        entry.Alarm,
+		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
 	}}
 	if entry.Period != nil {
 		t.Period = entry.Period.Duration
@@ -97,10 +101,12 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
 	case t.HoldValue != nil && t.Access == driver.AccessRead:
 		t.Problem = "holdValue needs access Write or ReadWrite"
-	case t.Parameter && (t.HoldValue != nil || t.Watchdog):
-		t.Problem = "parameter is not possible with holdValue or watchdog"
+	case entry.Role != "" && !t.Watchdog && !t.Parameter:
+		t.Problem = fmt.Sprintf("role %q must be Watchdog or Parameter", entry.Role)
+	case t.Parameter && t.HoldValue != nil:
+		t.Problem = "role Parameter is not possible with holdValue"
 	case t.Watchdog && !fitsWatchdog:
-		t.Problem = "watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
+		t.Problem = "role Watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
 	}
 	if t.Period < minPeriod || t.Period > maxPeriod {
 		t.Period = effective.DefaultPeriod

@@ -52,7 +52,7 @@ func TestOnlyParametersAreWrittenInIdleAndHeld(t *testing.T) {
 		}
 	}
 	tags, _ := serve(in(physical.UnitIdle), &runtimes{})
-	assert.ErrorContains(t, writeOnes(tags, "speed"), "(parameters of drive: size). To make it one, set parameter: true")
+	assert.ErrorContains(t, writeOnes(tags, "speed"), "(parameters of drive: size). To make it one, set role: Parameter")
 }
 
 // Req: E-02

@@ -132,7 +132,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		{Name: "on", Access: physical.AccessWrite, DataType: physical.DataTypeBool},
 		{Name: "recipe", Access: physical.AccessWrite, DataType: physical.DataTypeString},
 		{Name: "quiet"},
-		{Name: "size", Access: physical.AccessReadWrite, DataType: physical.DataTypeUint16, Parameter: true},
+		{Name: "size", Access: physical.AccessReadWrite, DataType: physical.DataTypeUint16, Role: physical.TagRoleParameter},
 		{Name: "limited", Access: physical.AccessWrite, Range: &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(50.)}},
 		{Name: "flow", Access: physical.AccessWrite, Address: "holding:1", IOModuleRef: physical.IOModuleReference{Name: "press"}},
 	}}}

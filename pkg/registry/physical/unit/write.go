@@ -103,7 +103,7 @@ func checkState(unit *physical.Unit, parameters bool) error {
 // checkParameter returns why a writable tag must not be written while its Unit is Idle or Held, or nil.
 func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *physical.Tag) error {
 	path := module.Name + "/" + tag.Name
-	if tag.Parameter {
+	if tag.Role == physical.TagRoleParameter {
 		// Such a Unit cannot start, so a Running one needs no check.
 		if taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken); taken != nil {
 			return refuse(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
@@ -113,11 +113,11 @@ func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *ph
 	}
 	var parameters []string
 	for i := range module.Spec.Tags {
-		if module.Spec.Tags[i].Parameter {
+		if module.Spec.Tags[i].Role == physical.TagRoleParameter {
 			parameters = append(parameters, module.Spec.Tags[i].Name)
 		}
 	}
-	fix := "To make it one, set parameter: true on the tag"
+	fix := "To make it one, set role: Parameter on the tag"
 	if tag.HoldValue != nil {
 		fix = "A tag with a holdValue cannot be one"
 	}
@@ -160,7 +160,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			continue
 		}
 		tag := &module.Spec.Tags[n]
-		if tag.Watchdog {
+		if tag.Role == physical.TagRoleWatchdog {
 			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is a watchdog: only the Unit's runtime writes it"))
 			continue
 		}

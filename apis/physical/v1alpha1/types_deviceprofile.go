@@ -70,8 +70,8 @@ type ModbusProfile struct {
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,1,opt,name=wordOrder,casttype=WordOrder"`
-	// Notation of addresses in the profile's channels: zeroBased (default;
-	// "holding:100") or reference ("40101" too).
+	// Notation of addresses in the profile's channels: ZeroBased (default;
+	// "holding:100") or Reference ("40101" too).
 	// +optional
 	// +k8s:optional
 	Addressing ModbusAddressing `json:"addressing,omitempty" protobuf:"bytes,2,opt,name=addressing,casttype=ModbusAddressing"`
@@ -118,8 +118,8 @@ type ModbusProfile struct {
 	// +optional
 	// +k8s:optional
 	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty" protobuf:"varint,10,opt,name=registerWriteFunction"`
-	// How a bit, bit field or byte of a register is written: mask (default; function 22)
-	// or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit,
+	// How a bit, bit field or byte of a register is written: Mask (default; function 22)
+	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,
 	// and a change by the device between the read and the write is lost.
 	// +optional
 	// +k8s:optional

@@ -178,9 +178,9 @@ type ModbusAddressing string
 
 const (
 	// ModbusAddressingZeroBased uses the protocol's addresses: holding:0 is the first holding register.
-	ModbusAddressingZeroBased ModbusAddressing = "zeroBased"
+	ModbusAddressingZeroBased ModbusAddressing = "ZeroBased"
 	// ModbusAddressingReference uses the data sheet's reference numbers: 40001 is the first holding register.
-	ModbusAddressingReference ModbusAddressing = "reference"
+	ModbusAddressingReference ModbusAddressing = "Reference"
 )
 
 // ModbusFraming is the frame format of Modbus requests on a TCP connection.
@@ -190,9 +190,9 @@ type ModbusFraming string
 
 const (
 	// ModbusFramingTCP is Modbus TCP with its MBAP header.
-	ModbusFramingTCP ModbusFraming = "tcp"
+	ModbusFramingTCP ModbusFraming = "TCP"
 	// ModbusFramingRTU is Modbus RTU with its checksum, inside a TCP connection.
-	ModbusFramingRTU ModbusFraming = "rtu"
+	ModbusFramingRTU ModbusFraming = "RTU"
 )
 
 // ModbusConnection defines how to connect to a Modbus TCP device.
@@ -216,7 +216,7 @@ type ModbusConnection struct {
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,3,opt,name=wordOrder,casttype=WordOrder"`
-	// Notation of channel addresses: zeroBased (default; "holding:100") or reference
+	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
 	// ("40101" too).
 	// +optional
 	// +k8s:optional
@@ -233,7 +233,7 @@ type ModbusConnection struct {
 	// +k8s:minimum=1
 	// +k8s:maximum=64
 	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,6,opt,name=maxConnections"`
-	// Frame format of requests: tcp (default), or rtu for serial gateways that forward
+	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
 	// Modbus RTU frames.
 	// +optional
 	// +k8s:optional
@@ -276,8 +276,8 @@ type ModbusConnection struct {
 	// +optional
 	// +k8s:optional
 	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty" protobuf:"varint,14,opt,name=registerWriteFunction"`
-	// How a bit, bit field or byte of a register is written: mask (default; function 22)
-	// or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit,
+	// How a bit, bit field or byte of a register is written: Mask (default; function 22)
+	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,
 	// and a change by the device between the read and the write is lost.
 	// +optional
 	// +k8s:optional
@@ -303,9 +303,9 @@ type ModbusBitWrite string
 
 const (
 	// ModbusBitWriteMask uses function 22. The device keeps the other bits.
-	ModbusBitWriteMask ModbusBitWrite = "mask"
+	ModbusBitWriteMask ModbusBitWrite = "Mask"
 	// ModbusBitWriteReadModifyWrite reads the register, changes the bits, and writes the whole register.
-	ModbusBitWriteReadModifyWrite ModbusBitWrite = "readModifyWrite"
+	ModbusBitWriteReadModifyWrite ModbusBitWrite = "ReadModifyWrite"
 )
 
 // ModbusWriteBlock is a range of holding registers or coils that is always written with one
@@ -525,7 +525,7 @@ type Channel struct {
 	// +k8s:maxLength=253
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Address in the protocol's own notation. Modbus: "coil:0", "discrete:0",
-	// "input:0" or "holding:0" (with addressing reference: "40001"), or
+	// "input:0" or "holding:0" (with addressing Reference: "40001"), or
 	// "sunspec:103:14". OPC UA: a NodeId. EtherNet/IP: a tag name. Append "[3]" for the
 	// fourth element of an array, ".5" for bit 5 of an integer, or ".low" or
 	// ".high" for one byte of a Modbus register. ".4-6" is a bit field: bits 4 to 6 of

@@ -41,7 +41,7 @@ spec:
     scaling:
       factor: 0.1
   modbus:
-    addressing: reference
+    addressing: Reference
   protocol: modbus
 `)
 	plugintest.WantContains(t, s.ErrOut, "MEANING", "factor")

@@ -93,7 +93,7 @@ var explanations = map[string]Explanation{
 		advice: "End other clients of the device. Sessions that a client abandoned end after some time."},
 	string(driver.ReasonProtocolError): {check: checkProtocol, What: "sends invalid answers",
 		Todo:   "Check whether HOST is the right device.",
-		advice: "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to rtu."},
+		advice: "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."},
 	string(driver.ReasonNotSupported): {check: checkProtocol, What: "is not measured: its probe is too old",
 		Todo:   "Update the image of the probe.",
 		advice: "See the message. The device or the probe does not support the function."},

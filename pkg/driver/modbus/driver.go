@@ -56,7 +56,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	}
 	at := peer{address, cmp.Or(c.Framing, FramingTCP)}
 	if at.framing != FramingTCP && at.framing != FramingRTU {
-		return nil, driver.ConfigurationError("framing %q must be tcp or rtu", c.Framing)
+		return nil, driver.ConfigurationError("framing %q must be TCP or RTU", c.Framing)
 	}
 	if dev.limits, err = readLimitsOf(c); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		dev.addressing = ZeroBased
 	case ZeroBased, Reference:
 	default:
-		return nil, driver.ConfigurationError("addressing %q must be zeroBased or reference", c.Addressing)
+		return nil, driver.ConfigurationError("addressing %q must be ZeroBased or Reference", c.Addressing)
 	}
 	if dev.wordOrder, err = checkWordOrder(c.WordOrder); err != nil {
 		return nil, err

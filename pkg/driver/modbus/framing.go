@@ -13,9 +13,9 @@ type Framing string
 
 const (
 	// FramingTCP is Modbus TCP.
-	FramingTCP Framing = "tcp"
+	FramingTCP Framing = "TCP"
 	// FramingRTU is Modbus RTU inside a TCP connection.
-	FramingRTU Framing = "rtu"
+	FramingRTU Framing = "RTU"
 )
 
 // framer finds the reply to a request in the data of a connection.

@@ -60,7 +60,7 @@ func (d *device) Quirks() []quirk.Finding {
 	if !link.lastReply.IsZero() && !link.repeatsID {
 		return []quirk.Finding{{
 			Evidence: "no response has the transaction ID of a request, so the values could belong to another client",
-			Remedy:   "Update the gateway. Or use its transparent mode, with spec.modbus.framing: rtu and maxConnections: 1",
+			Remedy:   "Update the gateway. Or use its transparent mode, with spec.modbus.framing: RTU and maxConnections: 1",
 		}}
 	}
 	findings := slices.Concat(e.verified, e.registers.findings("maxReadRegisters"), e.bits.findings("maxReadBits"))

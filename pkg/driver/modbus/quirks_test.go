@@ -114,7 +114,7 @@ func TestQuirksOfLinksAndAddressesAreNamed(t *testing.T) {
 		dev.WarmUp(time.Second)
 		assert.Contains(t, advice(), "connectDelay: 2s")
 		dev.SpeakRTU()
-		assert.Contains(t, advice(), "framing: rtu")
+		assert.Contains(t, advice(), "framing: RTU")
 	})
 }
 

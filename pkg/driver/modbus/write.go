@@ -70,7 +70,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return withAdvice(d.write(ctx, modbus.FuncCodeWriteSingleCoil, r, data), needs("coilWriteFunction: 15"))
 	case r.Mask != 0:
 		return withAdvice(d.write(ctx, modbus.FuncCodeMaskWriteRegister, r, data),
-			"A device without function 22 needs modbus.bitWrite: readModifyWrite")
+			"A device without function 22 needs modbus.bitWrite: ReadModifyWrite")
 	case r.quantity == 1:
 		return d.writeRegister(ctx, r, data)
 	}

@@ -316,7 +316,7 @@ func TestWriteBitKeepsOtherBits(t *testing.T) {
 		require.True(t, ok)
 		assert.True(t, e.Answered)
 		assert.Equal(t, driver.ReasonNotSupported, e.Reason)
-		assert.ErrorContains(t, err, "modbus.bitWrite: readModifyWrite")
+		assert.ErrorContains(t, err, "modbus.bitWrite: ReadModifyWrite")
 		if dev.Unit(1).Holding(9) != 5 || dev.Requests() != before+1 {
 			t.Errorf("have register value %d after %d requests, want 5 after 1", dev.Unit(1).Holding(9), dev.Requests()-before)
 		}

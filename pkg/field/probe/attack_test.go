@@ -161,7 +161,7 @@ func TestFrequentEditsDoNotHideFault(t *testing.T) {
 		},
 		"maxConnections": func(i int) string { return fmt.Sprintf(module, i, fmt.Sprintf(`,"maxConnections":%d`, 64-i%60), "") },
 		"addressing": func(i int) string {
-			return fmt.Sprintf(module, i, fmt.Sprintf(`,"addressing":%q`, []string{"zeroBased", "reference"}[i%2]), "")
+			return fmt.Sprintf(module, i, fmt.Sprintf(`,"addressing":%q`, []string{"ZeroBased", "Reference"}[i%2]), "")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -112,7 +112,7 @@ func TestProbeServesOnlyTheSameDevice(t *testing.T) {
 		`"endpoint":"tcp://b"`:                          http.StatusNotFound,
 		`"endpoint":"tcp://a","unitID":2`:               http.StatusNotFound,
 		`"endpoint":"tcp://a","wordOrder":"CDAB"`:       http.StatusNotFound,
-		`"endpoint":"tcp://a","addressing":"reference"`: http.StatusNotFound,
+		`"endpoint":"tcp://a","addressing":"Reference"`: http.StatusNotFound,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s, d, _ := shared(t)

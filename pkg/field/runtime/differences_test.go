@@ -211,7 +211,7 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 	tags := []string{output("pump", ""), output("discharge", ""), strings.Replace(output("heater", ""), "ReadWrite", "Write", 1)}
 	for setting, want := range map[string]string{
 		`"registerWriteFunction":16`:                        "discharge=0 heater=0",
-		`"bitWrite":"readModifyWrite"`:                      "discharge=0 heater=0",
+		`"bitWrite":"ReadModifyWrite"`:                      "discharge=0 heater=0",
 		`"writeBlocks":[{"address":"holding:1","count":1}]`: "discharge=0 heater=0",
 		`"maxReadGap":0`:                                    "",
 	} {

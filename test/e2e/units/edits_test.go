@@ -116,7 +116,7 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	edits := 0
 	harness.Within(2*settleLimit).Until(t, func() string {
 		edits++
-		addressing := []string{"reference", "zeroBased"}[edits%2]
+		addressing := []string{"Reference", "ZeroBased"}[edits%2]
 		_, err := admin.IOModules(s.name).Patch(t.Context(), "pump", types.MergePatchType,
 			fmt.Appendf(nil, `{"spec":{"modbus":{"addressing":%q}}}`, addressing), metav1.PatchOptions{})
 		if !apierrors.IsConflict(err) {

@@ -128,7 +128,7 @@ func TestBitsOfRegisters(t *testing.T) {
 		err := d.Write(t.Context(), bit, true)
 		if p.program[0] == "node" {
 			assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err))
-			assert.ErrorContains(t, err, "modbus.bitWrite: readModifyWrite")
+			assert.ErrorContains(t, err, "modbus.bitWrite: ReadModifyWrite")
 			config := modbus.Config{Endpoint: endpoint(network)}
 			config.Writes.ReadModifyWrite = true
 			assert.NoError(t, open(t, newDriver(), config).Write(t.Context(), bit, true))

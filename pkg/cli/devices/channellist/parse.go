@@ -19,7 +19,7 @@ import (
 type List struct {
 	// Channels is empty while there are questions.
 	Channels []v1alpha1.Channel
-	// Addressing is reference if the list has reference numbers such as 40001.
+	// Addressing is Reference if the list has reference numbers such as 40001.
 	Addressing v1alpha1.ModbusAddressing
 	Columns    []Column
 	// Notes report conclusions, and lines that are left out.

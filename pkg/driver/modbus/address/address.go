@@ -1,7 +1,7 @@
 // Package address parses the addresses of Modbus channels. Admission, the driver and the index of outputs share it, so that they agree.
 //
 //	holding:100       register 100, counted from 0; the tables are coil, discrete, input and holding
-//	40101             the same register, if the module has addressing: reference
+//	40101             the same register, if the module has addressing: Reference
 //	holding:100[3]    the fourth element, each as long as the channel's data type
 //	holding:100.5     bit 5 of the register; bit 0 is the least significant
 //	holding:100[3].5  bit 5 of the fourth register
@@ -28,9 +28,9 @@ type Addressing string
 
 const (
 	// ZeroBased accepts only TABLE:OFFSET.
-	ZeroBased Addressing = "zeroBased"
+	ZeroBased Addressing = "ZeroBased"
 	// Reference also accepts reference numbers of five or six digits: 40001 is holding:0.
-	Reference Addressing = "reference"
+	Reference Addressing = "Reference"
 )
 
 // Table is one of the four tables of the Modbus data model, or a SunSpec model such as "sunspec:103". A model is in the holding registers,
@@ -264,7 +264,7 @@ func parseBase(text string, addressing Addressing) (p parsed, rule string) {
 		if same, rule := parseBase(text, Reference); rule == "" {
 			instead = same.String()
 		}
-		return p, `is a reference number: set modbus.addressing to reference, or write TABLE:OFFSET, such as "` + instead + `"`
+		return p, `is a reference number: set modbus.addressing to Reference, or write TABLE:OFFSET, such as "` + instead + `"`
 	case len(text) != 5 && len(text) != 6:
 		return p, `must be a reference number of five or six digits, such as "40001"`
 	}

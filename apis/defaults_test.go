@@ -69,10 +69,12 @@ func TestDefaults(t *testing.T) {
 		{
 			name: "Modbus unit 0 stays 0",
 			obj: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, Modbus: &physical.ModbusConnection{
-				UnitID: ptr.To[int32](0), WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference,
+				UnitID:         ptr.To[int32](0),
+				ModbusSettings: physical.ModbusSettings{WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference},
 			}}},
 			want: &physical.IOModule{Spec: physical.IOModuleSpec{Probe: probe, Modbus: &physical.ModbusConnection{
-				UnitID: ptr.To[int32](0), WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference,
+				UnitID:         ptr.To[int32](0),
+				ModbusSettings: physical.ModbusSettings{WordOrder: physical.WordOrderDCBA, Addressing: physical.ModbusAddressingReference},
 			}}},
 		},
 		{

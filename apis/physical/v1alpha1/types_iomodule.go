@@ -208,92 +208,99 @@ type ModbusConnection struct {
 	// +k8s:minimum=0
 	// +k8s:maximum=255
 	UnitID *int32 `json:"unitID,omitempty" protobuf:"varint,2,opt,name=unitID"`
-	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. Default: the profile's, else ABCD.
+	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
+	// Modbus RTU frames.
+	// +optional
+	// +k8s:optional
+	Framing ModbusFraming `json:"framing,omitempty" protobuf:"bytes,3,opt,name=framing,casttype=ModbusFraming"`
+	// Time to wait between connecting and the first request, for devices that are not
+	// ready earlier. At most 10s. Default 0s.
+	// +optional
+	// +k8s:optional
+	ConnectDelay *metav1.Duration `json:"connectDelay,omitempty" protobuf:"bytes,4,opt,name=connectDelay"`
+	// Settings of the device's model. Each replaces that of the module's profile.
+	ModbusSettings `json:",inline" protobuf:"bytes,5,opt,name=modbusSettings"`
+}
+
+// ModbusSettings are the settings that all Modbus devices of a model share. A module's
+// setting replaces that of its DeviceProfile.
+type ModbusSettings struct {
+	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
 	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
 	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
 	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
 	// A wrong order gives wrong values without an error. Compare a value with a known reading.
 	// +optional
 	// +k8s:optional
-	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,3,opt,name=wordOrder,casttype=WordOrder"`
+	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,1,opt,name=wordOrder,casttype=WordOrder"`
 	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
-	// ("40101" too).
+	// ("40101" too). If a profile has Reference, its modules have it too.
 	// +optional
 	// +k8s:optional
-	Addressing ModbusAddressing `json:"addressing,omitempty" protobuf:"bytes,4,opt,name=addressing,casttype=ModbusAddressing"`
+	Addressing ModbusAddressing `json:"addressing,omitempty" protobuf:"bytes,2,opt,name=addressing,casttype=ModbusAddressing"`
 	// Close the connection after each poll. Use it with a long poll period, for
 	// devices that serve only one client at a time.
 	// +optional
 	// +k8s:optional
-	CloseAfterPoll bool `json:"closeAfterPoll,omitempty" protobuf:"varint,5,opt,name=closeAfterPoll"`
+	CloseAfterPoll *bool `json:"closeAfterPoll,omitempty" protobuf:"varint,3,opt,name=closeAfterPoll"`
 	// Number of TCP connections that the device accepts (1 to 64). If there are more
 	// clients, only the probe connects to the device, and the other clients use the probe.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=64
-	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,6,opt,name=maxConnections"`
-	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
-	// Modbus RTU frames.
-	// +optional
-	// +k8s:optional
-	Framing ModbusFraming `json:"framing,omitempty" protobuf:"bytes,7,opt,name=framing,casttype=ModbusFraming"`
-	// Time to wait between connecting and the first request, for devices that are not
-	// ready earlier. At most 10s. Default 0s.
-	// +optional
-	// +k8s:optional
-	ConnectDelay *metav1.Duration `json:"connectDelay,omitempty" protobuf:"bytes,8,opt,name=connectDelay"`
+	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,4,opt,name=maxConnections"`
 	// Pause between a response and the next request, for devices that lose requests
 	// without it. At most 1s. Default 0s.
 	// +optional
 	// +k8s:optional
-	RequestDelay *metav1.Duration `json:"requestDelay,omitempty" protobuf:"bytes,9,opt,name=requestDelay"`
+	RequestDelay *metav1.Duration `json:"requestDelay,omitempty" protobuf:"bytes,5,opt,name=requestDelay"`
 	// Largest number of registers in one read request (1 to 125). Default 125.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=125
-	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty" protobuf:"varint,10,opt,name=maxReadRegisters"`
+	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty" protobuf:"varint,6,opt,name=maxReadRegisters"`
 	// Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=2000
-	MaxReadBits *int32 `json:"maxReadBits,omitempty" protobuf:"varint,11,opt,name=maxReadBits"`
+	MaxReadBits *int32 `json:"maxReadBits,omitempty" protobuf:"varint,7,opt,name=maxReadBits"`
 	// Largest number of unused registers or bits between two values of one read request
 	// (0 to 125). Default 16. With 0, no unused address is read.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=0
 	// +k8s:maximum=125
-	MaxReadGap *int32 `json:"maxReadGap,omitempty" protobuf:"varint,12,opt,name=maxReadGap"`
+	MaxReadGap *int32 `json:"maxReadGap,omitempty" protobuf:"varint,8,opt,name=maxReadGap"`
 	// Function code that writes one coil: 5 (default) or 15.
 	// +optional
 	// +k8s:optional
-	CoilWriteFunction *int32 `json:"coilWriteFunction,omitempty" protobuf:"varint,13,opt,name=coilWriteFunction"`
+	CoilWriteFunction *int32 `json:"coilWriteFunction,omitempty" protobuf:"varint,9,opt,name=coilWriteFunction"`
 	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device
 	// answers "illegal function". Wider values and writeBlocks always use 16.
 	// +optional
 	// +k8s:optional
-	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty" protobuf:"varint,14,opt,name=registerWriteFunction"`
+	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty" protobuf:"varint,10,opt,name=registerWriteFunction"`
 	// How a bit, bit field or byte of a register is written: Mask (default; function 22)
 	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,
 	// and a change by the device between the read and the write is lost.
 	// +optional
 	// +k8s:optional
-	BitWrite ModbusBitWrite `json:"bitWrite,omitempty" protobuf:"bytes,15,opt,name=bitWrite,casttype=ModbusBitWrite"`
+	BitWrite ModbusBitWrite `json:"bitWrite,omitempty" protobuf:"bytes,11,opt,name=bitWrite,casttype=ModbusBitWrite"`
 	// Registers or coils that the device accepts only together, at most 64 blocks. A
 	// module's list replaces that of its profile.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=64
-	WriteBlocks []ModbusWriteBlock `json:"writeBlocks,omitempty" protobuf:"bytes,16,rep,name=writeBlocks"`
+	WriteBlocks []ModbusWriteBlock `json:"writeBlocks,omitempty" protobuf:"bytes,12,rep,name=writeBlocks"`
 	// Start each read of coils or discrete inputs at address 0, for devices that return
 	// wrong bits from other addresses. Only the first maxReadBits can then be read.
 	// +optional
 	// +k8s:optional
-	ReadBitsFromZero bool `json:"readBitsFromZero,omitempty" protobuf:"varint,17,opt,name=readBitsFromZero"`
+	ReadBitsFromZero *bool `json:"readBitsFromZero,omitempty" protobuf:"varint,13,opt,name=readBitsFromZero"`
 }
 
 // ModbusBitWrite is the method that writes a part of a register.
@@ -461,9 +468,10 @@ type EtherNetIPConnection struct {
 	// +k8s:maxLength=128
 	Path string `json:"path,omitempty" protobuf:"bytes,2,opt,name=path"`
 	// Read only the device's identity. For devices that refuse a Forward Open.
+	// Default: the profile's, else false.
 	// +optional
 	// +k8s:optional
-	IdentityOnly bool `json:"identityOnly,omitempty" protobuf:"varint,3,opt,name=identityOnly"`
+	IdentityOnly *bool `json:"identityOnly,omitempty" protobuf:"varint,3,opt,name=identityOnly"`
 	// Number of CIP connections that the device accepts (1 to 256). If there are more
 	// clients, only the probe connects to the device, and the other clients use the probe.
 	// +optional

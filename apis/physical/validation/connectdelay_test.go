@@ -16,7 +16,9 @@ func TestConnectDelayExcludesCloseAfterPoll(t *testing.T) {
 	module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "inverter"}, Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
 		Modbus: &physical.ModbusConnection{
-			Endpoint: "tcp://192.0.2.1", CloseAfterPoll: true, ConnectDelay: &metav1.Duration{Duration: time.Second},
+			Endpoint:       "tcp://192.0.2.1",
+			ConnectDelay:   &metav1.Duration{Duration: time.Second},
+			ModbusSettings: physical.ModbusSettings{CloseAfterPoll: new(true)},
 		},
 	}}
 	errs := ValidateIOModule(module)

@@ -20,7 +20,7 @@ func TestValidateDeviceProfile(t *testing.T) {
 		{"reference number", func(s *physical.DeviceProfileSpec) { s.Channels[0].Address = "30013" }, "spec.channels[0].address"},
 		{"reference number with addressing", func(s *physical.DeviceProfileSpec) {
 			s.Channels[0].Address = "30013"
-			s.Modbus = &physical.ModbusProfile{Addressing: physical.ModbusAddressingReference}
+			s.Modbus = &physical.ModbusSettings{Addressing: physical.ModbusAddressingReference}
 		}, ""},
 		{"settings of another protocol", func(s *physical.DeviceProfileSpec) { s.Ethernetip = &physical.EtherNetIPProfile{} },
 			"spec.ethernetip"},

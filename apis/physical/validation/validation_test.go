@@ -36,7 +36,10 @@ func modbusModule(endpoint string) *physical.IOModule {
 		ObjectMeta: metav1.ObjectMeta{Name: "pump", Namespace: "site-a"},
 		Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
-			Modbus:   &physical.ModbusConnection{Endpoint: endpoint, Addressing: physical.ModbusAddressingZeroBased},
+			Modbus: &physical.ModbusConnection{
+				Endpoint:       endpoint,
+				ModbusSettings: physical.ModbusSettings{Addressing: physical.ModbusAddressingZeroBased},
+			},
 		},
 	}
 }

@@ -41,7 +41,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 	opcua := physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: &physical.OPCUAConnection{Endpoint: "opc.tcp://plc"}}
 	logix := physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP, Ethernetip: &physical.EtherNetIPConnection{Endpoint: "tcp://plc"}}
 	identityOnly := *logix.DeepCopy()
-	identityOnly.Ethernetip.IdentityOnly = true
+	identityOnly.Ethernetip.IdentityOnly = new(true)
 	for _, tc := range []struct {
 		spec     physical.IOModuleSpec
 		address  string

@@ -231,11 +231,11 @@ func storedIOModule() *physical.IOModule {
 	return &physical.IOModule{ObjectMeta: meta("press"), Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus,
 		Modbus: &physical.ModbusConnection{
-			Endpoint:       "tcp://192.0.2.1",
-			UnitID:         ptr.To(int32(1)),
-			WordOrder:      physical.WordOrderABCD,
-			Addressing:     physical.ModbusAddressingZeroBased,
-			MaxConnections: ptr.To(int32(4)),
+			Endpoint: "tcp://192.0.2.1",
+			UnitID:   ptr.To(int32(1)),
+			ModbusSettings: physical.ModbusSettings{
+				WordOrder: physical.WordOrderABCD, Addressing: physical.ModbusAddressingZeroBased, MaxConnections: ptr.To(int32(4)),
+			},
 		},
 		Probe: &physical.ProbeSettings{
 			Period:           &metav1.Duration{Duration: 500 * time.Millisecond},

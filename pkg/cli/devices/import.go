@@ -194,7 +194,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: c.options.Protocol, Channels: list.Channels},
 		}
 		if list.Addressing != "" {
-			profile.Spec.Modbus = &v1alpha1.ModbusProfile{Addressing: list.Addressing}
+			profile.Spec.Modbus = &v1alpha1.ModbusSettings{Addressing: list.Addressing}
 		}
 		return profile
 	}

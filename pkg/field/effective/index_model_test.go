@@ -205,7 +205,7 @@ func randomObject(random *rand.Rand, namespace string, version int) metav1.Objec
 	case 0:
 		p := &v1alpha1.DeviceProfile{ObjectMeta: meta("p")}
 		p.Spec.Protocol = v1alpha1.ProtocolModbus
-		p.Spec.Modbus = &v1alpha1.ModbusProfile{}
+		p.Spec.Modbus = &v1alpha1.ModbusSettings{}
 		p.Spec.Modbus.MaxConnections = ptr.To(1 + random.Int32N(4))
 		for i := range 1 + random.IntN(3) {
 			p.Spec.Channels = append(p.Spec.Channels, v1alpha1.Channel{

@@ -250,7 +250,7 @@ func TestSameDevice(t *testing.T) {
 	}{
 		"maxConnections": {func(c *v1alpha1.ModbusConnection) { c.MaxConnections = ptr.To(int32(9)) }, true},
 		"addressing":     {func(c *v1alpha1.ModbusConnection) { c.Addressing = v1alpha1.ModbusAddressingReference }, true},
-		"closeAfterPoll": {func(c *v1alpha1.ModbusConnection) { c.CloseAfterPoll = true }, true},
+		"closeAfterPoll": {func(c *v1alpha1.ModbusConnection) { c.CloseAfterPoll = new(true) }, true},
 		"the port":       {func(c *v1alpha1.ModbusConnection) { c.Endpoint += ":502" }, true},
 		"another port":   {func(c *v1alpha1.ModbusConnection) { c.Endpoint += ":503" }, false},
 		"the framing":    {func(c *v1alpha1.ModbusConnection) { c.Framing = v1alpha1.ModbusFramingTCP }, true},

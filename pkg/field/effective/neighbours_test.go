@@ -106,7 +106,7 @@ func TestLaterBlockGetsOneOwner(t *testing.T) {
 	profile.Namespace = ns
 	profile.Name = "p"
 	profile.Spec.Protocol = v1alpha1.ProtocolModbus
-	profile.Spec.Modbus = &v1alpha1.ModbusProfile{WriteBlocks: edited.Spec.Modbus.WriteBlocks}
+	profile.Spec.Modbus = &v1alpha1.ModbusSettings{WriteBlocks: edited.Spec.Modbus.WriteBlocks}
 	for name, addBlock := range map[string]func(*Index){
 		"module":  func(x *Index) { x.Update(plain, edited) },
 		"profile": func(x *Index) { x.Update(nil, profile) },

@@ -20,7 +20,7 @@ import (
 func meter() *v1alpha1.DeviceProfile {
 	return &v1alpha1.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "meter"}, Spec: v1alpha1.DeviceProfileSpec{
 		Protocol: v1alpha1.ProtocolModbus,
-		Modbus: &v1alpha1.ModbusProfile{
+		Modbus: &v1alpha1.ModbusSettings{
 			WordOrder: v1alpha1.WordOrderCDAB, Addressing: v1alpha1.ModbusAddressingReference, MaxConnections: ptr.To[int32](1),
 		},
 		Channels: []v1alpha1.Channel{
@@ -74,6 +74,52 @@ func TestModuleOverridesItsProfile(t *testing.T) {
 	require.Nil(t, problem, "tag that overrides the unit")
 	assert.Equal(t, "MW", resolved.EngineeringUnit, "tag that overrides the unit")
 	assert.Equal(t, "input:100", resolved.Address, "tag that overrides the unit")
+}
+
+// Req: F-05
+func TestModuleSwitchesOffWhatItsProfileSwitchesOn(t *testing.T) {
+	on := new(true)
+	off := new(false)
+	for _, tc := range []struct {
+		name                  string
+		module, profile, want *bool
+	}{
+		{"neither", nil, nil, nil},
+		{"only the profile", nil, on, on},
+		{"only the module", on, nil, on},
+		{"the module switches off", off, on, off},
+		{"the module switches on", on, off, on},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			module := metered("m1")
+			module.Spec.Modbus.CloseAfterPoll = tc.module
+			module.Spec.Modbus.ReadBitsFromZero = tc.module
+			profile := meter()
+			profile.Spec.Modbus.CloseAfterPoll = tc.profile
+			profile.Spec.Modbus.ReadBitsFromZero = tc.profile
+			merged := WithProfile(module, profile).Spec.Modbus
+			assert.Equal(t, tc.want, merged.CloseAfterPoll, "closeAfterPoll")
+			assert.Equal(t, tc.want, merged.ReadBitsFromZero, "readBitsFromZero")
+
+			module.Spec.Protocol = v1alpha1.ProtocolEtherNetIP
+			module.Spec.Modbus = nil
+			module.Spec.Ethernetip = &v1alpha1.EtherNetIPConnection{IdentityOnly: tc.module}
+			profile.Spec = v1alpha1.DeviceProfileSpec{
+				Protocol: v1alpha1.ProtocolEtherNetIP, Ethernetip: &v1alpha1.EtherNetIPProfile{IdentityOnly: tc.profile},
+			}
+			assert.Equal(t, tc.want, WithProfile(module, profile).Spec.Ethernetip.IdentityOnly, "identityOnly")
+		})
+	}
+}
+
+// Req: F-05
+func TestModuleInheritsEveryModbusSetting(t *testing.T) {
+	for seed := range int64(5) {
+		profile := meter()
+		filler(seed).Fill(profile.Spec.Modbus)
+		profile.Spec.Modbus.Addressing = v1alpha1.ModbusAddressingReference
+		assert.Equal(t, *profile.Spec.Modbus, WithProfile(metered("m1"), profile).Spec.Modbus.ModbusSettings, "seed %d", seed)
+	}
 }
 
 func TestProfileOfAnotherProtocolIsIgnored(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -48,7 +49,7 @@ var ethernetipRow = Protocol{
 		},
 		OutputDevice: routeKey,
 		IdentityDevice: func(spec *v1alpha1.IOModuleSpec) string {
-			if spec.Ethernetip.Path == "" || spec.Ethernetip.IdentityOnly {
+			if spec.Ethernetip.Path == "" || ptr.Deref(spec.Ethernetip.IdentityOnly, false) {
 				return ""
 			}
 			return routeKey(spec)
@@ -56,6 +57,7 @@ var ethernetipRow = Protocol{
 		Access: func(spec *v1alpha1.IOModuleSpec, hostPort string) any {
 			access := *spec.Ethernetip
 			access.Endpoint = cmp.Or(hostPort, access.Endpoint)
+			access.IdentityOnly = new(ptr.Deref(access.IdentityOnly, false))
 			access.MaxConnections = nil
 			return access
 		},
@@ -98,7 +100,7 @@ func ethernetipPartAddress(_ *v1alpha1.IOModuleSpec, channel driver.Channel, par
 
 func applyEtherNetIPProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
 	merged := *spec.Ethernetip
-	merged.IdentityOnly = merged.IdentityOnly || profile.Ethernetip.IdentityOnly
+	merged.IdentityOnly = cmp.Or(merged.IdentityOnly, profile.Ethernetip.IdentityOnly)
 	merged.MaxConnections = cmp.Or(merged.MaxConnections, profile.Ethernetip.MaxConnections)
 	spec.Ethernetip = &merged
 }
@@ -113,7 +115,7 @@ func validateEtherNetIP(spec *v1alpha1.IOModuleSpec, path *field.Path) field.Err
 }
 
 func validateEtherNetIPAddress(spec *v1alpha1.IOModuleSpec, channel driver.Channel, path *field.Path) field.ErrorList {
-	if spec.Ethernetip != nil && spec.Ethernetip.IdentityOnly {
+	if spec.Ethernetip != nil && ptr.Deref(spec.Ethernetip.IdentityOnly, false) {
 		return field.ErrorList{field.Invalid(path.Child("address"), channel.Address,
 			"cannot be read, because ethernetip.identityOnly is set: remove one of the two")}
 	}
@@ -125,7 +127,7 @@ func openEtherNetIP(client *ethernetip.Driver, spec *v1alpha1.IOModuleSpec) (dri
 	return client.Open(ethernetip.Config{
 		Endpoint:     connection.Endpoint,
 		Path:         connection.Path,
-		IdentityOnly: connection.IdentityOnly,
+		IdentityOnly: ptr.Deref(connection.IdentityOnly, false),
 		Timeout:      spec.Probe.Timeout.Duration,
 		Channels:     readableFirst(declaredChannels(spec)),
 	})

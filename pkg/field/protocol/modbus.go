@@ -85,7 +85,7 @@ func validateModbus(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLi
 	if delay < 0 || delay > maxConnectDelay {
 		errs = append(errs, field.Invalid(path.Child("connectDelay"), delay.String(), "must be between 0s and "+maxConnectDelay.String()))
 	}
-	if spec.Modbus.CloseAfterPoll && delay > 0 {
+	if ptr.Deref(spec.Modbus.CloseAfterPoll, false) && delay > 0 {
 		const rule = "must be false with connectDelay, because each check would wait for it. Remove one of the two"
 		errs = append(errs, field.Invalid(path.Child("closeAfterPoll"), true, rule))
 	}
@@ -94,15 +94,11 @@ func validateModbus(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorLi
 
 func applyModbusProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
 	merged := *spec.Modbus
-	shared := profile.Modbus
-	merged.WordOrder = cmp.Or(merged.WordOrder, shared.WordOrder)
-	inheritsClose := shared.CloseAfterPoll && merged.ConnectDelay == nil
-	merged.CloseAfterPoll = merged.CloseAfterPoll || inheritsClose
-	merged.MaxConnections = cmp.Or(merged.MaxConnections, shared.MaxConnections)
-	if shared.Addressing == v1alpha1.ModbusAddressingReference {
-		merged.Addressing = shared.Addressing // It allows both notations.
+	shared := *profile.Modbus
+	if merged.ConnectDelay != nil {
+		shared.CloseAfterPoll = nil // Each check would wait for the delay.
 	}
-	inheritModbusQuirks(&merged, shared)
+	inheritModbusSettings(&merged.ModbusSettings, &shared)
 	spec.Modbus = &merged
 }
 
@@ -149,7 +145,7 @@ func openModbus(client *modbus.Driver, spec *v1alpha1.IOModuleSpec) (driver.Devi
 		UnitID:         uint8(*connection.UnitID),
 		WordOrder:      modbus.WordOrder(connection.WordOrder),
 		Addressing:     modbus.Addressing(connection.Addressing),
-		CloseAfterPoll: connection.CloseAfterPoll,
+		CloseAfterPoll: ptr.Deref(connection.CloseAfterPoll, false),
 		Framing:        modbus.Framing(connection.Framing),
 		ConnectDelay:   modbusSettings(spec).ConnectDelay,
 		Timeout:        spec.Probe.Timeout.Duration,
@@ -160,7 +156,7 @@ func openModbus(client *modbus.Driver, spec *v1alpha1.IOModuleSpec) (driver.Devi
 		MaxReadRegisters: int(ptr.Deref(connection.MaxReadRegisters, 0)),
 		MaxReadBits:      int(ptr.Deref(connection.MaxReadBits, 0)),
 		MaxReadGap:       maxReadGap,
-		ReadBitsFromZero: connection.ReadBitsFromZero,
+		ReadBitsFromZero: ptr.Deref(connection.ReadBitsFromZero, false),
 		Writes:           writes,
 	})
 }

@@ -68,18 +68,24 @@ func modbusWriteSettings(spec *v1alpha1.IOModuleSpec, path *field.Path) (address
 	return settings, errs
 }
 
-// inheritModbusQuirks adds the settings of a profile that a module does not set.
-func inheritModbusQuirks(module *v1alpha1.ModbusConnection, profile *v1alpha1.ModbusProfile) {
+// inheritModbusSettings adds the settings of a profile that a module does not set.
+func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
+	module.WordOrder = cmp.Or(module.WordOrder, profile.WordOrder)
+	module.CloseAfterPoll = cmp.Or(module.CloseAfterPoll, profile.CloseAfterPoll)
+	module.MaxConnections = cmp.Or(module.MaxConnections, profile.MaxConnections)
 	module.RequestDelay = cmp.Or(module.RequestDelay, profile.RequestDelay)
 	module.MaxReadRegisters = cmp.Or(module.MaxReadRegisters, profile.MaxReadRegisters)
 	module.MaxReadBits = cmp.Or(module.MaxReadBits, profile.MaxReadBits)
 	module.MaxReadGap = cmp.Or(module.MaxReadGap, profile.MaxReadGap)
-	module.ReadBitsFromZero = module.ReadBitsFromZero || profile.ReadBitsFromZero
+	module.ReadBitsFromZero = cmp.Or(module.ReadBitsFromZero, profile.ReadBitsFromZero)
 	module.CoilWriteFunction = cmp.Or(module.CoilWriteFunction, profile.CoilWriteFunction)
 	module.RegisterWriteFunction = cmp.Or(module.RegisterWriteFunction, profile.RegisterWriteFunction)
 	module.BitWrite = cmp.Or(module.BitWrite, profile.BitWrite)
 	if len(module.WriteBlocks) == 0 {
 		module.WriteBlocks = profile.WriteBlocks
+	}
+	if profile.Addressing == v1alpha1.ModbusAddressingReference {
+		module.Addressing = profile.Addressing // It allows both notations, and the profile's channels need it.
 	}
 }
 
@@ -110,7 +116,7 @@ func modbusWritesDigest(connection *v1alpha1.ModbusConnection) string {
 		return ""
 	}
 	// API types can always be encoded.
-	data, _ := json.Marshal(v1alpha1.ModbusProfile{
+	data, _ := json.Marshal(v1alpha1.ModbusSettings{
 		CoilWriteFunction:     connection.CoilWriteFunction,
 		RegisterWriteFunction: connection.RegisterWriteFunction,
 		BitWrite:              connection.BitWrite,

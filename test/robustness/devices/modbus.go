@@ -60,7 +60,11 @@ func (d *Device) AddUnit(id byte, points []v1alpha1.DataType) *Device {
 }
 
 func (m *modbusUnit) spec(maxConnections *int32) v1alpha1.IOModuleSpec {
-	connection := &v1alpha1.ModbusConnection{Endpoint: m.Endpoint(), UnitID: new(int32(m.id)), MaxConnections: maxConnections}
+	connection := &v1alpha1.ModbusConnection{
+		Endpoint:       m.Endpoint(),
+		UnitID:         new(int32(m.id)),
+		ModbusSettings: v1alpha1.ModbusSettings{MaxConnections: maxConnections},
+	}
 	m.declareQuirks(connection)
 	return v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: connection}
 }

@@ -202,7 +202,7 @@ func (p *parser) validate() error {
 		ObjectMeta: metav1.ObjectMeta{Name: "list"}, Spec: v1alpha1.DeviceProfileSpec{Protocol: p.Protocol, Channels: p.list.Channels},
 	}
 	if p.list.Addressing != "" {
-		profile.Spec.Modbus = &v1alpha1.ModbusProfile{Addressing: p.list.Addressing}
+		profile.Spec.Modbus = &v1alpha1.ModbusSettings{Addressing: p.list.Addressing}
 	}
 	errs := v1alpha1.Validate_DeviceProfile(context.Background(), operation.Operation{Type: operation.Create}, nil, profile, nil)
 	for _, err := range append(errs, validation.ValidateDeviceProfile(profile)...) {

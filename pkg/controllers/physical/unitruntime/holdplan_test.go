@@ -86,7 +86,7 @@ func TestFormerPlanSurvivesLossOfBothProfiles(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "v1", UID: "v1", Generation: 1},
 		Spec: v1alpha1.DeviceProfileSpec{
 			Protocol: v1alpha1.ProtocolModbus,
-			Modbus:   &v1alpha1.ModbusProfile{WriteBlocks: []v1alpha1.ModbusWriteBlock{{Address: "holding:1", Count: 2}}},
+			Modbus:   &v1alpha1.ModbusSettings{WriteBlocks: []v1alpha1.ModbusWriteBlock{{Address: "holding:1", Count: 2}}},
 			Channels: []v1alpha1.Channel{{Name: "speed", Address: "holding:1", DataType: v1alpha1.DataTypeUint16}},
 		},
 	}

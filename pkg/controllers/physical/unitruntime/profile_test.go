@@ -39,7 +39,7 @@ func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	profile := &v1alpha1.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "meter", UID: "meter", Generation: 1}, Spec: v1alpha1.DeviceProfileSpec{
 			Protocol: v1alpha1.ProtocolModbus,
-			Modbus:   &v1alpha1.ModbusProfile{WordOrder: v1alpha1.WordOrderCDAB, MaxConnections: ptr.To[int32](1)},
+			Modbus:   &v1alpha1.ModbusSettings{WordOrder: v1alpha1.WordOrderCDAB, MaxConnections: ptr.To[int32](1)},
 		},
 	}
 	for i := range 50 {

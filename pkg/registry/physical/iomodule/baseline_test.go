@@ -22,7 +22,7 @@ func TestOnlyAnotherAddressResetsBaseline(t *testing.T) {
 		return physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: link}
 	}
 	rack := func(path string, identityOnly bool) physical.IOModuleSpec {
-		link := &physical.EtherNetIPConnection{Endpoint: "tcp://plc:502", Path: path, IdentityOnly: identityOnly}
+		link := &physical.EtherNetIPConnection{Endpoint: "tcp://plc:502", Path: path, IdentityOnly: &identityOnly}
 		return physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP, Ethernetip: link}
 	}
 	// Each line is one device.

@@ -28,7 +28,7 @@ func TestStoredModulesStayEditableUnderNewRules(t *testing.T) {
 		errs int
 	}{
 		{"new label", func(m *physical.IOModule) { m.Labels = map[string]string{"line": "1"} }, 0},
-		{"another field", func(m *physical.IOModule) { m.Spec.Modbus.CloseAfterPoll = true }, 0},
+		{"another field", func(m *physical.IOModule) { m.Spec.Modbus.CloseAfterPoll = new(true) }, 0},
 		{"valid count", func(m *physical.IOModule) { m.Spec.Channels[0].Count = ptr.To[int32](8) }, 0},
 		{"invalid count", func(m *physical.IOModule) { m.Spec.Channels[0].Count = ptr.To[int32](126) }, 1},
 		{"second invalid channel", func(m *physical.IOModule) {

@@ -743,7 +743,8 @@ func TestStatus(t *testing.T) {
 // Req: S-12
 func TestWatchdogTags(t *testing.T) {
 	valid := physical.Tag{
-		Name: "alive", Address: "holding:9", Access: physical.AccessWrite, DataType: physical.DataTypeUint16, Role: physical.TagRoleWatchdog,
+		Name: "alive", Address: "holding:9", Access: physical.AccessWrite, DataType: physical.DataTypeUint16,
+		Role: physical.TagRoleWatchdog,
 	}
 	for want, change := range map[string]func(*physical.Tag){
 		"":                       func(*physical.Tag) {},

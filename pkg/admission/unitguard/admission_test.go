@@ -709,7 +709,8 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 		{"tag with another address", nil, extra(func(tag *physical.Tag) { tag.Address = "holding:1" }), false},
 		{"tag that starts to write", extra(func(tag *physical.Tag) { tag.Access = physical.AccessRead }), extra(func(*physical.Tag) {}),
 			true},
-		{"conflict that was stored before", extra(func(*physical.Tag) {}), extra(func(tag *physical.Tag) { tag.EngineeringUnit = "1/min" }), false},
+		{"conflict that was stored before", extra(func(*physical.Tag) {}),
+			extra(func(tag *physical.Tag) { tag.EngineeringUnit = "1/min" }), false},
 		{"IOModule with the endpoint of another", moved,
 			changed(moved, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.1:502" }), true},
 	} {

@@ -94,13 +94,14 @@ func TestNewWatchdogNeedsOverrideInEveryState(t *testing.T) {
 	}
 	plain := module(physical.Tag{Address: "holding:1"})
 	watchdog := module(physical.Tag{Address: "holding:1", Role: physical.TagRoleWatchdog})
+	moved := module(physical.Tag{Address: "holding:2", Role: physical.TagRoleWatchdog})
 	for name, c := range map[string]struct {
 		stored, updated runtime.Object
 		want            int32
 	}{
 		"created":                            {nil, watchdog, http.StatusForbidden},
 		"added":                              {plain, watchdog, http.StatusForbidden},
-		"moved":                              {watchdog, module(physical.Tag{Address: "holding:2", Role: physical.TagRoleWatchdog}), http.StatusForbidden},
+		"moved":                              {watchdog, moved, http.StatusForbidden},
 		"unchanged watchdog":                 {watchdog, watchdog, http.StatusOK},
 		"watchdog removed from an idle Unit": {watchdog, plain, http.StatusOK},
 	} {

@@ -44,7 +44,9 @@ func inState(state v1alpha1.ModuleState, reason string) func(*v1alpha1.IOModule)
 }
 
 func valuesOf(quality v1alpha1.TagQuality) *v1alpha1.IOModuleChannels {
-	value := v1alpha1.ModuleChannel{Name: "power", Quality: quality, EngineeringUnit: "W", Status: string(quality), Message: "no such register"}
+	value := v1alpha1.ModuleChannel{
+		Name: "power", Quality: quality, EngineeringUnit: "W", Status: string(quality), Message: "no such register",
+	}
 	if quality != v1alpha1.QualityBad {
 		value.Value = ptr.To("234.5")
 		value.Message = ""

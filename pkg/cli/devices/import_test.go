@@ -126,7 +126,9 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	s = newSession().Run(t, "import", fileOf(t, "plc.csv", s.Out), "--protocol", "opcua", "--endpoint", "opc.tcp://plc").WantOK(t)
 	var imported v1alpha1.IOModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &imported))
-	want := []v1alpha1.Channel{own, shared, {Name: "Pump/speed", Address: "ns=2;s=Speed", DataType: v1alpha1.DataTypeFloat64, EngineeringUnit: "rpm"}}
+	want := []v1alpha1.Channel{
+		own, shared, {Name: "Pump/speed", Address: "ns=2;s=Speed", DataType: v1alpha1.DataTypeFloat64, EngineeringUnit: "rpm"},
+	}
 	assert.Equal(t, want, imported.Spec.Channels)
 
 	// The word order of a device is in the settings of its module, and a list has only channels.

@@ -116,7 +116,8 @@ func TestParametersAreMarkedAndCompleted(t *testing.T) {
 	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 		UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 		Tags: []v1alpha1.Tag{
-			{Name: "speed", Access: v1alpha1.AccessReadWrite}, {Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleParameter},
+			{Name: "speed", Access: v1alpha1.AccessReadWrite},
+			{Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleParameter},
 		},
 	}}
 	for state, want := range map[v1alpha1.UnitState]string{

@@ -15,7 +15,8 @@ import (
 func heldTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{
 		{ControlModule: "pump-3", Name: "level", Value: ptr.To("7"), Quality: v1alpha1.QualityGood},
-		{ControlModule: "pump-3", Name: "limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood, EngineeringUnit: "%", BeforeHold: ptr.To("35")},
+		{ControlModule: "pump-3", Name: "limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood,
+			EngineeringUnit: "%", BeforeHold: ptr.To("35")},
 		{ControlModule: "valve-1", Name: "open", Value: ptr.To("false"), Quality: v1alpha1.QualityGood, BeforeHold: ptr.To("true\x1b")},
 	}}
 }

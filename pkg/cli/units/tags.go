@@ -379,7 +379,8 @@ func completeTags(
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
-					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(strings.TrimSpace(string(tag.DataType)+" "+tag.EngineeringUnit))))
+					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
+					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(description)))
 				}
 			}
 		}

@@ -120,7 +120,8 @@ func TestCompletionOffersTags(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 			UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 			Tags: []v1alpha1.Tag{
-				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, EngineeringUnit: "1/min"}, {Name: "temp"},
+				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, EngineeringUnit: "1/min"},
+				{Name: "temp"},
 			},
 		},
 	}

@@ -143,11 +143,13 @@ func TestCheckTag(t *testing.T) {
 		{"a type that has no scale", modbus, v1alpha1.Tag{Channel: "heat", DataType: v1alpha1.DataTypeBool}, "", ""},
 		{"a noValue outside the tag's type", modbus, v1alpha1.Tag{Channel: "level", NoValue: []string{"-1"}}, "noValue[0]",
 			"from 0 to 65535"},
-		{"a watchdog with the type of its channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
+		{"a watchdog with the type of its channel", modbus,
+			v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
 		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "", ""},
 		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm",
 			"a string has no limits"},
-		{"a watchdog without a type", opcua, v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType", "watchdog"},
+		{"a watchdog without a type", opcua,
+			v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType", "watchdog"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			errs := ChannelsOf(&tc.spec).Check(&tc.tag, field.NewPath("tag"))
@@ -221,7 +223,8 @@ func TestResolveTag(t *testing.T) {
 			r, wrong := ChannelsOf(&spec).Resolve(&tc.tag)
 			have := strings.TrimSpace(
 				strings.Join([]string{r.Address, string(r.DataType), text(ptr.Deref(r.Count, 0)), string(r.WordOrder), string(r.Access),
-					text(ScalingOf(r.Scaling).ScaleFloat(1, 64, 0)), r.EngineeringUnit, text(r.NoValue), text(len(r.Texts)), r.ScaleFrom}, " "))
+					text(ScalingOf(r.Scaling).ScaleFloat(1, 64, 0)), r.EngineeringUnit,
+					text(r.NoValue), text(len(r.Texts)), r.ScaleFrom}, " "))
 			assert.Nil(t, wrong)
 			assert.Equal(t, tc.want, have)
 		})

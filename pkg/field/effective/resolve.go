@@ -50,7 +50,8 @@ func (l Limit) In(s driver.Scaling) driver.Range { return l.Convert(l.Scaling, s
 func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	r := Resolved{Channel: v1alpha1.Channel{
 		Name: nameOf(tag), Address: tag.Address, DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder,
-		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit, Range: tag.Range, NoValue: tag.NoValue,
+		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit,
+		Range: tag.Range, NoValue: tag.NoValue,
 		ScaleFrom: tag.ScaleFrom, Texts: tag.Texts,
 	}}
 	var (

@@ -28,7 +28,8 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	s.addModule(t, "inverter", d, 1, func(spec *v1alpha1.IOModuleSpec) {
 		spec.Channels = []v1alpha1.Channel{
 			{Name: "temperature", Address: temperature, DataType: v1alpha1.DataTypeInt16, Scaling: tenth, EngineeringUnit: "°C"},
-			{Name: "limit", Address: speed, DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite, Scaling: tenth, EngineeringUnit: "%"},
+			{Name: "limit", Address: speed, DataType: v1alpha1.DataTypeUint16, Access: v1alpha1.AccessReadWrite,
+				Scaling: tenth, EngineeringUnit: "%"},
 			{Name: "mode", Address: valve, DataType: v1alpha1.DataTypeUint16, Texts: map[string]string{"0": "Off", "3": "Running"}},
 			{
 				Name:            "power",
@@ -72,7 +73,8 @@ func TestTagsInheritFromChannels(t *testing.T) {
 				return err.Error()
 			}
 			have := strings.Join(
-				strings.Fields(strings.Join([]string{ptr.Deref(tag.Value, ""), tag.Text, tag.EngineeringUnit, tag.Status, tag.Message}, " ")), " ")
+				strings.Fields(strings.Join([]string{ptr.Deref(tag.Value, ""), tag.Text,
+					tag.EngineeringUnit, tag.Status, tag.Message}, " ")), " ")
 			if have != want {
 				return fmt.Sprintf("%s is %q, want %q", name, have, want)
 			}

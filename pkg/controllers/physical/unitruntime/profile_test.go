@@ -44,7 +44,8 @@ func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	}
 	for i := range 50 {
 		profile.Spec.Channels = append(profile.Spec.Channels, v1alpha1.Channel{
-			Name: fmt.Sprintf("value-%d", i), Address: fmt.Sprintf("holding:%d", 2*i), DataType: v1alpha1.DataTypeFloat32, EngineeringUnit: "kWh",
+			Name: fmt.Sprintf("value-%d", i), Address: fmt.Sprintf("holding:%d", 2*i), DataType: v1alpha1.DataTypeFloat32,
+			EngineeringUnit: "kWh",
 		})
 	}
 	p.put(profile)

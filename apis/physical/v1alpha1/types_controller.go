@@ -47,19 +47,21 @@ const (
 	HeartbeatSuspended HeartbeatMode = "Suspended"
 )
 
-// ControllerSpec selects the node of the Controller.
+// ControllerSpec selects the node of the Controller. Set at most one of nodeName,
+// machineRef and simulation.
 type ControllerSpec struct {
-	// Name of the Node. Set at most one of nodeName, machineRef and simulation.
+	// Name of the Node. Not together with machineRef or simulation.
 	// +optional
 	// +k8s:optional
 	// +k8s:format=k8s-long-name
 	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
 	// TalosMachine whose Node this Controller is. The server finds the Node by the
-	// machine's SMBIOS UUID.
+	// machine's SMBIOS UUID. Not together with nodeName or simulation.
 	// +optional
 	// +k8s:optional
 	MachineRef *MachineReference `json:"machineRef,omitempty" protobuf:"bytes,2,opt,name=machineRef"`
 	// Marks a Controller without a node. Its heartbeat shows whether it is alive.
+	// Not together with nodeName or machineRef.
 	// +optional
 	// +k8s:optional
 	Simulation bool `json:"simulation,omitempty" protobuf:"varint,3,opt,name=simulation"`

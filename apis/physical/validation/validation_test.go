@@ -516,6 +516,8 @@ func TestControllers(t *testing.T) {
 		{"node and machine", physical.ControllerSpec{NodeName: "n", MachineRef: machine}, "spec",
 			[]string{"nodeName, machineRef", "at most one"}},
 		{"simulation and node", physical.ControllerSpec{NodeName: "n", Simulation: true}, "spec", []string{"nodeName, simulation"}},
+		{"simulation and machine", physical.ControllerSpec{MachineRef: machine, Simulation: true}, "spec",
+			[]string{"machineRef, simulation"}},
 		{"node, machine and simulation", physical.ControllerSpec{NodeName: "n", MachineRef: machine, Simulation: true}, "spec",
 			[]string{"nodeName, machineRef, simulation"}},
 		{"heartbeat without simulation", physical.ControllerSpec{NodeName: "n", Heartbeat: "External"}, "spec.heartbeat",

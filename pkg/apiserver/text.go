@@ -31,7 +31,7 @@ func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
 	return nil
 }
 
-// unquoted returns an error message for the first number or boolean in a text field, or the first text in a field of another type.
+// unquoted returns an error message for the first text, number or boolean in a field of another type.
 // It returns "" if there is none. The decoders also refuse such values, but their errors contain Go types.
 // A number cannot be accepted as text, because YAML reads the address 40010.10 as 40010.1, which is another bit.
 func unquoted(value any, objectType reflect.Type, path *field.Path) string {
@@ -50,22 +50,8 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 		return "" // The type decodes itself.
 	}
 	switch value := value.(type) {
-	case json.Number, bool:
-		if objectType.Kind() == reflect.String {
-			// YAML may have changed the value: 40010.10 becomes 40010.1, and yes becomes true.
-			// So the user must not copy it from this message.
-			return fmt.Sprintf("%s: must be text, not %v: put quotes around the value in your manifest", path, value)
-		}
-	case string:
-		if zero := reflect.Zero(objectType); zero.CanInt() || zero.CanUint() || zero.CanFloat() {
-			return fmt.Sprintf("%s: must be a number without quotes and unit, not %.64q", path, value)
-		}
-		if objectType.Kind() == reflect.Bool {
-			return fmt.Sprintf("%s: must be true or false without quotes, not %.64q", path, value)
-		}
-		if objectType.Kind() == reflect.Struct && path != nil {
-			return fmt.Sprintf("%s: must be an object, not text. Its fields are %s", path, strings.Join(fieldNames(objectType), ", "))
-		}
+	case json.Number, bool, string:
+		return wrongScalar(value, objectType, path)
 	case []any:
 		if objectType.Kind() != reflect.Slice {
 			return ""
@@ -100,6 +86,32 @@ func unquoted(value any, objectType reflect.Type, path *field.Path) string {
 				}
 			}
 		}
+	}
+	return ""
+}
+
+// wrongScalar returns an error message if a text, number or boolean does not fit the type of its field, else "".
+func wrongScalar(value any, fieldType reflect.Type, path *field.Path) string {
+	_, isText := value.(string)
+	_, isBool := value.(bool)
+	zero := reflect.Zero(fieldType)
+	wantsNumber := zero.CanInt() || zero.CanUint() || zero.CanFloat()
+	wantsList := fieldType.Kind() == reflect.Slice && fieldType.Elem().Kind() != reflect.Uint8 // Bytes are written as text.
+	switch {
+	case fieldType.Kind() == reflect.String && !isText:
+		// YAML may have changed the value: 40010.10 becomes 40010.1, and yes becomes true.
+		// So the user must not copy it from this message.
+		return fmt.Sprintf("%s: must be text, not %v: put quotes around the value in your manifest", path, value)
+	case wantsNumber && isText:
+		return fmt.Sprintf("%s: must be a number without quotes and unit, not %.64q", path, value)
+	case wantsNumber && isBool:
+		return fmt.Sprintf("%s: must be a number, not %v. In a limit, write 0 for false and 1 for true", path, value)
+	case fieldType.Kind() == reflect.Bool && isText:
+		return fmt.Sprintf("%s: must be true or false without quotes, not %.64q", path, value)
+	case wantsList:
+		return fmt.Sprintf("%s: must be a list, not a single value: put [ and ] around it", path)
+	case fieldType.Kind() == reflect.Struct && path != nil:
+		return fmt.Sprintf("%s: must be an object, not a single value. Its fields are %s", path, strings.Join(fieldNames(fieldType), ", "))
 	}
 	return ""
 }

@@ -107,7 +107,8 @@ func sameResult(a, b physical.TagValue) bool {
 
 func sizeOf(tag *physical.TagValue) int {
 	return tagOverhead + len(tag.ControlModule) + len(tag.Name) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) +
-		len(tag.EngineeringUnit) + len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
+		len(tag.EngineeringUnit) + len(tag.Reason) + len(tag.Message) + len(tag.Text) +
+		len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
 }
 
 func keyOf(tag *physical.TagValue) runtimeapi.TagKey {

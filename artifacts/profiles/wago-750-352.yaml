@@ -4,7 +4,7 @@
 # first analog input is input:0, and the first analog output holding:512; their scaling depends on the terminal.
 #
 # The coupler switches its outputs off if it gets no requests for watchdog-time. Start this with a tag for watchdog-trigger that has
-# watchdog: true.
+# role: Watchdog.
 #
 # Source: WAGO, 750-352/040-000 FC ETHERNET G3 XTR Manual, Version 1.3.0, "MODBUS Register Mapping" and "Modbus Registers"; compared with
 # the manuals of 750-841, 750-843 and 750-880, which have the same registers.
@@ -47,6 +47,6 @@ spec:
   - {name: digital-input-bits, address: "holding:4133", dataType: uint16, access: Read}
 
   - {name: watchdog-time, address: "holding:4096", dataType: uint16, access: ReadWrite, scaling: {factor: 0.1},
-     range: {low: 0, high: 6553.5}, unit: s}
+     range: {low: 0, high: 6553.5}, engineeringUnit: s}
   - {name: watchdog-trigger, address: "holding:4099", dataType: uint16, access: ReadWrite}
   - {name: watchdog-state, address: "holding:4102", dataType: uint16, access: Read, texts: {"0": Inactive, "1": Active, "2": Expired}}

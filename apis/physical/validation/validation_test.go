@@ -36,7 +36,10 @@ func modbusModule(endpoint string) *physical.IOModule {
 		ObjectMeta: metav1.ObjectMeta{Name: "pump", Namespace: "site-a"},
 		Spec: physical.IOModuleSpec{
 			Protocol: physical.ProtocolModbus,
-			Modbus:   &physical.ModbusConnection{Endpoint: endpoint, Addressing: physical.ModbusAddressingZeroBased},
+			Modbus: &physical.ModbusConnection{
+				Endpoint:       endpoint,
+				ModbusSettings: physical.ModbusSettings{Addressing: physical.ModbusAddressingZeroBased},
+			},
 		},
 	}
 }
@@ -513,6 +516,8 @@ func TestControllers(t *testing.T) {
 		{"node and machine", physical.ControllerSpec{NodeName: "n", MachineRef: machine}, "spec",
 			[]string{"nodeName, machineRef", "at most one"}},
 		{"simulation and node", physical.ControllerSpec{NodeName: "n", Simulation: true}, "spec", []string{"nodeName, simulation"}},
+		{"simulation and machine", physical.ControllerSpec{MachineRef: machine, Simulation: true}, "spec",
+			[]string{"machineRef, simulation"}},
 		{"node, machine and simulation", physical.ControllerSpec{NodeName: "n", MachineRef: machine, Simulation: true}, "spec",
 			[]string{"nodeName, machineRef, simulation"}},
 		{"heartbeat without simulation", physical.ControllerSpec{NodeName: "n", Heartbeat: "External"}, "spec.heartbeat",
@@ -740,7 +745,8 @@ func TestStatus(t *testing.T) {
 // Req: S-12
 func TestWatchdogTags(t *testing.T) {
 	valid := physical.Tag{
-		Name: "alive", Address: "holding:9", Access: physical.AccessWrite, DataType: physical.DataTypeUint16, Watchdog: true,
+		Name: "alive", Address: "holding:9", Access: physical.AccessWrite, DataType: physical.DataTypeUint16,
+		Role: physical.TagRoleWatchdog,
 	}
 	for want, change := range map[string]func(*physical.Tag){
 		"":                       func(*physical.Tag) {},

@@ -194,7 +194,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: c.options.Protocol, Channels: list.Channels},
 		}
 		if list.Addressing != "" {
-			profile.Spec.Modbus = &v1alpha1.ModbusProfile{Addressing: list.Addressing}
+			profile.Spec.Modbus = &v1alpha1.ModbusSettings{Addressing: list.Addressing}
 		}
 		return profile
 	}
@@ -308,12 +308,12 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target co
 	for _, channel := range reported.Items {
 		if channel.Source == v1alpha1.ChannelFromDevice && isReadable(channel) {
 			channels = append(channels, v1alpha1.Channel{
-				Name:     channel.Name,
-				Address:  channel.Address,
-				DataType: channel.DataType,
-				Access:   channel.Access,
-				Unit:     channel.Unit,
-				Range:    channel.Range,
+				Name:            channel.Name,
+				Address:         channel.Address,
+				DataType:        channel.DataType,
+				Access:          channel.Access,
+				EngineeringUnit: channel.EngineeringUnit,
+				Range:           channel.Range,
 			})
 		}
 	}

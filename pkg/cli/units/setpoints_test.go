@@ -15,7 +15,7 @@ import (
 func heldTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{Items: []v1alpha1.TagValue{
 		{Tag: "pump-3/level", Value: ptr.To("7"), Quality: v1alpha1.QualityGood},
-		{Tag: "pump-3/limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood, Unit: "%", BeforeHold: ptr.To("35")},
+		{Tag: "pump-3/limit", Value: ptr.To("0"), Quality: v1alpha1.QualityGood, EngineeringUnit: "%", BeforeHold: ptr.To("35")},
 		{Tag: "valve-1/open", Value: ptr.To("false"), Quality: v1alpha1.QualityGood, BeforeHold: ptr.To("true\x1b")},
 	}}
 }

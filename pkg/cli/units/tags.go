@@ -63,7 +63,7 @@ type tagsCommand struct {
 	noHeaders bool
 	// since is the time for which trends are shown, or 0.
 	since time.Duration
-	// parameters has the tags with parameter: true, as MODULE/TAG.
+	// parameters has the tags with role: Parameter, as MODULE/TAG.
 	parameters map[string]bool
 }
 
@@ -137,7 +137,7 @@ func (c *tagsCommand) readParameters(ctx context.Context) {
 	c.parameters = map[string]bool{}
 	for _, controlModule := range controlModules {
 		for _, tag := range controlModule.Spec.Tags {
-			if tag.Parameter {
+			if tag.Role == v1alpha1.TagRoleParameter {
 				c.parameters[tagName(controlModule.Name, tag.Name)] = true
 			}
 		}
@@ -322,7 +322,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		row := []terminal.Span{
 			{Text: tag.Tag},
 			{Text: terminal.Value(tag.Value, tag.Text)},
-			{Text: tag.Unit},
+			{Text: tag.EngineeringUnit},
 			quality,
 			status,
 			{Text: tagAge(tag, now)},
@@ -380,7 +380,8 @@ func completeTags(
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
-					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(strings.TrimSpace(string(tag.DataType)+" "+tag.Unit))))
+					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
+					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(description)))
 				}
 			}
 		}

@@ -50,7 +50,8 @@ func (l Limit) In(s driver.Scaling) driver.Range { return l.Convert(l.Scaling, s
 func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	r := Resolved{Channel: v1alpha1.Channel{
 		Name: nameOf(tag), Address: tag.Address, DataType: tag.DataType, Count: tag.Count, WordOrder: tag.WordOrder,
-		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, Unit: tag.Unit, Range: tag.Range, NoValue: tag.NoValue,
+		Access: cmp.Or(tag.Access, v1alpha1.AccessRead), Scaling: tag.Scaling, EngineeringUnit: tag.Unit,
+		Range: tag.Range, NoValue: tag.NoValue,
 		ScaleFrom: tag.ScaleFrom, Texts: tag.Texts,
 	}}
 	var (
@@ -124,13 +125,13 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 		return
 	}
 	r.DataType = cmp.Or(r.DataType, from.DataType)
-	r.Unit = cmp.Or(r.Unit, from.Unit)
+	r.EngineeringUnit = cmp.Or(r.EngineeringUnit, from.EngineeringUnit)
 	if r.Count == nil && part == "" {
 		r.Count = from.Count
 	}
 	isText := r.DataType == v1alpha1.DataTypeString
 	sameKind := isText == (from.DataType == v1alpha1.DataTypeString)
-	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && !tag.Watchdog {
+	if len(r.NoValue) == 0 && sameKind && r.DataType != v1alpha1.DataTypeBool && tag.Role != v1alpha1.TagRoleWatchdog {
 		r.NoValue = from.NoValue
 	}
 	if isText {
@@ -139,7 +140,7 @@ func (r *Resolved) inherit(part string, tag *Tag) {
 	if r.Texts == nil {
 		r.Texts = from.Texts
 	}
-	if r.DataType == v1alpha1.DataTypeBool || tag.Watchdog {
+	if r.DataType == v1alpha1.DataTypeBool || tag.Role == v1alpha1.TagRoleWatchdog {
 		return // A bool has no scaling, and a watchdog uses raw values.
 	}
 	if r.Scaling == nil {

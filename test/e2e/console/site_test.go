@@ -134,7 +134,7 @@ func (s *site) serve(t testing.TB) string {
 				ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 					return &physical.IOModuleChannels{
 						Items: []physical.ModuleChannel{{
-							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, Unit: "rpm",
+							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, EngineeringUnit: "rpm",
 						}},
 					}, nil
 				},
@@ -289,12 +289,12 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 	part.Spec.UnitRef.Name = unit
 	for i, d := range tags {
 		tag := physical.Tag{
-			Name:        d.name,
-			IOModuleRef: physical.IOModuleReference{Name: module},
-			Address:     fmt.Sprintf("holding:%d", i),
-			DataType:    physical.DataTypeUint16,
-			Unit:        d.unit,
-			Alarm:       d.alarm,
+			Name:            d.name,
+			IOModuleRef:     physical.IOModuleReference{Name: module},
+			Address:         fmt.Sprintf("holding:%d", i),
+			DataType:        physical.DataTypeUint16,
+			EngineeringUnit: d.unit,
+			Alarm:           d.alarm,
 		}
 		if d.high > d.low {
 			tag.Range = &physical.ValueRange{Low: &d.low, High: &d.high}
@@ -306,7 +306,7 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		value := physical.TagValue{
 			Tag:             unit + "/" + d.name,
 			Value:           &d.value,
-			Unit:            d.unit,
+			EngineeringUnit: d.unit,
 			Quality:         physical.QualityGood,
 			SourceTimestamp: ptr.To(metav1.NowMicro()),
 		}

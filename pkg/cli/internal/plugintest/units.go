@@ -20,7 +20,7 @@ func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits .
 		Value:           &value,
 		Quality:         quality,
 		Status:          string(quality),
-		Unit:            "1/min",
+		EngineeringUnit: "1/min",
 		SourceTimestamp: ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
 		IOModule:        "plc-1",
 		Address:         "holding:7",
@@ -36,16 +36,16 @@ func MixerTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixer"}, Items: []v1alpha1.TagValue{
 		Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood),
 		Tag("pump-3", "temp", "61", v1alpha1.QualityUncertain, func(t *v1alpha1.TagValue) {
-			t.Unit = "°C"
+			t.EngineeringUnit = "°C"
 			t.Status = "Uncertain_LastUsableValue"
 			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
 		}),
 		Tag("valve-1", "batch", " \x1b[2J", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
+			t.EngineeringUnit = ""
 			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
 		}),
 		Tag("valve-1", "open", "", v1alpha1.QualityBad, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
+			t.EngineeringUnit = ""
 			t.Value = nil
 			t.Status = "Bad_NoCommunication"
 			t.SourceTimestamp = nil

@@ -39,12 +39,13 @@ func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	profile := &v1alpha1.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "meter", UID: "meter", Generation: 1}, Spec: v1alpha1.DeviceProfileSpec{
 			Protocol: v1alpha1.ProtocolModbus,
-			Modbus:   &v1alpha1.ModbusProfile{WordOrder: v1alpha1.WordOrderCDAB, MaxConnections: ptr.To[int32](1)},
+			Modbus:   &v1alpha1.ModbusSettings{WordOrder: v1alpha1.WordOrderCDAB, MaxConnections: ptr.To[int32](1)},
 		},
 	}
 	for i := range 50 {
 		profile.Spec.Channels = append(profile.Spec.Channels, v1alpha1.Channel{
-			Name: fmt.Sprintf("value-%d", i), Address: fmt.Sprintf("holding:%d", 2*i), DataType: v1alpha1.DataTypeFloat32, Unit: "kWh",
+			Name: fmt.Sprintf("value-%d", i), Address: fmt.Sprintf("holding:%d", 2*i), DataType: v1alpha1.DataTypeFloat32,
+			EngineeringUnit: "kWh",
 		})
 	}
 	p.put(profile)

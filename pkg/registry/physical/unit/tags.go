@@ -193,7 +193,7 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 		key := runtimeapi.ParseTagKey(tag.Tag)
 		table.Rows = append(table.Rows, metav1.TableRow{
 			Cells: []any{
-				key.ControlModule, key.Name, value, tag.Unit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
+				key.ControlModule, key.Name, value, tag.EngineeringUnit, string(tag.Quality), at, tag.Status, tag.IOModule, tag.Address,
 				string(tag.Access), tag.Message,
 			},
 			// kubectl does not print rows without an object.

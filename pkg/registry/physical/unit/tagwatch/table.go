@@ -102,12 +102,12 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 // sameResult reports whether two versions of a tag differ only in their time.
 func sameResult(a, b physical.TagValue) bool {
 	return ptr.Equal(a.Value, b.Value) && ptr.Equal(a.BeforeHold, b.BeforeHold) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
-		a.Reason == b.Reason && a.Text == b.Text && a.Unit == b.Unit && a.IOModule == b.IOModule &&
+		a.Reason == b.Reason && a.Text == b.Text && a.EngineeringUnit == b.EngineeringUnit && a.IOModule == b.IOModule &&
 		a.Address == b.Address && a.Access == b.Access
 }
 
 func sizeOf(tag *physical.TagValue) int {
-	return tagOverhead + len(tag.Tag) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.Unit) +
+	return tagOverhead + len(tag.Tag) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.EngineeringUnit) +
 		len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
 }
 
@@ -126,17 +126,17 @@ func TagOf(value *runtimeapi.TagValue) physical.TagValue {
 
 func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 	tag := physical.TagValue{
-		Tag:        name,
-		Quality:    qualityOf(value),
-		Status:     value.Status.String(),
-		StatusCode: int64(value.Status),
-		Unit:       cut(value.Unit, maxText),
-		IOModule:   cut(value.IOModule, maxText),
-		Address:    cut(value.Address, maxValue),
-		Access:     physical.Access(cut(value.Access, maxText)),
-		Reason:     cut(value.Reason, maxText),
-		Message:    cut(value.Message, maxText),
-		Text:       cut(value.Text, maxText),
+		Tag:             name,
+		Quality:         qualityOf(value),
+		Status:          value.Status.String(),
+		StatusCode:      int64(value.Status),
+		EngineeringUnit: cut(value.Unit, maxText),
+		IOModule:        cut(value.IOModule, maxText),
+		Address:         cut(value.Address, maxValue),
+		Access:          physical.Access(cut(value.Access, maxText)),
+		Reason:          cut(value.Reason, maxText),
+		Message:         cut(value.Message, maxText),
+		Text:            cut(value.Text, maxText),
 	}
 	if value.Value != nil {
 		tag.Value = new(cut(*value.Value, maxValue))

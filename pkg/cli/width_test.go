@@ -59,15 +59,16 @@ func longPlant() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", ""),
-			func(u *physical.Unit) { u.Status.Overridden = []physical.OverriddenModule{{Module: "valve-island-7"}} }),
+			func(u *physical.Unit) {
+				u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "valve-island-7"}}
+			}),
 		unit("labeller-1", func(u *physical.Unit) {
 			u.Status.AlarmCount = 1
 			u.Status.Alarms = []physical.UnitAlarm{{
-				ControlModule: "carbonation-flow-meter",
-				Name:          "volume-flow-behind-degasser-0",
-				Priority:      physical.AlarmMedium,
-				Since:         plugintest.Ago(12 * time.Minute),
-				Message:       "below 1450.25 hl/h",
+				Tag:      "carbonation-flow-meter/volume-flow-behind-degasser-0",
+				Priority: physical.AlarmMedium,
+				RaisedAt: plugintest.Ago(12 * time.Minute),
+				Message:  "below 1450.25 hl/h",
 				Response: "Open the bypass valve V7 of the degasser, " +
 					"then call the shift leader and check the strainer in front of the pump",
 			}}
@@ -149,7 +150,7 @@ func longTags() *physical.UnitTags {
 	for i, value := range []string{"1450.25", "-3", "true", "Batch 2026-11-29/0173, Apfelschorle naturtrüb 0,5 l PET"} {
 		tags.Items = append(tags.Items, plugintest.Tag("carbonation-flow-meter", fmt.Sprintf("volume-flow-behind-degasser-%d", i), value,
 			physical.QualityUncertain, func(t *physical.TagValue) {
-				t.Unit = "hl/h"
+				t.EngineeringUnit = "hl/h"
 				t.Status = "Uncertain_LastUsableValue"
 				t.BeforeHold = ptr.To(value + " ")
 			}))
@@ -160,14 +161,14 @@ func longTags() *physical.UnitTags {
 func longChannels(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 	channel := func(path string) physical.ModuleChannel {
 		return physical.ModuleChannel{
-			Name:     "DeviceSet/CODESYS Control for Linux ARM SL/Resources/Application/GlobalVars/" + path,
-			Address:  "nsu=http://codesys.com/UA/Lib/;s=|var|CODESYS Control for Linux ARM SL.Application." + path,
-			DataType: physical.DataTypeFloat64,
-			Count:    16,
-			Access:   physical.AccessReadWrite,
-			Unit:     "mbar",
-			Problem:  "ConfigurationError",
-			Message:  "the device refuses the address: Bad_NodeIdUnknown",
+			Name:            "DeviceSet/CODESYS Control for Linux ARM SL/Resources/Application/GlobalVars/" + path,
+			Address:         "nsu=http://codesys.com/UA/Lib/;s=|var|CODESYS Control for Linux ARM SL.Application." + path,
+			DataType:        physical.DataTypeFloat64,
+			Count:           16,
+			Access:          physical.AccessReadWrite,
+			EngineeringUnit: "mbar",
+			Problem:         "ConfigurationError",
+			Message:         "the device refuses the address: Bad_NodeIdUnknown",
 		}
 	}
 	return &physical.IOModuleChannels{

@@ -101,18 +101,14 @@ const (
 
 // TagReference names a tag of a Unit.
 type TagReference struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 }
 
 // TagValue is the value of a tag.
 type TagValue struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Last value in engineering units, as text ("25.5", "true"). Absent before the first value.
 	// +optional
 	// +k8s:optional
@@ -129,12 +125,12 @@ type TagValue struct {
 	// Engineering unit.
 	// +optional
 	// +k8s:optional
-	Unit string `json:"unit,omitempty" protobuf:"bytes,7,opt,name=unit"`
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,7,opt,name=engineeringUnit"`
 	// Time of the value: the device's own timestamp if it has one, else the time of the read.
 	// A watch does not report later reads with the same result.
 	// +optional
 	// +k8s:optional
-	SourceTime *metav1.MicroTime `json:"sourceTime,omitempty" protobuf:"bytes,8,opt,name=sourceTime"`
+	SourceTimestamp *metav1.MicroTime `json:"sourceTimestamp,omitempty" protobuf:"bytes,8,opt,name=sourceTimestamp"`
 	// IOModule that has the tag's channel.
 	// +optional
 	// +k8s:optional
@@ -173,7 +169,7 @@ type TagValue struct {
 // TagInterval summarizes the values of a tag in 10 seconds.
 type TagInterval struct {
 	// When the interval began.
-	Time metav1.Time `json:"time" protobuf:"bytes,1,opt,name=time"`
+	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,1,opt,name=startedAt"`
 	// Lowest value, in engineering units.
 	Min float64 `json:"min" protobuf:"fixed64,2,opt,name=min"`
 	// Highest value, in engineering units.
@@ -184,10 +180,8 @@ type TagInterval struct {
 
 // TagWrite is a value to write.
 type TagWrite struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text ("25.5", "true").
 	// +optional
 	// +k8s:optional

@@ -179,8 +179,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RuntimePodName string `json:"runtimePodName,omitempty" protobuf:"bytes,6,opt,name=runtimePodName"`
-	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
-	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
@@ -206,17 +205,12 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Writes []TagWriteRecord `json:"writes,omitempty" protobuf:"bytes,10,rep,name=writes"`
-	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
-	// its state changes. The list is cleared when the Unit is held or Idle.
+	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
+	// until its state changes. The list is cleared when the Unit is held or Idle.
 	// +optional
-	// +listType=map
-	// +listMapKey=module
-	// +patchStrategy=merge
-	// +patchMergeKey=module
+	// +listType=atomic
 	// +k8s:optional
-	// +k8s:listType=map
-	// +k8s:listMapKey=module
-	Overridden []OverriddenModule `json:"overridden,omitempty" patchStrategy:"merge" patchMergeKey:"module" protobuf:"bytes,11,rep,name=overridden"`
+	Overridden []OverriddenObject `json:"overridden,omitempty" protobuf:"bytes,11,rep,name=overridden"`
 	// UID of the pod that runtimePodName names.
 	// +optional
 	// +k8s:optional
@@ -280,12 +274,9 @@ type UnitBlocker struct {
 
 // UnitAlarm is an active alarm of a tag.
 type UnitAlarm struct {
-	// ControlModule that has the tag.
+	// The tag, as CONTROLMODULE/TAG.
 	// +k8s:required
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	// +k8s:required
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Which limit the value exceeds, for example "above 80 bar", or "true" for a bool.
 	// +optional
 	// +k8s:optional
@@ -298,33 +289,48 @@ type UnitAlarm struct {
 	// +optional
 	// +k8s:optional
 	Response string `json:"response,omitempty" protobuf:"bytes,5,opt,name=response"`
-	// Since when the value is outside the limit.
+	// When the alarm began.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,6,opt,name=since"`
+	RaisedAt *metav1.Time `json:"raisedAt,omitempty" protobuf:"bytes,6,opt,name=raisedAt"`
 	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,7,opt,name=reason"`
 }
 
-// OverriddenModule is an IOModule that a command ignored by override.
-type OverriddenModule struct {
-	// Name of the IOModule.
+// OverriddenKind is the kind of an object that a command ignored by override.
+// +enum
+// +k8s:enum
+type OverriddenKind string
+
+const (
+	// OverriddenIOModule: an IOModule that was not Online or not measured.
+	OverriddenIOModule OverriddenKind = "IOModule"
+	// OverriddenPod: the pod of a former runtime that may still run.
+	OverriddenPod OverriddenKind = "Pod"
+)
+
+// OverriddenObject is an IOModule or a pod that a command ignored by override.
+type OverriddenObject struct {
+	// IOModule or Pod.
 	// +k8s:required
-	Module string `json:"module" protobuf:"bytes,1,opt,name=module"`
-	// UID of the IOModule. Absent if the module did not exist.
+	Kind OverriddenKind `json:"kind" protobuf:"bytes,5,opt,name=kind,casttype=OverriddenKind"`
+	// Name of the object.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// UID of the object. Absent if it did not exist.
 	// +optional
 	// +k8s:optional
 	UID types.UID `json:"uid,omitempty" protobuf:"bytes,2,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// State of the module at the override. Absent if the module did not exist.
+	// State of the IOModule at the override. Absent for a pod, and if the module did not exist.
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,3,opt,name=state,casttype=ModuleState"`
-	// Since when the module was in that state.
+	// When the module entered that state.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,4,opt,name=since"`
+	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,4,opt,name=lastTransitionTime"`
 }
 
 // HoldCause is the cause of a hold.
@@ -347,19 +353,10 @@ const (
 
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHold struct {
-	// First cause of the hold.
-	// +optional
-	// +k8s:optional
-	Cause HoldCause `json:"cause,omitempty" protobuf:"bytes,1,opt,name=cause,casttype=HoldCause"`
-	// IOModules that are causes of the hold.
-	// +optional
-	// +k8s:optional
-	// +listType=atomic
-	Modules []string `json:"modules,omitempty" protobuf:"bytes,2,rep,name=modules"`
 	// When the hold began.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,3,opt,name=since"`
+	StartedAt *metav1.Time `json:"startedAt,omitempty" protobuf:"bytes,3,opt,name=startedAt"`
 	// State of the Unit before the hold.
 	// +optional
 	// +k8s:optional
@@ -368,7 +365,7 @@ type UnitHold struct {
 	// +optional
 	// +k8s:optional
 	Episode string `json:"episode,omitempty" protobuf:"bytes,5,opt,name=episode"`
-	// All causes of this hold, oldest first, at most 64.
+	// Causes of this hold, oldest first. The first one began the hold. At most 64: later ones are not listed.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -386,7 +383,7 @@ type UnitHoldCause struct {
 	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
 	// When the server detected it.
 	// +k8s:optional
-	At *metav1.Time `json:"at,omitempty" protobuf:"bytes,3,opt,name=at"`
+	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,3,opt,name=detectedAt"`
 	// Cause in a sentence.
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
@@ -446,7 +443,7 @@ type UnitCommandRecord struct {
 	// When the server accepted the command.
 	// +optional
 	// +k8s:optional
-	Time *metav1.Time `json:"time,omitempty" protobuf:"bytes,5,opt,name=time"`
+	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,5,opt,name=requestedAt"`
 	// Accepted, Done, Refused, Superseded or Expired.
 	// +optional
 	// +k8s:optional
@@ -507,10 +504,8 @@ const (
 
 // TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.
 type TagWriteRecord struct {
-	// ControlModule that has the tag.
-	ControlModule string `json:"controlModule" protobuf:"bytes,1,opt,name=controlModule"`
-	// Name of the tag.
-	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text.
 	Value string `json:"value" protobuf:"bytes,3,opt,name=value"`
 	// Authenticated user who wrote the value.
@@ -520,7 +515,7 @@ type TagWriteRecord struct {
 	// When the write was recorded.
 	// +optional
 	// +k8s:optional
-	Time *metav1.MicroTime `json:"time,omitempty" protobuf:"bytes,5,opt,name=time"`
+	RequestedAt *metav1.MicroTime `json:"requestedAt,omitempty" protobuf:"bytes,5,opt,name=requestedAt"`
 	// Pending, Done, Refused or Uncertain.
 	// +optional
 	// +k8s:optional

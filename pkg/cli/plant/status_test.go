@@ -70,12 +70,11 @@ func ailing() []runtime.Object {
 			u.Status.AlarmCount = 1
 			u.Status.Alarms = []physical.UnitAlarm{
 				{
-					ControlModule: "tank",
-					Name:          "level",
-					Message:       "below 20 %",
-					Priority:      physical.AlarmMedium,
-					Since:         plugintest.Ago(5 * time.Minute),
-					Response:      "Open valve V7.",
+					Tag:      "tank/level",
+					Message:  "below 20 %",
+					Priority: physical.AlarmMedium,
+					RaisedAt: plugintest.Ago(5 * time.Minute),
+					Response: "Open valve V7.",
 				},
 			}
 		}),
@@ -84,7 +83,8 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", "plc-1"),
 			func(u *physical.Unit) {
 				u.Status.LastCommand = &physical.UnitCommandRecord{
-					Command: physical.CommandRestart, Actor: "bob", Time: plugintest.Ago(time.Minute), Outcome: physical.CommandAccepted,
+					Command: physical.CommandRestart, Actor: "bob", RequestedAt: plugintest.Ago(time.Minute),
+					Outcome: physical.CommandAccepted,
 				}
 			}),
 		unit("d-unsure", plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionUnknown, "ModuleUnknown", "plc-9"),
@@ -92,24 +92,22 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", "")),
 		unit("e-stuck", plugintest.InState(physical.UnitHolding), func(u *physical.Unit) {
 			u.Status.Hold = &physical.UnitHold{
-				Cause:  physical.HoldCauseOperator,
 				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice\x1b"}},
 			}
 		}, plugintest.UnitCondition(physical.ConditionTransientStateTimeout, metav1.ConditionTrue, "HoldTimeout", ""),
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", "")),
 		unit("f-aborted", plugintest.InState(physical.UnitAborted)),
 		unit("g-overridden", func(u *physical.Unit) {
-			u.Status.Overridden = []physical.OverriddenModule{{Module: "plc-1"}}
+			u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc-1"}}
 			u.Status.AlarmCount = 40
 			u.Status.Alarms = []physical.UnitAlarm{
-				{ControlModule: "drive", Name: "speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},
+				{Tag: "drive/speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},
 				{
-					ControlModule: "drive",
-					Name:          "temperature",
-					Message:       "above 80 °C\x1b",
-					Priority:      physical.AlarmHigh,
-					Since:         plugintest.Ago(time.Minute),
-					Response:      "Stop the Unit.",
+					Tag:      "drive/temperature",
+					Message:  "above 80 °C\x1b",
+					Priority: physical.AlarmHigh,
+					RaisedAt: plugintest.Ago(time.Minute),
+					Response: "Stop the Unit.",
 				},
 			}
 		}),

@@ -120,7 +120,8 @@ func TestCompletionOffersTags(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 			UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 			Tags: []v1alpha1.Tag{
-				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, Unit: "1/min"}, {Name: "temp"},
+				{Name: "speed", Access: v1alpha1.AccessReadWrite, DataType: v1alpha1.DataTypeInt16, EngineeringUnit: "1/min"},
+				{Name: "temp"},
 			},
 		},
 	}
@@ -168,7 +169,7 @@ valve-1/open                      Bad         Bad_NoCommunication`)
 
 		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
 			Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "temp", "62", v1alpha1.QualityGood)},
-			Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "batch"}, {ControlModule: "valve-1", Name: "open"}},
+			Removed: []v1alpha1.TagReference{{Tag: "valve-1/batch"}, {Tag: "valve-1/open"}},
 		})
 		plugintest.WantText(t, w.Tick(3*time.Second).Picture(),
 			`Unit site-a/mixer   2 tags: 2 Good, 0 Uncertain, 0 Bad                            12:00:03
@@ -337,14 +338,14 @@ func TestTagsAreLoggedWithoutTerminal(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		later := plugintest.Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.SourceTime = ptr.To(metav1.NewMicroTime(plugintest.Now()))
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(plugintest.Now()))
 		})
 		w.Send(stream, watch.Modified, changedTags(later))
 		w.Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		w.Tick(1500 * time.Millisecond)
 		w.Send(stream, watch.Modified, &v1alpha1.UnitTags{
 			Items:   []v1alpha1.TagValue{plugintest.Tag("pump-3", "speed", "1451", v1alpha1.QualityGood)},
-			Removed: []v1alpha1.TagReference{{ControlModule: "valve-1", Name: "open"}},
+			Removed: []v1alpha1.TagReference{{Tag: "valve-1/open"}},
 		})
 		w.Tick(0)
 		stream.Stop()
@@ -469,7 +470,7 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		for range routineEnd / streamQuiet {
-			w.Tick(streamQuiet + time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+			w.Tick(streamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		}
 		shown := w.Out.String()
 		stream.Stop()

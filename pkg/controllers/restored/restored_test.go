@@ -139,22 +139,20 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			before := unitIn(physical.UnitState(state))
 			if rule == staysHeld {
 				before.Status.Hold = &physical.UnitHold{
-					Cause:         physical.HoldCauseDevice,
-					Modules:       []string{"plc"},
-					Since:         &earlier,
+					StartedAt:     &earlier,
 					PreviousState: physical.UnitRunning,
 					Episode:       "former",
-					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", At: &earlier}},
+					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", DetectedAt: &earlier}},
 				}
 			}
-			before.Status.Overridden = []physical.OverriddenModule{{Module: "plc"}}
+			before.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc"}}
 			w := restoredStore(before.DeepCopy())
 			require.NoError(t, w.Process(t.Context()))
 
 			wanted := before.DeepCopy().Status
 			wantEvents := 1
 			restored := physical.UnitHoldCause{
-				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, At: ptr.To(metav1.NewTime(now)), Message: explained,
+				Cause: physical.HoldCauseSystem, Object: physical.ObjectStore, DetectedAt: ptr.To(metav1.NewTime(now)), Message: explained,
 			}
 			wanted.RestoreID = "restore-1"
 			switch rule {
@@ -165,7 +163,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.LastTransitionTime = ptr.To(metav1.NewTime(now))
 				wanted.Overridden = nil
 				wanted.Hold = &physical.UnitHold{
-					Cause: physical.HoldCauseSystem, Since: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
+					StartedAt: ptr.To(metav1.NewTime(now)), PreviousState: physical.UnitState(state),
 					Episode: "episode-1", Causes: []physical.UnitHoldCause{restored},
 				}
 			case staysHeld:
@@ -287,15 +285,15 @@ func TestEachRestoreAddsOneCause(t *testing.T) {
 	}
 	// The list has a maximum length, and keeps its first entries.
 	full := unitIn(physical.UnitHeld, func(u *physical.Unit) {
-		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseOperator, Causes: make([]physical.UnitHoldCause, maxCauses)}
+		u.Status.Hold = &physical.UnitHold{Causes: make([]physical.UnitHoldCause, physical.MaxHoldCauses)}
 		u.Status.Hold.Causes[0].Cause = physical.HoldCauseOperator
 	})
 	_, changed := hold(full, mark, metav1.NewTime(now), func() string { return "e" })
 	require.True(t, changed, "have no change, want one")
 	causes := full.Status.Hold.Causes
-	require.Len(t, causes, maxCauses)
+	require.Len(t, causes, physical.MaxHoldCauses)
 	assert.Equal(t, physical.HoldCauseOperator, causes[0].Cause)
-	assert.Equal(t, physical.HoldCauseSystem, causes[maxCauses-1].Cause)
+	assert.Equal(t, physical.HoldCauseSystem, causes[physical.MaxHoldCauses-1].Cause)
 }
 
 // Req: A-02
@@ -317,13 +315,13 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 			unit := unitIn(physical.UnitStopped, func(u *physical.Unit) {
 				u.ResourceVersion = tc.revision
 				u.Status.LastCommand = &physical.UnitCommandRecord{
-					ID: "1", Command: physical.CommandReset, Time: tc.at, Outcome: physical.CommandAccepted,
+					ID: "1", Command: physical.CommandReset, RequestedAt: tc.at, Outcome: physical.CommandAccepted,
 				}
 				u.Status.Writes = []physical.TagWriteRecord{
-					{Name: "speed", Outcome: physical.WritePending}, {Name: "speed", Outcome: physical.WriteDone},
+					{Tag: "drive/speed", Outcome: physical.WritePending}, {Tag: "drive/speed", Outcome: physical.WriteDone},
 				}
 				if tc.at != nil {
-					u.Status.Writes[0].Time = &metav1.MicroTime{Time: tc.at.Time}
+					u.Status.Writes[0].RequestedAt = &metav1.MicroTime{Time: tc.at.Time}
 				}
 			})
 			_, changed := restoredStore().unitAfter(unit, mark)

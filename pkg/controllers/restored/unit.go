@@ -18,9 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// maxCauses is the maximum number of causes of a hold.
-const maxCauses = 64
-
 // units updates the status of every Unit after a restore. It returns the number of changed Units.
 //
 // It writes all Units, also unchanged ones. A runtime ignores orders with a lower revision than the last one, which may be later than the
@@ -123,7 +120,7 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 //   - Idle, Complete, Stopped, Aborted: no change.
 func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) (message string, changed bool) {
 	status := &unit.Status
-	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, At: &now, Message: mark.String()}
+	cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: &now, Message: mark.String()}
 
 	switch state := isa88.State(status.State); {
 	case status.State == "", !isa88.Active(state), state == isa88.Completing, state == isa88.Stopping, state == isa88.Aborting,
@@ -134,18 +131,18 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 			return "", false
 		}
 		if status.Hold == nil {
-			status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, Since: &now}
+			status.Hold = &v1alpha1.UnitHold{StartedAt: &now}
 		}
-		if len(status.Hold.Causes) >= maxCauses {
+		if len(status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
 			// The first cause began the hold.
-			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, len(status.Hold.Causes)-maxCauses+2)
+			status.Hold.Causes = slices.Delete(status.Hold.Causes, 1, len(status.Hold.Causes)-v1alpha1.MaxHoldCauses+2)
 		}
 		status.Hold.Causes = append(status.Hold.Causes, cause)
 		status.Hold.Episode = newID()
 		message = fmt.Sprintf("%s. The Unit stays held, and writes its hold values again", mark)
 	default:
 		status.Hold = &v1alpha1.UnitHold{
-			Cause: cause.Cause, Since: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
+			StartedAt: &now, PreviousState: status.State, Episode: newID(), Causes: []v1alpha1.UnitHoldCause{cause},
 		}
 		status.State = v1alpha1.UnitHolding
 		status.LastTransitionTime = &now
@@ -158,7 +155,7 @@ func hold(unit *v1alpha1.Unit, mark Mark, now metav1.Time, newID func() string) 
 // voidCommand voids a command that waited at the time of the snapshot. It keeps later commands.
 func voidCommand(unit *v1alpha1.Unit, mark Mark) bool {
 	command := unit.Status.LastCommand
-	if command == nil || command.Outcome != v1alpha1.CommandAccepted || mark.since(unit, command.Time) {
+	if command == nil || command.Outcome != v1alpha1.CommandAccepted || mark.since(unit, command.RequestedAt) {
 		return false
 	}
 	command.Outcome = v1alpha1.CommandSuperseded
@@ -174,8 +171,8 @@ func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 			continue
 		}
 		var at *metav1.Time
-		if write.Time != nil {
-			at = &metav1.Time{Time: write.Time.Time}
+		if write.RequestedAt != nil {
+			at = &metav1.Time{Time: write.RequestedAt.Time}
 		}
 		if mark.since(unit, at) {
 			continue

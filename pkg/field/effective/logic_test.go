@@ -35,8 +35,8 @@ func newVessel(unit v1alpha1.UnitSpec) vessel {
 	ref := tank.Spec.Tags[0].IOModuleRef
 	tank.Spec.Tags = append(tank.Spec.Tags,
 		v1alpha1.Tag{Name: "command", IOModuleRef: ref, Address: "holding:2", Access: v1alpha1.AccessWrite},
-		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Watchdog: true},
-		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Parameter: true},
+		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
+		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleParameter},
 	)
 	tank.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: ref, Channels: []string{"*"}, Prefix: "in-"}}
 	return vessel{unit: unit, tank: tank, plc: &plc}
@@ -124,7 +124,7 @@ func TestDigestCoversTagsOfTheLogic(t *testing.T) {
 		"address":     {func(v vessel) { v.plc.Channels[0].Address = "input:1" }, true},
 		"scaling":     {func(v vessel) { v.plc.Channels[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(2.)} }, true},
 		"device":      {func(v vessel) { v.plc.Modbus.Endpoint = "tcp://192.0.2.2" }, true},
-		"unit":        {func(v vessel) { v.plc.Channels[0].Unit = "%" }, false},
+		"unit":        {func(v vessel) { v.plc.Channels[0].EngineeringUnit = "%" }, false},
 		"another tag": {func(v vessel) { v.tank.Spec.Tags[0].Address = "holding:9" }, false},
 	} {
 		v := newVessel(unit)

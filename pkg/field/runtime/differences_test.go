@@ -56,7 +56,7 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 		t.Run(policy, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				d := s.runWith(moduleEntry("io", 1), output("pump", `,"onDifference":"`+policy+`"`),
-					tagEntry("m/alive", "io", `"dataType":"bool","access":"Write","watchdog":true`))
+					tagEntry("m/alive", "io", `"dataType":"bool","access":"Write","role":"Watchdog"`))
 				d.with(func(d *fakeDevice) { d.onWrite = func(string, any) { d.values["pump"] = int16(20) } })
 				check := func(writes int) {
 					t.Helper()
@@ -211,7 +211,7 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 	tags := []string{output("pump", ""), output("discharge", ""), strings.Replace(output("heater", ""), "ReadWrite", "Write", 1)}
 	for setting, want := range map[string]string{
 		`"registerWriteFunction":16`:                        "discharge=0 heater=0",
-		`"bitWrite":"readModifyWrite"`:                      "discharge=0 heater=0",
+		`"bitWrite":"ReadModifyWrite"`:                      "discharge=0 heater=0",
 		`"writeBlocks":[{"address":"holding:1","count":1}]`: "discharge=0 heater=0",
 		`"maxReadGap":0`:                                    "",
 	} {

@@ -37,7 +37,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	part := s.equip(name, "plc", declared{name: "batch-size", value: "500", unit: "l", writable: true},
 		declared{name: "flow", value: "3", unit: "l/min"}, declared{name: "level", value: level, unit: "%", high: 100},
 		declared{name: "pump", value: "60", unit: "%", writable: true})
-	part.Spec.Tags[0].Parameter = true
+	part.Spec.Tags[0].Role = physical.TagRoleParameter
 	s.add(t, batch, part)
 }
 
@@ -48,7 +48,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
 		message := u.Spec.Sequences.Start[1].Describe() + result
 		u.Status.Sequence = &physical.SequenceStatus{
-			Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, Since: ago(9 * time.Second),
+			Name: name, Phase: phase, Step: 2, Steps: 3, Message: message, ChangedAt: ago(9 * time.Second),
 		}
 	}
 	s.batchUnit(t, "starts", physical.UnitStarting, "12", func(u *physical.Unit) {
@@ -60,8 +60,8 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 		u.Status.Blockers = []physical.UnitBlocker{{
 			Reason: physical.ReasonInterlockTripped, Object: "overfill", Message: "interlock overfill: " + trip,
 		}}
-		u.Status.Hold = &physical.UnitHold{Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, At: ago(time.Minute),
+		u.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{
+			Cause: physical.HoldCauseInterlock, Object: "overfill", Message: "interlock overfill: " + trip, DetectedAt: ago(time.Minute),
 		}}}
 	})
 	s.batchUnit(t, "serviced", physical.UnitRunning, "40", func(u *physical.Unit) {

@@ -72,12 +72,12 @@ func newSite(objects ...runtime.Object) *site {
 			next = done
 		}
 		record := physical.UnitCommandRecord{
-			ID:      command.Spec.ID,
-			Command: command.Spec.Command,
-			Actor:   "alice",
-			Reason:  command.Spec.Reason,
-			Time:    ptr.To(metav1.Now()),
-			Outcome: physical.CommandDone,
+			ID:          command.Spec.ID,
+			Command:     command.Spec.Command,
+			Actor:       "alice",
+			Reason:      command.Spec.Reason,
+			RequestedAt: ptr.To(metav1.Now()),
+			Outcome:     physical.CommandDone,
 		}
 		unit.Status.State = physical.UnitState(next)
 		unit.Status.LastTransitionTime = ptr.To(metav1.Now())
@@ -85,9 +85,8 @@ func newSite(objects ...runtime.Object) *site {
 		unit.Status.Hold = nil
 		if command.Spec.Command == physical.CommandHold {
 			unit.Status.Hold = &physical.UnitHold{
-				Cause:  physical.HoldCauseOperator,
-				Since:  ptr.To(metav1.Now()),
-				Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
+				StartedAt: ptr.To(metav1.Now()),
+				Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "alice"}},
 			}
 		}
 		command.Status = physical.UnitCommandStatus{Record: &record, State: unit.Status.State}
@@ -135,7 +134,7 @@ func (s *site) serve(t testing.TB) string {
 				ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
 					return &physical.IOModuleChannels{
 						Items: []physical.ModuleChannel{{
-							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, Unit: "rpm",
+							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, EngineeringUnit: "rpm",
 						}},
 					}, nil
 				},
@@ -226,7 +225,7 @@ func (s *site) read(tags []physical.TagValue, second int) []physical.TagValue {
 		out[i] = tag
 		var value float64
 		if tag.Quality == physical.QualityGood {
-			out[i].SourceTime = ptr.To(metav1.NowMicro())
+			out[i].SourceTimestamp = ptr.To(metav1.NowMicro())
 			if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err == nil && strings.Contains(*tag.Value, ".") {
 				out[i].Value = ptr.To(fmt.Sprintf("%.1f", value+math.Sin(float64(second+i)/3)))
 			}
@@ -261,11 +260,11 @@ func unit(name string, state physical.UnitState, age time.Duration) *physical.Un
 	return &physical.Unit{ObjectMeta: named(name), Status: physical.UnitStatus{
 		State: state, LastTransitionTime: ago(age), RuntimePodName: "unit-runtime-" + name,
 		LastCommand: &physical.UnitCommandRecord{
-			Command: physical.CommandStart,
-			Actor:   "alice",
-			Reason:  "batch 4711",
-			Time:    ago(age + 40*time.Minute),
-			Outcome: physical.CommandDone,
+			Command:     physical.CommandStart,
+			Actor:       "alice",
+			Reason:      "batch 4711",
+			RequestedAt: ago(age + 40*time.Minute),
+			Outcome:     physical.CommandDone,
 		},
 		Conditions: []metav1.Condition{
 			{Type: physical.ConditionReady, Status: metav1.ConditionTrue, Reason: "ReadyToRun"},
@@ -290,12 +289,12 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 	part.Spec.UnitRef.Name = unit
 	for i, d := range tags {
 		tag := physical.Tag{
-			Name:        d.name,
-			IOModuleRef: physical.IOModuleReference{Name: module},
-			Address:     fmt.Sprintf("holding:%d", i),
-			DataType:    physical.DataTypeUint16,
-			Unit:        d.unit,
-			Alarm:       d.alarm,
+			Name:            d.name,
+			IOModuleRef:     physical.IOModuleReference{Name: module},
+			Address:         fmt.Sprintf("holding:%d", i),
+			DataType:        physical.DataTypeUint16,
+			EngineeringUnit: d.unit,
+			Alarm:           d.alarm,
 		}
 		if d.high > d.low {
 			tag.Range = &physical.ValueRange{Low: &d.low, High: &d.high}
@@ -305,19 +304,18 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
-			ControlModule: unit,
-			Name:          d.name,
-			Value:         &d.value,
-			Unit:          d.unit,
-			Quality:       physical.QualityGood,
-			SourceTime:    ptr.To(metav1.NowMicro()),
+			Tag:             unit + "/" + d.name,
+			Value:           &d.value,
+			EngineeringUnit: d.unit,
+			Quality:         physical.QualityGood,
+			SourceTimestamp: ptr.To(metav1.NowMicro()),
 		}
 		if d.quality != "" {
 			value.Quality = d.quality
 			value.Status = "Bad_NoCommunication"
 			value.Reason = "Timeout"
 			value.Message = "the device does not answer"
-			value.SourceTime = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
+			value.SourceTimestamp = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
 		}
 		if d.before != "" {
 			value.BeforeHold = &d.before
@@ -339,12 +337,10 @@ func dayShift(t testing.TB) *site {
 	s := newSite()
 	mixing := unit("mixing", physical.UnitHeld, 200*time.Second)
 	mixing.Status.Hold = &physical.UnitHold{
-		Cause:         physical.HoldCauseDevice,
-		Modules:       []string{"pump"},
-		Since:         ago(204 * time.Second),
+		StartedAt:     ago(204 * time.Second),
 		PreviousState: physical.UnitRunning,
 		Causes: []physical.UnitHoldCause{{
-			Cause: physical.HoldCauseDevice, Object: "pump", At: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
+			Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: ago(204 * time.Second), Message: "pump is Fault (Timeout)",
 		}},
 	}
 	mixing.Status.Blockers = []physical.UnitBlocker{{
@@ -352,26 +348,24 @@ func dayShift(t testing.TB) *site {
 	}}
 	held := unit("filling", physical.UnitHeld, 25*time.Minute)
 	held.Status.Hold = &physical.UnitHold{
-		Cause:  physical.HoldCauseOperator,
-		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
-		Since:  ago(25 * time.Minute),
+		Causes:    []physical.UnitHoldCause{{Cause: physical.HoldCauseOperator, Object: "bob"}},
+		StartedAt: ago(25 * time.Minute),
 	}
 	held.Status.LastCommand = &physical.UnitCommandRecord{
-		Command: physical.CommandHold,
-		Actor:   "bob",
-		Reason:  "change of the gasket",
-		Time:    ago(25 * time.Minute),
-		Outcome: physical.CommandDone,
+		Command:     physical.CommandHold,
+		Actor:       "bob",
+		Reason:      "change of the gasket",
+		RequestedAt: ago(25 * time.Minute),
+		Outcome:     physical.CommandDone,
 	}
 	mixing.Status.Alarms = []physical.UnitAlarm{
 		{
-			ControlModule: "mixing",
-			Name:          "temperature",
-			Reason:        physical.ReasonOutsideLimits,
-			Message:       "below 25 °C",
-			Priority:      physical.AlarmLow,
-			Response:      "Open the steam valve.",
-			Since:         ago(100 * time.Second),
+			Tag:      "mixing/temperature",
+			Reason:   physical.ReasonOutsideLimits,
+			Message:  "below 25 °C",
+			Priority: physical.AlarmLow,
+			Response: "Open the steam valve.",
+			RaisedAt: ago(100 * time.Second),
 		},
 	}
 	mixing.Status.AlarmCount = 1
@@ -379,13 +373,12 @@ func dayShift(t testing.TB) *site {
 	drying.Spec.KeyValues = []string{"drying/outlet", "drying/flow"}
 	drying.Status.Alarms = []physical.UnitAlarm{
 		{
-			ControlModule: "drying",
-			Name:          "outlet",
-			Reason:        physical.ReasonOutsideLimits,
-			Message:       "above 90 °C",
-			Priority:      physical.AlarmMedium,
-			Response:      "Reduce the burner to 60 %.",
-			Since:         ago(130 * time.Second),
+			Tag:      "drying/outlet",
+			Reason:   physical.ReasonOutsideLimits,
+			Message:  "above 90 °C",
+			Priority: physical.AlarmMedium,
+			Response: "Reduce the burner to 60 %.",
+			RaisedAt: ago(130 * time.Second),
 		},
 	}
 	drying.Status.AlarmCount = 1

@@ -36,11 +36,11 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 	last := time.Now().Truncate(10 * time.Second)
 	for _, tag := range s.tags[unit] {
 		var value float64
-		if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err != nil || !slices.Contains(options.Tags, tag.ControlModule+"/"+tag.Name) {
+		if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err != nil || !slices.Contains(options.Tags, tag.Tag) {
 			continue
 		}
 		length := 360
-		if strings.HasPrefix(tag.Name, "flow") {
+		if strings.Contains(tag.Tag, "/flow") {
 			length = 60
 		}
 		for i := length - 1; i >= 0; i-- {
@@ -53,7 +53,7 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 			}
 			now *= 1 + 0.1*math.Sin(float64(i)/40) - float64(i)/3000
 			tag.Trend = append(tag.Trend, physical.TagInterval{
-				Time: metav1.NewTime(last.Add(-time.Duration(i) * 10 * time.Second)), Min: now * 0.98, Max: now * 1.03, Last: now,
+				StartedAt: metav1.NewTime(last.Add(-time.Duration(i) * 10 * time.Second)), Min: now * 0.98, Max: now * 1.03, Last: now,
 			})
 		}
 		read.Items = append(read.Items, tag)

@@ -25,7 +25,7 @@ func TestAlarmsOfTagsReachStatus(t *testing.T) {
 	d.Unit(1).SetHolding(0, 60)
 	s.addModule(t, "pump", d, 1)
 	level := readOnlyTag("level", "pump", temperature)
-	level.Unit = "%"
+	level.EngineeringUnit = "%"
 	level.Alarm = &v1alpha1.TagAlarm{
 		High: ptr.To(80.), Delay: &metav1.Duration{Duration: time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
 	}
@@ -47,10 +47,10 @@ func TestAlarmsOfTagsReachStatus(t *testing.T) {
 
 	d.Unit(1).SetHolding(0, 90)
 	began := alarms(1).Status.Alarms[0]
-	assert.Equal(t, "level", began.Name)
+	assert.Equal(t, "mixing/level", began.Tag)
 	assert.Equal(t, "above 80 %", began.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, began.Priority)
-	assert.NotNil(t, began.Since)
+	assert.NotNil(t, began.RaisedAt)
 	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
 	s.runPlugin(t, 0, []string{"status", "mixing"}, "1 tag alarm", "mixing/level", "above 80 %", "Close valve V7.")
 
@@ -68,7 +68,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "tank", d, 1)
 	tag := readOnlyTag("temperature", "tank", temperature)
-	tag.Unit = "°C"
+	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
 		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
 	}
@@ -80,14 +80,13 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	d.Unit(1).SetHolding(0, 321)
 	began := units.FirstSince(t, left, settleLimit, "an alarm", func(u *v1alpha1.Unit) bool { return u.Status.AlarmCount == 1 })
 	alarm := began.Object.Status.Alarms[0]
-	assert.Equal(t, "mixing", alarm.ControlModule)
-	assert.Equal(t, "temperature", alarm.Name)
+	assert.Equal(t, "mixing/temperature", alarm.Tag)
 	assert.Equal(t, "above 300 °C", alarm.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
 	assert.Equal(t, "Close valve V7.", alarm.Response)
-	require.NotNil(t, alarm.Since)
-	assert.False(t, alarm.Since.Time.Before(left.Truncate(time.Second)), alarm)
-	assert.False(t, alarm.Since.After(began.At), alarm)
+	require.NotNil(t, alarm.RaisedAt)
+	assert.False(t, alarm.RaisedAt.Time.Before(left.Truncate(time.Second)), alarm)
+	assert.False(t, alarm.RaisedAt.After(began.At), alarm)
 	harness.Within(settleLimit).Until(t, func() string {
 		tags, err := s.units().ListTags(t.Context(), "mixing", v1alpha1.TagListOptions{Since: "10m", Tags: []string{"mixing/temp*"}})
 		require.NoError(t, err)
@@ -124,7 +123,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 		}
 		alarms := seen.Object.Status.Alarms
 		require.Len(t, alarms, 1)
-		assert.True(t, alarms[0].Since.Equal(alarm.Since))
+		assert.True(t, alarms[0].RaisedAt.Equal(alarm.RaisedAt))
 	}
 	// The new program has measured the value inside the limits for the delay. Before, it could not end the alarm.
 	assert.GreaterOrEqual(t, ended.At.Sub(killed), tag.Alarm.Delay.Duration)

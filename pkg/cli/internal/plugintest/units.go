@@ -16,16 +16,15 @@ import (
 
 func Tag(controlModule, name, value string, quality v1alpha1.TagQuality, edits ...func(*v1alpha1.TagValue)) v1alpha1.TagValue {
 	tag := v1alpha1.TagValue{
-		ControlModule: controlModule,
-		Name:          name,
-		Value:         &value,
-		Quality:       quality,
-		Status:        string(quality),
-		Unit:          "1/min",
-		SourceTime:    ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
-		IOModule:      "plc-1",
-		Address:       "holding:7",
-		Access:        v1alpha1.AccessReadWrite,
+		Tag:             controlModule + "/" + name,
+		Value:           &value,
+		Quality:         quality,
+		Status:          string(quality),
+		EngineeringUnit: "1/min",
+		SourceTimestamp: ptr.To(metav1.NewMicroTime(Now().Add(-time.Second))),
+		IOModule:        "plc-1",
+		Address:         "holding:7",
+		Access:          v1alpha1.AccessReadWrite,
 	}
 	for _, edit := range edits {
 		edit(&tag)
@@ -37,19 +36,19 @@ func MixerTags() *v1alpha1.UnitTags {
 	return &v1alpha1.UnitTags{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "mixer"}, Items: []v1alpha1.TagValue{
 		Tag("pump-3", "speed", "1450.5", v1alpha1.QualityGood),
 		Tag("pump-3", "temp", "61", v1alpha1.QualityUncertain, func(t *v1alpha1.TagValue) {
-			t.Unit = "°C"
+			t.EngineeringUnit = "°C"
 			t.Status = "Uncertain_LastUsableValue"
-			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(-7 * time.Second)))
 		}),
 		Tag("valve-1", "batch", " \x1b[2J", v1alpha1.QualityGood, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
-			t.SourceTime = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
+			t.EngineeringUnit = ""
+			t.SourceTimestamp = ptr.To(metav1.NewMicroTime(Now().Add(time.Minute)))
 		}),
 		Tag("valve-1", "open", "", v1alpha1.QualityBad, func(t *v1alpha1.TagValue) {
-			t.Unit = ""
+			t.EngineeringUnit = ""
 			t.Value = nil
 			t.Status = "Bad_NoCommunication"
-			t.SourceTime = nil
+			t.SourceTimestamp = nil
 			t.Message = "connection refused\x07"
 		}),
 	}}
@@ -87,8 +86,9 @@ func HeldByFault(modules ...string) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
 		u.Status.LastTransitionTime = Ago(5 * time.Minute)
-		u.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseDevice, Modules: modules, PreviousState: v1alpha1.UnitRunning, Since: Ago(5 * time.Minute),
+		u.Status.Hold = &v1alpha1.UnitHold{PreviousState: v1alpha1.UnitRunning, StartedAt: Ago(5 * time.Minute)}
+		for _, module := range modules {
+			u.Status.Hold.Causes = append(u.Status.Hold.Causes, v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseDevice, Object: module})
 		}
 	}
 }
@@ -102,7 +102,9 @@ func UnitCondition(kind string, status metav1.ConditionStatus, reason, message s
 
 // Recorded returns the record of the session's first command.
 func Recorded(command v1alpha1.UnitCommandName, outcome v1alpha1.CommandOutcome, message string) *v1alpha1.UnitCommandRecord {
-	return &v1alpha1.UnitCommandRecord{ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, Time: Ago(0)}
+	return &v1alpha1.UnitCommandRecord{
+		ID: "id-1", Command: command, Actor: "alice", Outcome: outcome, Message: message, RequestedAt: Ago(0),
+	}
 }
 
 // AnswerUnits answers commands and tags, which the fake clientset does not support.
@@ -208,7 +210,7 @@ func WithSafeWhen(u *v1alpha1.Unit) {
 func NotReached(u *v1alpha1.Unit) {
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonNotReached, "plc/state is not 2 or 17")(u)
 	u.Status.Alarms = append(u.Status.Alarms, v1alpha1.UnitAlarm{
-		ControlModule: "plc", Name: "state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
+		Tag: "plc/state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
 	})
 	u.Status.AlarmCount++
 }
@@ -223,7 +225,9 @@ func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32
 
 // Overfilled trips the interlock overfill of WithLogic.
 func Overfilled(u *v1alpha1.Unit) {
-	u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93 %, above 90", Since: Ago(time.Minute)}}
+	u.Status.Interlocks = []v1alpha1.TrippedInterlock{
+		{Name: "overfill", Message: "tank/level is 93 %, above 90", TrippedAt: Ago(time.Minute)},
+	}
 }
 
 // Bypassed bypasses the interlock overfill of WithLogic until the given time from now.
@@ -237,7 +241,7 @@ func Bypassed(left time.Duration) func(*v1alpha1.Unit) {
 func HeldBy(was v1alpha1.UnitState, cause v1alpha1.UnitHoldCause) func(*v1alpha1.Unit) {
 	return func(u *v1alpha1.Unit) {
 		u.Status.State = v1alpha1.UnitHeld
-		u.Status.Hold = &v1alpha1.UnitHold{Cause: cause.Cause, PreviousState: was, Causes: []v1alpha1.UnitHoldCause{cause}}
+		u.Status.Hold = &v1alpha1.UnitHold{PreviousState: was, Causes: []v1alpha1.UnitHoldCause{cause}}
 	}
 }
 

@@ -46,7 +46,7 @@ func (d *draft) executeAlways() {
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:
 		cause := v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseOperator, At: storedTime(c.Time), Object: c.Actor, Message: describeCommand("HOLD", c),
+			Cause: v1alpha1.HoldCauseOperator, DetectedAt: storedTime(c.RequestedAt), Object: c.Actor, Message: describeCommand("HOLD", c),
 		}
 		if next == before {
 			d.addCause(cause)
@@ -168,21 +168,23 @@ func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overrid
 }
 
 // overrides returns status.overridden for a command that is executed now: the modules and former runtimes that must not hold the Unit.
-func (d *draft) overrides() []v1alpha1.OverriddenModule {
-	var all []v1alpha1.OverriddenModule
+func (d *draft) overrides() []v1alpha1.OverriddenObject {
+	var all []v1alpha1.OverriddenObject
 	for _, m := range d.modules {
 		if m.ready() || d.outOfService(m) {
 			continue
 		}
-		o := v1alpha1.OverriddenModule{Module: m.name, UID: m.uid, State: m.state, Since: storedTime(m.since)}
+		o := v1alpha1.OverriddenObject{
+			Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since),
+		}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
 			// See overrideApplies.
-			o.Since = nil
+			o.LastTransitionTime = nil
 		}
 		all = append(all, o)
 	}
 	for _, f := range d.runtime.awaitedEnd(d.unit) {
-		all = append(all, v1alpha1.OverriddenModule{Module: f.pod, UID: f.uid})
+		all = append(all, v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: f.pod, UID: f.uid})
 	}
 	return all
 }
@@ -215,10 +217,10 @@ func (d *draft) finishCommand(outcome v1alpha1.CommandOutcome, format string, ar
 
 // expired reports whether a command is too old, or comes from too far in the future.
 func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
-	if c.Time == nil {
+	if c.RequestedAt == nil {
 		return true
 	}
-	age := d.now.Sub(c.Time.Time)
+	age := d.now.Sub(c.RequestedAt.Time)
 	// Stored times have no fractions of a second.
 	return age >= commandLifetime+time.Second || age <= -commandLifetime
 }

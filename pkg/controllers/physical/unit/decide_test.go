@@ -45,8 +45,8 @@ func unitIn(state isa88.State) *v1alpha1.Unit {
 	}
 	if state == isa88.Holding || state == isa88.Held || state == isa88.Restarting {
 		unit.Status.Hold = &v1alpha1.UnitHold{
-			Cause: v1alpha1.HoldCauseOperator, Since: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
-			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, At: at(-time.Minute), Object: "alice"}},
+			StartedAt: at(-time.Minute), PreviousState: v1alpha1.UnitRunning, Episode: "first",
+			Causes: []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseOperator, DetectedAt: at(-time.Minute), Object: "alice"}},
 		}
 	}
 	return unit
@@ -75,7 +75,7 @@ func orderPointer(o runtimeapi.Order) *runtimeapi.Order { return &o }
 
 func command(name v1alpha1.UnitCommandName) *v1alpha1.UnitCommandRecord {
 	return &v1alpha1.UnitCommandRecord{
-		ID: "1", Command: name, Actor: "alice", Reason: "batch 7", Time: at(0), Outcome: v1alpha1.CommandAccepted,
+		ID: "1", Command: name, Actor: "alice", Reason: "batch 7", RequestedAt: at(0), Outcome: v1alpha1.CommandAccepted,
 	}
 }
 
@@ -149,11 +149,11 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 				switch {
 				case m.cause != "" && slices.Contains(holds, state):
 					require.NotNil(t, hold)
-					assert.Equal(t, m.cause, hold.Cause)
+					assert.Equal(t, m.cause, hold.Cause())
 					assert.Equal(t, "new-1", hold.Episode)
 					assert.Equal(t, v1alpha1.UnitState(state), hold.PreviousState)
-					assert.True(t, hold.Since.Equal(at(0)), hold)
-					assert.Equal(t, []string{"flow"}, hold.Modules)
+					assert.True(t, hold.StartedAt.Equal(at(0)), hold)
+					assert.Equal(t, []string{"flow"}, hold.Modules())
 					assert.Len(t, hold.Causes, 1)
 					got := reasons(d)
 					require.Len(t, got, 1)
@@ -161,11 +161,11 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 					assert.Equal(t, corev1.EventTypeWarning, d.events[0].eventType)
 					assert.True(t, d.status.LastTransitionTime.Equal(at(0)), "have transition time %s", d.status.LastTransitionTime)
 				case m.cause != "" && slices.Contains(adds, state):
-					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 					assert.Equal(t, "first", hold.Episode)
 					require.Len(t, hold.Causes, 2)
 					assert.Equal(t, m.cause, hold.Causes[1].Cause)
-					assert.True(t, hold.Since.Equal(known.Since), hold)
+					assert.True(t, hold.StartedAt.Equal(known.StartedAt), hold)
 					assert.Contains(t, reasons(d), v1alpha1.ReasonHoldCauseAdded)
 				default:
 					testkit.Equal(t, known, hold)
@@ -287,7 +287,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 					}
 				case name == isa88.Hold && ok && state != want:
 					require.NotNil(t, hold)
-					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 					assert.Equal(t, "alice", hold.Causes[0].Object)
 					assert.Contains(t, hold.Causes[0].Message, "batch 7")
 					assert.Contains(t, reasons(d), v1alpha1.ReasonHeldByOperator)
@@ -478,7 +478,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
-			unit.Status.LastCommand.Time = tc.age
+			unit.Status.LastCommand.RequestedAt = tc.age
 			d := decide(factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline)))
 			assert.Equal(t, tc.want, d.status.LastCommand.Outcome, "%s of %v", name, tc.age)
 			assert.Equal(t, tc.want != v1alpha1.CommandDone, isa88.State(d.status.State) == from, "%s of %v", name, tc.age)
@@ -489,7 +489,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 		} {
 			unit := unitIn(from)
 			unit.Status.LastCommand = command(name)
-			unit.Status.LastCommand.Time = tc.age
+			unit.Status.LastCommand.RequestedAt = tc.age
 			f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
 			f.runtime.report.Order = nil
 			assert.Equal(t, v1alpha1.CommandDone, decide(f).status.LastCommand.Outcome, "%s of %v", name, tc.age)
@@ -525,7 +525,7 @@ func TestFaultAndCommandAtSameTime(t *testing.T) {
 				hold := d.status.Hold
 				assert.Len(t, hold.Causes, 2)
 				assert.Equal(t, "new-1", hold.Episode)
-				assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause)
+				assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 			}
 		})
 	}
@@ -538,7 +538,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 	d := decide(f)
 	hold := d.status.Hold
 	require.Len(t, hold.Causes, 2, "two modules fail together")
-	require.Equal(t, []string{"flow", "valve"}, hold.Modules, "two modules fail together")
+	require.Equal(t, []string{"flow", "valve"}, hold.Modules(), "two modules fail together")
 	require.Len(t, d.events, 1, "two modules fail together")
 	step := func(what string, modules ...module) {
 		t.Helper()
@@ -560,12 +560,12 @@ func TestHoldListsAllCauses(t *testing.T) {
 	step("same module fails again", flow, moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleFault))
 	got := d.status.Hold.Causes
 	require.Len(t, got, 2)
-	assert.True(t, got[0].At.Equal(at(8*time.Second)), got)
+	assert.True(t, got[0].DetectedAt.Equal(at(8*time.Second)), got)
 	assert.Empty(t, d.events)
 	step("another module fails", flow, moduleIn("level", v1alpha1.ModuleFault), moduleIn("valve", v1alpha1.ModuleFault))
 	extended := d.status.Hold
 	require.Len(t, extended.Causes, 3)
-	assert.Equal(t, []string{"flow", "level", "valve"}, extended.Modules)
+	assert.Equal(t, []string{"flow", "level", "valve"}, extended.Modules())
 	assert.Equal(t, []string{v1alpha1.ReasonHoldCauseAdded}, reasons(d))
 	online := []module{
 		moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleOnline),
@@ -577,20 +577,31 @@ func TestHoldListsAllCauses(t *testing.T) {
 }
 
 // Req: P-16
+func TestOverriddenPodIsNoModule(t *testing.T) {
+	pod := v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: "flow", UID: "uid-of-pod"}
+	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
+	f.unit.Status.Overridden = []v1alpha1.OverriddenObject{pod}
+	assert.Equal(t, []v1alpha1.OverriddenObject{pod}, decide(f).status.Overridden, "a module of the same name ended the override")
+}
+
+// Req: P-16
 func TestHoldLimitsItsCauses(t *testing.T) {
 	var modules []module
-	for i := range 3 * maxCauses {
+	for i := range 3 * v1alpha1.MaxHoldCauses {
 		modules = append(modules, moduleIn(fmt.Sprintf("m%03d", i), v1alpha1.ModuleFault))
 	}
 	f := factsOf(unitIn(isa88.Running), modules...)
 	d := decide(f)
 	got := d.status.Hold
-	assert.Len(t, got.Causes, maxCauses)
-	assert.Len(t, got.Modules, len(modules))
+	assert.Len(t, got.Causes, v1alpha1.MaxHoldCauses)
 	require.Len(t, d.events, 1)
 	assert.LessOrEqual(t, len(d.events[0].message), 1000)
-	// A latch is acknowledged even if the hold has no room for its causes.
+	// The causes that the hold does not list are not new in the next decision.
 	f = storedFacts(f, d)
+	again := decide(f)
+	assert.Equal(t, got, again.status.Hold)
+	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
+	// A latch is acknowledged even if the hold has no room for its causes.
 	f.runtime.report.Latch = &runtimeapi.Latch{ID: "l", At: begin(), Modules: []string{"m000"}}
 	assert.Equal(t, "l", orderOf(f.unit, f.runtime).LatchAcknowledged)
 }
@@ -771,7 +782,9 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			unit := unitIn(isa88.Restarting)
 			unit.Spec.HoldTimeout.Duration = time.Hour
 			if tc.override {
-				unit.Status.Overridden = []v1alpha1.OverriddenModule{{Module: m.name, UID: m.uid, State: m.state, Since: m.since}}
+				unit.Status.Overridden = []v1alpha1.OverriddenObject{{
+					Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since,
+				}}
 			}
 			f := factsOf(unit, m)
 			f.runtime.report.Applied = true
@@ -781,7 +794,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 			d := decide(f)
 			assert.Equal(t, tc.want, isa88.State(d.status.State))
 			if tc.cause != "" {
-				assert.Equal(t, tc.cause, d.status.Hold.Cause)
+				assert.Equal(t, tc.cause, d.status.Hold.Cause())
 				assert.Equal(t, "new-1", d.status.Hold.Episode)
 				assert.Equal(t, v1alpha1.UnitRestarting, d.status.Hold.PreviousState)
 			}
@@ -810,8 +823,8 @@ func TestLatchBecomesHold(t *testing.T) {
 		switch state {
 		case isa88.Starting, isa88.Running, isa88.Restarting:
 			assert.Equal(t, v1alpha1.UnitHolding, d.status.State, state)
-			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause, state)
-			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules, state)
+			assert.Equal(t, v1alpha1.HoldCauseDevice, d.status.Hold.Cause(), state)
+			assert.Equal(t, []string{"flow", "level"}, d.status.Hold.Modules(), state)
 			assert.Empty(t, before, state)
 			assert.Equal(t, "latch", after.LatchAcknowledged, state)
 			assert.Equal(t, d.status.Hold.Episode, after.Episode, state)
@@ -1014,7 +1027,7 @@ func TestHoldWithoutCauseGetsOne(t *testing.T) {
 	hold := d.status.Hold
 	require.NotNil(t, hold)
 	assert.NotEmpty(t, hold.Episode)
-	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause)
+	assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause())
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
 }
 

@@ -250,19 +250,20 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 		unit.Status.LastCommand = command(v1alpha1.UnitCommandName(modelCommands[u.command-1]))
 		unit.Status.LastCommand.Override = u.override
 		if u.old {
-			unit.Status.LastCommand.Time = at(-time.Minute)
+			unit.Status.LastCommand.RequestedAt = at(-time.Minute)
 		}
 	}
 	if u.episode != 0 {
-		unit.Status.Hold = &v1alpha1.UnitHold{Cause: v1alpha1.HoldCauseOperator, Episode: strconv.Itoa(int(u.episode))}
+		unit.Status.Hold = &v1alpha1.UnitHold{Episode: strconv.Itoa(int(u.episode))}
 		if u.listed {
 			unit.Status.Hold.Causes = latchCauses(modelLatch())
 		}
 	}
 	for i, o := range u.overridden {
 		if o.is {
-			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenModule{
-				Module: moduleName(i), UID: o.module.uid(i), State: o.module.stored(), Since: o.module.time(),
+			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenObject{
+				Kind: v1alpha1.OverriddenIOModule, Name: moduleName(i), UID: o.module.uid(i),
+				State: o.module.stored(), LastTransitionTime: o.module.time(),
 			})
 		}
 	}
@@ -287,10 +288,10 @@ func (m *model) abstract(status v1alpha1.UnitStatus, was modelUnit) modelUnit {
 		is.listed = listsLatch(status.Hold, modelLatch())
 	}
 	for _, o := range status.Overridden {
-		i, _ := strconv.Atoi(strings.TrimPrefix(o.Module, "m"))
+		i, _ := strconv.Atoi(strings.TrimPrefix(o.Name, "m"))
 		kept := modelModule{state: moduleMissing}
-		if o.Since != nil {
-			kept.since = uint8(o.Since.Sub(begin()) / time.Second)
+		if o.LastTransitionTime != nil {
+			kept.since = uint8(o.LastTransitionTime.Sub(begin()) / time.Second)
 			switch o.State {
 			case v1alpha1.ModuleOnline:
 				kept.state = moduleOnline
@@ -1013,10 +1014,10 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			for i := range f.unit.Status.Overridden {
 				o := &f.unit.Status.Overridden[i]
 				for _, m := range f.modules {
-					if m.name == o.Module {
+					if o.IsModule(m.name) {
 						o.UID = m.uid
 						o.State = m.state
-						o.Since = m.since
+						o.LastTransitionTime = m.since
 					}
 				}
 			}
@@ -1056,7 +1057,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		}},
 		{name: "an old command is executed", want: "too late", decide: func(f facts) decision {
 			if c := f.unit.Status.LastCommand; c != nil {
-				c.Time = at(0)
+				c.RequestedAt = at(0)
 			}
 			return decide(f)
 		}},

@@ -48,8 +48,8 @@ func commanded(unit *v1alpha1.Unit) string {
 	var writes []runtimeapi.TagWrite
 	seen := map[runtimeapi.TagKey]bool{}
 	for _, w := range unit.Status.Writes {
-		key := runtimeapi.TagKey{ControlModule: w.ControlModule, Name: w.Name}
-		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.Time == nil || w.Time.Time.Before(since.Time) {
+		key := runtimeapi.ParseTagKey(w.Tag)
+		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.RequestedAt == nil || w.RequestedAt.Time.Before(since.Time) {
 			continue
 		}
 		if seen[key] = true; w.Outcome == v1alpha1.WriteDone {
@@ -82,7 +82,7 @@ func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.Latch) bool {
 		return false
 	}
 	for _, cause := range latchCauses(latch) {
-		if len(hold.Causes) < maxCauses &&
+		if len(hold.Causes) < v1alpha1.MaxHoldCauses &&
 			!slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return sameCause(c, cause) }) {
 			return false
 		}

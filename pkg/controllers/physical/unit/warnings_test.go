@@ -48,7 +48,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		for i := 1; i < len(mixer.Spec.Tags); i++ {
 			mixer.Spec.Tags[i].HoldValue = nil
 		}
-		mixer.Spec.Tags[2].Watchdog = true
+		mixer.Spec.Tags[2].Role = v1alpha1.TagRoleWatchdog
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
 		p.raise("mixer", alarm("pressure"))
@@ -102,7 +102,7 @@ func TestWarningsAreShort(t *testing.T) {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
-			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Name: name})
+			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Tag: "tank/" + name})
 			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
 		}
 		d.withoutHeartbeat = []string{name}

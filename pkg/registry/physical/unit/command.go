@@ -289,7 +289,7 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 	}
 	status.LastCommand = &physical.UnitCommandRecord{
 		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override,
-		Time: &metav1.Time{Time: now}, Outcome: physical.CommandAccepted,
+		RequestedAt: &metav1.Time{Time: now}, Outcome: physical.CommandAccepted,
 	}
 	return nil
 }
@@ -364,8 +364,10 @@ func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) s
 	}
 	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
 		text += fmt.Sprintf("; held by %s", firstCause(hold))
-		isFirst := func(module string) bool { return hold.Cause == physical.HoldCauseDevice && module == firstObject(hold) }
-		if later := slices.DeleteFunc(slices.Clone(hold.Modules), isFirst); len(later) > 0 {
+		isFirst := func(module string) bool {
+			return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)
+		}
+		if later := slices.DeleteFunc(hold.Modules(), isFirst); len(later) > 0 {
 			text += ", then by " + shortList(later)
 		}
 	}

@@ -121,7 +121,7 @@ func in(state physical.UnitState, edits ...func(*physical.Unit)) *physical.Unit 
 func last(id string, command physical.UnitCommandName, outcome physical.CommandOutcome) func(*physical.Unit) {
 	return func(unit *physical.Unit) {
 		unit.Status.LastCommand = &physical.UnitCommandRecord{
-			ID: id, Command: command, Actor: "bo", Time: &metav1.Time{Time: now.Add(-time.Second)}, Outcome: outcome,
+			ID: id, Command: command, Actor: "bo", RequestedAt: &metav1.Time{Time: now.Add(-time.Second)}, Outcome: outcome,
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 					assert.Equal(t, "ada", record.Actor)
 					assert.Equal(t, "r", record.Reason)
 					assert.Equal(t, "i", record.ID)
-					assert.True(t, record.Time.Time.Equal(now), record)
+					assert.True(t, record.RequestedAt.Time.Equal(now), record)
 					assert.Equal(t, physical.CommandAccepted, record.Outcome)
 					assert.Equal(t, physical.UnitState(state), unit.Status.State, "only the controller changes the state")
 					return
@@ -372,9 +372,10 @@ func TestDeletedUnitOnlyAcceptsStoppingCommands(t *testing.T) {
 // Req: P-16c. The error names the causes of the hold.
 func TestRefusalExplainsHold(t *testing.T) {
 	held := func(unit *physical.Unit) {
-		unit.Status.Hold = &physical.UnitHold{
-			Cause: physical.HoldCauseDevice, Modules: []string{"a", "b", "c", "d", "e", "f", "g"},
-			Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "b"}},
+		unit.Status.Hold = &physical.UnitHold{}
+		for _, module := range []string{"b", "a", "c", "d", "e", "f", "g"} {
+			cause := physical.UnitHoldCause{Cause: physical.HoldCauseDevice, Object: module}
+			unit.Status.Hold.Causes = append(unit.Status.Hold.Causes, cause)
 		}
 	}
 	for _, test := range []struct {
@@ -390,7 +391,7 @@ func TestRefusalExplainsHold(t *testing.T) {
 		},
 		{in(physical.UnitHeld, func(unit *physical.Unit) {
 			unit.Status.Hold = &physical.UnitHold{
-				Cause: physical.HoldCauseOperator, Modules: []string{"a", "b"}, Causes: []physical.UnitHoldCause{
+				Causes: []physical.UnitHoldCause{
 					{Cause: physical.HoldCauseOperator, Object: "ada"},
 					{Cause: physical.HoldCauseDevice, Object: "a"},
 					{Cause: physical.HoldCauseDevice, Object: "b"}},
@@ -670,7 +671,7 @@ func TestRestartListsTagsAtHoldValues(t *testing.T) {
 		require.NoError(t, err)
 		have := obj.(*physical.UnitCommand).Status.AtHoldValues
 		require.Len(t, have, 1)
-		assert.Equal(t, "limit", have[0].Name)
+		assert.Equal(t, "pump/limit", have[0].Tag)
 		assert.Equal(t, "0", *have[0].Value)
 		assert.Equal(t, "48.125", *have[0].BeforeHold)
 		stored, err := json.Marshal(store.unit.Status)

@@ -26,7 +26,7 @@ import (
 func writeOnes(tags *Tags, names ...string) error {
 	request := &physical.UnitTags{}
 	for _, name := range names {
-		request.Writes = append(request.Writes, physical.TagWrite{ControlModule: "drive", Name: name, Value: "1"})
+		request.Writes = append(request.Writes, physical.TagWrite{Tag: "drive/" + name, Value: "1"})
 	}
 	admit := func(context.Context, runtime.Object, runtime.Object) error { return nil }
 	_, _, err := tags.Update(as("ada"), "mixer", rest.DefaultUpdatedObjectInfo(request), nil, admit, false, &metav1.UpdateOptions{})
@@ -52,7 +52,7 @@ func TestOnlyParametersAreWrittenInIdleAndHeld(t *testing.T) {
 		}
 	}
 	tags, _ := serve(in(physical.UnitIdle), &runtimes{})
-	assert.ErrorContains(t, writeOnes(tags, "speed"), "(parameters of drive: size). To make it one, set parameter: true")
+	assert.ErrorContains(t, writeOnes(tags, "speed"), "(parameters of drive: size). To make it one, set role: Parameter")
 }
 
 // Req: E-02
@@ -122,7 +122,7 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 
 	held := in(physical.UnitHeld)
 	held.Status.Hold = &physical.UnitHold{
-		Cause: physical.HoldCauseInterlock, Causes: []physical.UnitHoldCause{{Object: "door"}}, PreviousState: physical.UnitResetting,
+		Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "door"}}, PreviousState: physical.UnitResetting,
 	}
 	held.Status.Blockers = []physical.UnitBlocker{{Reason: physical.ReasonNoRunToContinue}}
 	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))

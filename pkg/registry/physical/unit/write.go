@@ -103,7 +103,7 @@ func checkState(unit *physical.Unit, parameters bool) error {
 // checkParameter returns why a writable tag must not be written while its Unit is Idle or Held, or nil.
 func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *physical.Tag) error {
 	path := module.Name + "/" + tag.Name
-	if tag.Parameter {
+	if tag.Role == physical.TagRoleParameter {
 		// Such a Unit cannot start, so a Running one needs no check.
 		if taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken); taken != nil {
 			return refuse(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
@@ -113,11 +113,11 @@ func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *ph
 	}
 	var parameters []string
 	for i := range module.Spec.Tags {
-		if module.Spec.Tags[i].Parameter {
+		if module.Spec.Tags[i].Role == physical.TagRoleParameter {
 			parameters = append(parameters, module.Spec.Tags[i].Name)
 		}
 	}
-	fix := "To make it one, set parameter: true on the tag"
+	fix := "To make it one, set role: Parameter on the tag"
 	if tag.HoldValue != nil {
 		fix = "A tag with a holdValue cannot be one"
 	}
@@ -132,9 +132,10 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 	var errs field.ErrorList
 	for i, write := range request.Writes {
 		path := field.NewPath("writes").Index(i)
-		module, known := modules[write.ControlModule]
+		key := runtimeapi.ParseTagKey(write.Tag)
+		module, known := modules[key.ControlModule]
 		if !known {
-			obj, err := t.plant.ControlModules.Get(ctx, write.ControlModule, &metav1.GetOptions{})
+			obj, err := t.plant.ControlModules.Get(ctx, key.ControlModule, &metav1.GetOptions{})
 			switch {
 			case err == nil:
 				module = obj.(*physical.ControlModule)
@@ -144,15 +145,17 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			if module != nil && module.Spec.UnitRef.Name != unit.Name {
 				module = nil
 			}
-			modules[write.ControlModule] = module
+			modules[key.ControlModule] = module
 		}
 		if module == nil {
-			errs = append(errs, field.NotFound(path.Child("controlModule"), write.ControlModule))
+			missing := field.NotFound(path.Child("tag"), write.Tag)
+			missing.Detail = "the Unit has no ControlModule " + key.ControlModule
+			errs = append(errs, missing)
 			continue
 		}
-		n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == write.Name })
+		n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == key.Name })
 		if n < 0 {
-			missing := field.NotFound(path.Child("name"), write.Name)
+			missing := field.NotFound(path.Child("tag"), write.Tag)
 			if len(module.Spec.TagsFrom) > 0 {
 				missing.Detail = "tags of spec.tagsFrom are read-only; to write one, list it in spec.tags with access ReadWrite"
 			}
@@ -160,12 +163,12 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			continue
 		}
 		tag := &module.Spec.Tags[n]
-		if tag.Watchdog {
-			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is a watchdog: only the Unit's runtime writes it"))
+		if tag.Role == physical.TagRoleWatchdog {
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is a watchdog: only the Unit's runtime writes it"))
 			continue
 		}
 		if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
-			errs = append(errs, field.Invalid(path.Child("name"), write.Name, "is read-only: set its access to ReadWrite to write it"))
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
 			continue
 		}
 		if acceptsParameters(unit) {
@@ -179,8 +182,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 		}
 		// If only the device knows that the tag is a bool, the runtime refuses the write.
 		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(tag) == physical.DataTypeBool
-		key := runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}
-		if !request.Override && commandOrBool && writtenByStep(unit, key.Path()) {
+		if !request.Override && commandOrBool && writtenByStep(unit, write.Tag) {
 			return refuse(unit, "%s", runtimeapi.NeedsOverride(key))
 		}
 		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
@@ -264,7 +266,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 	writes := make([]runtimeapi.TagWrite, 0, len(request.Writes))
 	for _, write := range request.Writes {
 		writes = append(writes, runtimeapi.TagWrite{
-			TagKey: runtimeapi.TagKey{ControlModule: write.ControlModule, Name: write.Name}, Value: write.Value,
+			TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value,
 		})
 	}
 	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes, request.Override)
@@ -293,11 +295,11 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	kept := make([]physical.TagWriteRecord, 0, len(unit.Status.Writes))
 	pending := 0
 	for _, earlier := range unit.Status.Writes {
-		if earlier.Time != nil && !earlier.Time.Time.Before(at) && earlier.Time.Sub(at) < pendingTimeout {
-			at = earlier.Time.Add(time.Microsecond)
+		if earlier.RequestedAt != nil && !earlier.RequestedAt.Time.Before(at) && earlier.RequestedAt.Sub(at) < pendingTimeout {
+			at = earlier.RequestedAt.Add(time.Microsecond)
 		}
 		if earlier.Outcome == physical.WritePending {
-			if earlier.Time == nil || now.Sub(earlier.Time.Time) > pendingTimeout || earlier.Time.Sub(now) > pendingTimeout {
+			if earlier.RequestedAt == nil || now.Sub(earlier.RequestedAt.Time).Abs() > pendingTimeout {
 				earlier.Outcome = physical.WriteUncertain
 				earlier.Message = "the server ended before it received the outcome"
 			} else {
@@ -315,8 +317,8 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	all := make([]physical.TagWriteRecord, 0, maxWrites)
 	for _, write := range request.Writes {
 		all = append(all, physical.TagWriteRecord{
-			ControlModule: write.ControlModule, Name: write.Name, Value: write.Value,
-			Actor: actor, Time: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
+			Tag: write.Tag, Value: write.Value,
+			Actor: actor, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
 		})
 	}
 	// Keep all writes that are in progress, and as many of the others as there is space for.
@@ -386,11 +388,11 @@ func messageOf(result runtimeapi.WriteResult) string {
 func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outcomes []outcome) {
 	for i := range unit.Status.Writes {
 		record := &unit.Status.Writes[i]
-		if record.Time == nil || !record.Time.Time.Equal(at.Time) || record.Actor != actor {
+		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) || record.Actor != actor {
 			continue
 		}
 		for _, o := range outcomes {
-			if record.ControlModule == o.ControlModule && record.Name == o.Name {
+			if record.Tag == o.Path() {
 				record.Outcome = o.outcome
 				record.Message = o.message
 			}

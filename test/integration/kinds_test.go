@@ -173,7 +173,7 @@ func kinds() []kind {
 			spec: func(string) fields {
 				return fields{
 					"controlPlaneEndpoint": "https://192.0.2.1:6443", "secretsRef": fields{"name": "bundle"},
-					"talosVersion": "v1.13", "kubernetesVersion": "v1.36.1", "paused": true,
+					"versionContract": "v1.13", "kubernetesVersion": "v1.36.1", "paused": true,
 				}
 			},
 			path: []string{"spec", "kubernetesVersion"}, first: "v1.36.1", second: "v1.36.2",

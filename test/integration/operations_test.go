@@ -27,11 +27,11 @@ func TestUpgradeNeedsApproveOnEveryPath(t *testing.T) {
 	m.checkForbidden(t, "start", patch(start), "spec.upgrade.talosVersion")
 	revoke := m.grant(t, "approve", "talosmachines/approval")
 	require.NoError(t, patch(start))
-	require.NoError(t, patch(`{"spec":{"upgrade":{"paused":true}}}`))
+	require.NoError(t, patch(`{"spec":{"upgrade":{"pauseBeforeNextMachine":true}}}`))
 	revoke()
 
 	m.checkForbidden(t, "end of the cluster's pause", patch(`{"spec":{"paused":false}}`), "spec.paused")
-	m.checkForbidden(t, "resume", patch(`{"spec":{"upgrade":{"paused":null}}}`), "spec.upgrade.paused")
+	m.checkForbidden(t, "resume", patch(`{"spec":{"upgrade":{"pauseBeforeNextMachine":null}}}`), "spec.upgrade.pauseBeforeNextMachine")
 	assert.ErrorContains(t, patch(`{"status":{"upgrade":null}}`, "status"), "written only by the server")
 	assert.ErrorContains(t, clusters.Delete(t.Context(), "cluster", metav1.DeleteOptions{}), "approved machines")
 

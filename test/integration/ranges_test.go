@@ -251,7 +251,7 @@ func TestClusterSecretsAndTalosVersionAreImmutable(t *testing.T) {
 	k := kindOf("TalosCluster")
 	create(t, k, k.object(namespace, "cluster"))
 	for field, spec := range map[string]string{
-		"spec.secretsRef": `{"secretsRef":{"name":"other"}}`, "spec.talosVersion": `{"talosVersion":"v1.12"}`,
+		"spec.secretsRef": `{"secretsRef":{"name":"other"}}`, "spec.versionContract": `{"versionContract":"v1.12"}`,
 	} {
 		_, err := objects(t, k, namespace).Patch(t.Context(), "cluster", types.MergePatchType, []byte(`{"spec":`+spec+`}`),
 			metav1.PatchOptions{})

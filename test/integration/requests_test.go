@@ -395,10 +395,10 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 		return err
 	}
 	changes := map[string]string{
-		"spec.controlPlaneEndpoint": `{"spec":{"controlPlaneEndpoint":"https://192.0.2.2:6443"}}`,
-		"spec.kubernetesVersion":    `{"spec":{"kubernetesVersion":"v1.36.2"}}`,
-		"spec.discovery":            `{"spec":{"discovery":{"addresses":["192.0.2.9"]}}}`,
-		"spec.upgrade.paused":       `{"spec":{"upgrade":{"paused":true}}}`,
+		"spec.controlPlaneEndpoint":           `{"spec":{"controlPlaneEndpoint":"https://192.0.2.2:6443"}}`,
+		"spec.kubernetesVersion":              `{"spec":{"kubernetesVersion":"v1.36.2"}}`,
+		"spec.discovery":                      `{"spec":{"discovery":{"addresses":["192.0.2.9"]}}}`,
+		"spec.upgrade.pauseBeforeNextMachine": `{"spec":{"upgrade":{"pauseBeforeNextMachine":true}}}`,
 	}
 	for field, change := range changes {
 		assert.NoError(t, patch(change, metav1.DryRunAll), "%s before anybody is approved", field)
@@ -422,7 +422,7 @@ func TestChangingClusterOfApprovedMachinesRequiresApproveVerb(t *testing.T) {
 	later := &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "later"}, Spec: v1alpha1.TalosClusterSpec{
 		ControlPlaneEndpoint: "https://192.0.2.1:6443",
 		SecretsRef:           v1alpha1.SecretReference{Name: "bundle"},
-		TalosVersion:         "v1.13",
+		VersionContract:      "v1.13",
 		KubernetesVersion:    "v1.36.1",
 		Paused:               true,
 	}}

@@ -44,9 +44,9 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 			map[string]string{"State": "Idle", "Hold": "<none>"}},
 		"TalosCluster": {
 			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Sweep"},
-			[]string{"Answered", "Talos", "Kubernetes", "Weak", "Collisions", "Paused"},
+			[]string{"Answered", "Contract", "Kubernetes", "Weak", "Collisions", "Paused"},
 			map[string]string{
-				"Endpoint": "https://192.0.2.1:6443", "Talos": "v1.13", "Kubernetes": "v1.36.1", "Paused": "true", "Reason": "Paused",
+				"Endpoint": "https://192.0.2.1:6443", "Contract": "v1.13", "Kubernetes": "v1.36.1", "Paused": "true", "Reason": "Paused",
 			},
 		},
 		"TalosMachine": {

@@ -14,8 +14,8 @@ const (
 	OperationUpgrade OperationType = "Upgrade"
 	// OperationReboot reboots into a waiting configuration.
 	OperationReboot OperationType = "Reboot"
-	// OperationRestart restarts the only Kubernetes API server of the host cluster, for another version or setting.
-	OperationRestart OperationType = "Restart"
+	// OperationRestartAPIServer restarts the only Kubernetes API server of the host cluster, for another version or setting.
+	OperationRestartAPIServer OperationType = "RestartAPIServer"
 	// OperationReset removes the machine from its cluster and erases its configuration and data.
 	OperationReset OperationType = "Reset"
 	// OperationReplace removes a dead machine from its cluster.
@@ -46,7 +46,7 @@ const (
 
 // MachineOperation is work that takes a running machine out of service.
 type MachineOperation struct {
-	// Upgrade, Reboot, Restart, Reset or Replace.
+	// Upgrade, Reboot, RestartAPIServer, Reset or Replace.
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
 	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.

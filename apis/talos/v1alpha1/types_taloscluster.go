@@ -49,13 +49,13 @@ type TalosClusterSpec struct {
 	// talos.fieldplane.dev/cluster: <namespace>.<name> of this TalosCluster. Immutable.
 	// +k8s:immutable
 	SecretsRef SecretReference `json:"secretsRef" protobuf:"bytes,2,opt,name=secretsRef"`
-	// Talos version of the generated configuration, for example v1.13. It fixes the
-	// configuration's defaults (the version contract). Therefore it does not change
-	// when the machines are upgraded. Immutable.
+	// Talos version whose format and defaults the generated configuration has, for
+	// example v1.13. It does not change when the machines are upgraded: see
+	// upgrade.talosVersion. Immutable.
 	// +k8s:required
 	// +k8s:immutable
 	// +k8s:maxLength=32
-	TalosVersion string `json:"talosVersion" protobuf:"bytes,3,opt,name=talosVersion"`
+	VersionContract string `json:"versionContract" protobuf:"bytes,3,opt,name=versionContract"`
 	// Kubernetes version of the cluster, for example v1.36.2.
 	// +k8s:required
 	// +k8s:maxLength=32

@@ -13,10 +13,11 @@ type ClusterUpgrade struct {
 	// +k8s:optional
 	// +k8s:maxLength=32
 	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
-	// Stops upgrades before the next machine. A machine that has begun finishes.
+	// Stops upgrades before the next machine. A machine that has begun finishes, and
+	// all other work goes on. spec.paused stops all work at once.
 	// +optional
 	// +k8s:optional
-	Paused bool `json:"paused,omitempty" protobuf:"varint,2,opt,name=paused"`
+	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine,omitempty" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`
 	// Times at which a machine may begin, at most 16. Default: at any time.
 	// +optional
 	// +k8s:optional

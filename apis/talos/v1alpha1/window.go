@@ -11,11 +11,11 @@ import (
 // WindowStartLayout is the format of MaintenanceWindow.Start, for time.Parse.
 const WindowStartLayout = "15:04"
 
-// UpgradeBlocker returns why no machine may begin an upgrade now: spec.upgrade.paused, or a closed window. Otherwise it returns nil.
+// UpgradeBlocker returns why no machine may begin an upgrade now: a pause of upgrades, or a closed window. Otherwise it returns nil.
 func (c *TalosCluster) UpgradeBlocker(now time.Time) *Blocker {
 	policy := c.Spec.Upgrade
-	if policy.Paused {
-		return &Blocker{Reason: ReasonUpgradePaused, Object: c.BlockerObject(), Message: "spec.upgrade.paused is true"}
+	if policy.PauseBeforeNextMachine {
+		return &Blocker{Reason: ReasonUpgradePaused, Object: c.BlockerObject(), Message: "spec.upgrade.pauseBeforeNextMachine is true"}
 	}
 	if len(policy.Windows) == 0 {
 		return nil

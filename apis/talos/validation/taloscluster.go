@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	// talosVersion does not need a patch version: the version contract depends only on the minor version.
-	talosVersion = regexp.MustCompile(`^v1\.\d{1,3}(\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?)?$`)
+	// versionContract does not need a patch version: it depends only on the minor version.
+	versionContract = regexp.MustCompile(`^v1\.\d{1,3}(\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?)?$`)
 	// release is a version of Talos or Kubernetes with its patch version, as in the tags of images.
 	release = regexp.MustCompile(`^v1\.\d{1,3}\.\d{1,3}(-(alpha|beta|rc)\.\d{1,3})?$`)
 	// image is a reference to a container image, with a tag or a digest or both.
@@ -68,7 +68,7 @@ func validateClusterSpec(spec *talos.TalosClusterSpec, path *field.Path) field.E
 		grammar      *regexp.Regexp
 		rule         string
 	}{
-		{"talosVersion", spec.TalosVersion, talosVersion, `must be a Talos version v1.MINOR or v1.MINOR.PATCH, such as "v1.13"`},
+		{"versionContract", spec.VersionContract, versionContract, `must be a Talos version v1.MINOR or v1.MINOR.PATCH, such as "v1.13"`},
 		{"kubernetesVersion", spec.KubernetesVersion, release, kubernetesReleaseRule},
 		{"installImage", spec.InstallImage, image, `must be an image reference, such as "ghcr.io/siderolabs/installer:v1.13.9"`},
 	} {

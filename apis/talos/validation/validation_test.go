@@ -40,7 +40,7 @@ func cluster() *talos.TalosCluster {
 		Spec: talos.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.1:6443",
 			SecretsRef:           talos.SecretReference{Name: "c1-bundle"},
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.2",
 		},
 	}
@@ -107,12 +107,13 @@ func TestClusters(t *testing.T) {
 		{"endpoint in capitals", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://API.example" },
 			"spec.controlPlaneEndpoint", []string{"lower-case"}},
 
-		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.13.9" }, "", nil},
-		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.14.0-alpha.1" }, "", nil},
-		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.TalosVersion = "1.13" }, "spec.talosVersion",
+		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9" }, "", nil},
+		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.14.0-alpha.1" }, "", nil},
+		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.VersionContract = "1.13" }, "spec.versionContract",
 			[]string{`"1.13"`, "v1.MINOR"}},
-		{"Talos v2", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v2.0" }, "spec.talosVersion", nil},
-		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.13.9\n" }, "spec.talosVersion", nil},
+		{"Talos v2", func(s *talos.TalosClusterSpec) { s.VersionContract = "v2.0" }, "spec.versionContract", nil},
+		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9\n" },
+			"spec.versionContract", nil},
 		{"Kubernetes version without a patch number", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36" },
 			"spec.kubernetesVersion", []string{`"v1.36"`, "v1.MINOR.PATCH"}},
 		{"latest as Kubernetes version", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "latest" }, "spec.kubernetesVersion", nil},

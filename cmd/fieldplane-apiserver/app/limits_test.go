@@ -47,7 +47,7 @@ func samples() map[string]sample {
 		"devicescans":    {`{"cidrs": ["192.0.2.0/30"], "protocols": [{"protocol": "modbus"}]}`, 128},
 		"iomodules":      {`{"protocol": "modbus", "modbus": {"endpoint": "tcp://192.0.2.1:502"}}`, 512},
 		"units":          {`{}`, 128},
-		"talosclusters": {`{"controlPlaneEndpoint": "https://192.0.2.1:6443", "secretsRef": {"name": "a"}, "talosVersion": "v1.13",
+		"talosclusters": {`{"controlPlaneEndpoint": "https://192.0.2.1:6443", "secretsRef": {"name": "a"}, "versionContract": "v1.13",
 			"kubernetesVersion": "v1.36.0"}`, 640},
 		"talosmachines": {`{"clusterRef": {"name": "a"}, "identity": {"uuid": "NAME"}}`, 640},
 	}

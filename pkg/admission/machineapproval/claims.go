@@ -12,7 +12,7 @@ import (
 
 // keptFields are the fields of a spec that no manifest removes by omitting them: they are required, or the server keeps them.
 var keptFields = []string{
-	"clusterRef", "identity", "approved", "role", "install", "controlPlaneEndpoint", "secretsRef", "talosVersion", "kubernetesVersion",
+	"clusterRef", "identity", "approved", "role", "install", "controlPlaneEndpoint", "secretsRef", "versionContract", "kubernetesVersion",
 	"endpoint", // It can be removed, but each manifest of a machine has it.
 }
 

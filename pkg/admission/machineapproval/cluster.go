@@ -30,7 +30,8 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		}
 		fields := harmfulChanges(stored, cluster)
 		// The server pauses upgrades after a restore of its store.
-		pausesUpgrades := cluster.Spec.Upgrade.Paused && slices.Equal(fields, []string{"spec.upgrade.paused"})
+		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})
+		pausesUpgrades := changesOnlyPause && cluster.Spec.Upgrade.PauseBeforeNextMachine
 		if len(fields) == 0 || (pausesUpgrades && p.server.Is(a.GetUserInfo())) {
 			return nil
 		}

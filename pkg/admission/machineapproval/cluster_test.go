@@ -33,7 +33,7 @@ func TestClusterChangesNeedVerbApprove(t *testing.T) {
 	cluster := func(change func(*talos.TalosClusterSpec)) *talos.TalosCluster {
 		cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "c1", Namespace: "site-a"}, Spec: talos.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.1:6443",
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.1",
 		}}
 		change(&cluster.Spec)

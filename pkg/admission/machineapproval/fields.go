@@ -26,8 +26,8 @@ var (
 		"spec.approved", // classify guards the value true.
 	}
 	openInEmptyCluster = []string{
-		"metadata", "spec.controlPlaneEndpoint", "spec.secretsRef", "spec.talosVersion", "spec.kubernetesVersion", "spec.discovery",
-		"spec.paused", "spec.backup", "spec.upgrade.paused", "spec.upgrade.windows", "spec.upgrade.attempt",
+		"metadata", "spec.controlPlaneEndpoint", "spec.secretsRef", "spec.versionContract", "spec.kubernetesVersion", "spec.discovery",
+		"spec.paused", "spec.backup", "spec.upgrade.pauseBeforeNextMachine", "spec.upgrade.windows", "spec.upgrade.attempt",
 	}
 
 	// The server sets these fields. newClaims guards managedFields, and RBAC guards the status.

@@ -103,8 +103,8 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 			return validateCluster(pluginWith(&recorder{}, approved()), storedCluster, cluster, "", false, "editor")
 		})
 		walk("cluster without approved machines", nil, &cluster.Spec, []string{
-			"Spec.ControlPlaneEndpoint", "Spec.SecretsRef", "Spec.TalosVersion", "Spec.KubernetesVersion", "Spec.Discovery", "Spec.Paused",
-			"Spec.Backup", "Spec.Upgrade.Paused", "Spec.Upgrade.Windows", "Spec.Upgrade.Attempt",
+			"Spec.ControlPlaneEndpoint", "Spec.SecretsRef", "Spec.VersionContract", "Spec.KubernetesVersion", "Spec.Discovery",
+			"Spec.Paused", "Spec.Backup", "Spec.Upgrade.PauseBeforeNextMachine", "Spec.Upgrade.Windows", "Spec.Upgrade.Attempt",
 		}, func() error {
 			return validateCluster(pluginWith(&recorder{}, pending()), storedCluster, cluster, "", false, "editor")
 		})

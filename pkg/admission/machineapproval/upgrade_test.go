@@ -21,7 +21,7 @@ func TestServerCanPauseButNotResumeUpgrades(t *testing.T) {
 	plugin := pluginWith(&recorder{decision: authorizer.DecisionAllow}, approved())
 	active := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}}
 	paused := active.DeepCopy()
-	paused.Spec.Upgrade.Paused = true
+	paused.Spec.Upgrade.PauseBeforeNextMachine = true
 	assert.NoError(t, validateCluster(plugin, active, paused, "", false, loopback))
 	assert.True(t, apierrors.IsForbidden(validateCluster(plugin, paused, active, "", false, loopback)))
 	paused.Spec.Paused = true

@@ -64,7 +64,7 @@ func newPlant() *plant {
 		cluster: &v1alpha1.TalosCluster{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c"},
 			Spec: v1alpha1.TalosClusterSpec{
-				ControlPlaneEndpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13", KubernetesVersion: "v1.35.2",
+				ControlPlaneEndpoint: "https://192.0.2.1:6443", VersionContract: "v1.13", KubernetesVersion: "v1.35.2",
 			},
 			Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: &now}},
 		},
@@ -320,12 +320,12 @@ func TestNewClusterNeedsSupportedVersions(t *testing.T) {
 		{"v1.6", "", "v1.29.0", ""},
 		{"v1.13", "r.example/installer:v1.14.0", "v1.37.0", ""},
 		{"v1.13", "", "v1.20.0", `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
-		{"v1.14", "", "v1.36.2", `spec.talosVersion: Invalid value: "v1.14": talosVersion "v1.14" is not supported. Use v1.13`},
+		{"v1.14", "", "v1.36.2", `spec.versionContract: Invalid value: "v1.14": versionContract "v1.14" is not supported. Use v1.13`},
 	} {
 		p := newPlant()
 		created := p.cluster.DeepCopy()
 		created.Name = "new"
-		created.Spec.TalosVersion = tc.talos
+		created.Spec.VersionContract = tc.talos
 		created.Spec.InstallImage = tc.image
 		created.Spec.KubernetesVersion = tc.kubernetes
 		expect(t, p.write(t, nil, created), tc.refused)

@@ -112,12 +112,12 @@ func renderedPart(spec v1alpha1.TalosClusterSpec) v1alpha1.TalosClusterSpec {
 
 // validateVersions checks the versions of a cluster against its machines. Without machines, it checks them against each other.
 func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*v1alpha1.TalosMachine) *field.Error {
-	if err := render.ValidateContract(spec.TalosVersion); err != nil {
-		return field.Invalid(field.NewPath("spec", "talosVersion"), spec.TalosVersion, err.Error())
+	if err := render.ValidateContract(spec.VersionContract); err != nil {
+		return field.Invalid(field.NewPath("spec", "versionContract"), spec.VersionContract, err.Error())
 	}
 	var err error
 	if len(machines) == 0 {
-		err = render.ValidateVersions(spec.TalosVersion, render.InstallerOf(spec), spec.KubernetesVersion)
+		err = render.ValidateVersions(spec.VersionContract, render.InstallerOf(spec), spec.KubernetesVersion)
 	}
 	for _, machine := range machines {
 		if err == nil && from != spec.KubernetesVersion {

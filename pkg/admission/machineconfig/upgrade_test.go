@@ -65,7 +65,7 @@ func TestPauseAndBackupNeedNoRendering(t *testing.T) {
 		return true, nil, errors.New("down")
 	})
 	assert.NoError(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) {
-		spec.Upgrade.Paused = true
+		spec.Upgrade.PauseBeforeNextMachine = true
 		spec.Upgrade.Attempt = 2
 		spec.Upgrade.Windows = []v1alpha1.MaintenanceWindow{{Start: "02:00"}}
 		spec.Backup = &v1alpha1.ClusterBackup{Keep: 3}

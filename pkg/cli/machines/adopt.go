@@ -182,7 +182,7 @@ func (a adoptCommand) show(plan adoption.Plan, machines []adoption.Machine) {
 	for _, line := range [][2]string{
 		{"Endpoint", spec.ControlPlaneEndpoint},
 		{"Kubernetes", spec.KubernetesVersion},
-		{"Defaults of", "Talos " + spec.TalosVersion},
+		{"Defaults of", "Talos " + spec.VersionContract},
 		{"Installer", spec.InstallImage},
 		{"Secrets", a.options.SecretNamespace + "/" + spec.SecretsRef.Name},
 	} {

@@ -71,7 +71,7 @@ Settings:
   spec.role: worker
   cluster spec.discovery.cidrs[0]: 192.0.2.0/24
   cluster spec.secretsRef.name: plant-secrets
-  cluster spec.talosVersion: v1.13
+  cluster spec.versionContract: v1.13
 
 Patch cluster spec.configPatches[0]:
   machine.sysctls.a: b

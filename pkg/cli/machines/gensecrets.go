@@ -155,7 +155,7 @@ func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1
 				"Restore the old secrets from your copy with --from-file. "+
 					"If you no longer need the machine, unapprove it and delete its TalosMachine.")
 		}
-		content, err := g.GenerateSecrets(cluster.Spec.TalosVersion)
+		content, err := g.GenerateSecrets(cluster.Spec.VersionContract)
 		if err != nil {
 			return nil, terminal.NewError("cannot create the secrets: "+terminal.Clean(err.Error()), "Nothing was written.")
 		}

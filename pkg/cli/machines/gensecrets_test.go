@@ -202,8 +202,8 @@ func TestGenSecretsRefuses(t *testing.T) {
 		}, what: "being deleted", todo: "no secrets"},
 		{
 			name:    "unsupported Talos version",
-			cluster: func(c *v1alpha1.TalosCluster) { c.Spec.TalosVersion = "v9.9" },
-			what:    `talosVersion "v9.9"`,
+			cluster: func(c *v1alpha1.TalosCluster) { c.Spec.VersionContract = "v9.9" },
+			what:    `versionContract "v9.9"`,
 			todo:    "Nothing was written",
 		},
 		{

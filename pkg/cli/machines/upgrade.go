@@ -77,13 +77,14 @@ func newUpgradeCommand(env connection.Environment) *cobra.Command {
 	}, u.check, u.status)
 	pause := u.subcommand(&cobra.Command{
 		Use: "pause cluster CLUSTER", Short: "Stop upgrades before the next machine",
-		Long:    "Stop upgrades before the next machine. A machine that already reboots finishes. This sets spec.upgrade.paused.",
+		Long: "Stop upgrades before the next machine. A machine that already reboots finishes.\n" +
+			"This sets spec.upgrade.pauseBeforeNextMachine.",
 		Example: "  # Pause the upgrade\n  kubectl fieldplane upgrade pause cluster plant",
 	}, u.check, u.pause)
 	resume := u.subcommand(&cobra.Command{
 		Use: "resume cluster CLUSTER", Short: "Continue an upgrade that is paused or has failed",
-		Long: "Continue an upgrade. The command clears spec.upgrade.paused. After a failure it also increases spec.upgrade.attempt,\n" +
-			"so that the server repeats the failed step.",
+		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. After a failure it also increases\n" +
+			"spec.upgrade.attempt, so that the server repeats the failed step.",
 		Example: "  # Continue the upgrade\n  kubectl fieldplane upgrade resume cluster plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
@@ -261,11 +262,11 @@ func sameCluster(ctx context.Context, t connection.Target, shown *v1alpha1.Talos
 }
 
 func (u *upgradeCommand) pause(ctx context.Context) error {
-	if u.cluster.Spec.Upgrade.Paused {
+	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
 		fmt.Fprintf(u.Out, "Upgrades of %s are already paused. Nothing to do.\n", u.resourceName())
 		return nil
 	}
-	if err := u.patch(ctx, "pause the upgrade", map[string]any{"upgrade": map[string]any{"paused": true}}); err != nil {
+	if err := u.patch(ctx, "pause the upgrade", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}); err != nil {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
@@ -280,8 +281,8 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 	}
 	change := map[string]any{}
 	done := "continue"
-	if u.cluster.Spec.Upgrade.Paused {
-		change["paused"] = nil
+	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
+		change["pauseBeforeNextMachine"] = nil
 	}
 	// The status of the cluster follows that of its machines with a delay.
 	machineFailed := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {

@@ -230,7 +230,8 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 			m.Spec.Network.Hostname = "server-1"
 			m.Status.TalosVersion = "v1.13.9"
 		}),
-		oldCluster(talosUpgrade(v1alpha1.UpgradePaused, ""), func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.Paused = true }))
+		oldCluster(talosUpgrade(v1alpha1.UpgradePaused, ""),
+			func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }))
 	plugintest.WantText(t, runUpgrade(t, s, "status cluster plant").WantOK(t).Out, `Upgrades of TalosCluster plant in namespace site-a:
 * Talos v1.13.9: Paused: 3 of 8 machines done. mixer-1
 
@@ -250,7 +251,7 @@ To continue:
 
 // Req: L-01
 func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
-	paused := func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.Paused = true }
+	paused := func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }
 	failed := talosUpgrade(v1alpha1.UpgradeFailed, "")
 	failedIn := func(kind v1alpha1.OperationType) *v1alpha1.TalosMachine {
 		return member(plugintest.InOperation(kind, v1alpha1.StepFailed))
@@ -261,11 +262,11 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 		machine    *v1alpha1.TalosMachine
 		want       string
 	}{
-		{"pause", "pause", oldCluster(), member(), `{"paused":true}`},
+		{"pause", "pause", oldCluster(), member(), `{"pauseBeforeNextMachine":true}`},
 		{"second pause", "pause", oldCluster(paused), member(), ""},
-		{"resume", "resume", oldCluster(paused), member(), `{"paused":null}`},
+		{"resume", "resume", oldCluster(paused), member(), `{"pauseBeforeNextMachine":null}`},
 		{"second resume", "resume", oldCluster(), member(), ""},
-		{"paused and failed", "resume", oldCluster(paused, failed), member(), `{"attempt":1,"paused":null}`},
+		{"paused and failed", "resume", oldCluster(paused, failed), member(), `{"attempt":1,"pauseBeforeNextMachine":null}`},
 		{"only the machine shows the failure", "resume", oldCluster(), failedIn(v1alpha1.OperationUpgrade), `{"attempt":1}`},
 		{"a reset has failed", "resume", oldCluster(), failedIn(v1alpha1.OperationReset), ""},
 	} {

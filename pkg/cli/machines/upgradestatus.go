@@ -123,7 +123,7 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 			printCommand(u.Out, upgrade.Command)
 		}
 	}
-	if u.cluster.Spec.Upgrade.Paused {
+	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
 		printParagraph(u.Out, withCommand("Upgrades are paused", resumeCommand(u.Namespace, u.cluster.Name)))
 	}
 	u.printMachines(machines)

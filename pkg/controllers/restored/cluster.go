@@ -37,7 +37,7 @@ func (p *Processor) clusters(ctx context.Context, mark Mark) (int, error) {
 // mayUpgrade reports whether the server could change the version of a machine. A complete upgrade of Talos counts too: if the machines got
 // a newer version after the snapshot, the server would install the old one again.
 func mayUpgrade(cluster *v1alpha1.TalosCluster) bool {
-	return !cluster.Spec.Upgrade.Paused && (cluster.Spec.Upgrade.TalosVersion != "" || cluster.UpgradeUnfinished())
+	return !cluster.Spec.Upgrade.PauseBeforeNextMachine && (cluster.Spec.Upgrade.TalosVersion != "" || cluster.UpgradeUnfinished())
 }
 
 func (p *Processor) pause(ctx context.Context, name types.NamespacedName, mark Mark) (bool, error) {
@@ -48,13 +48,14 @@ func (p *Processor) pause(ctx context.Context, name types.NamespacedName, mark M
 		if err != nil || !mayUpgrade(cluster) {
 			return err
 		}
-		cluster.Spec.Upgrade.Paused = true
+		cluster.Spec.Upgrade.PauseBeforeNextMachine = true
 		if cluster, err = clusters.Update(ctx, cluster, metav1.UpdateOptions{FieldManager: fieldManager}); err != nil {
 			return err
 		}
 		paused = true
 		p.sendEvent("TalosCluster", cluster, v1alpha1.SchemeGroupVersion.String(),
-			mark.String()+". Upgrades are paused. Compare the versions with those of the machines, then set spec.upgrade.paused to false")
+			mark.String()+". Upgrades are paused. Compare the versions with those of the machines, "+
+				"then set spec.upgrade.pauseBeforeNextMachine to false")
 		return nil
 	})
 	if err != nil && !apierrors.IsNotFound(err) {

@@ -56,7 +56,7 @@ func TestRestorePausesUpgrades(t *testing.T) {
 		"Talos, complete":     {upgrade: talos.ClusterUpgrade{TalosVersion: "v1.13.9"}, status: &status{Talos: complete}, pauses: true},
 		"Kubernetes, running": {status: &status{Kubernetes: &talos.UpgradeProgress{Phase: talos.UpgradeRunning}}, pauses: true},
 		"Kubernetes, done":    {status: &status{Kubernetes: &talos.UpgradeProgress{Phase: talos.UpgradeComplete}}},
-		"paused":              {upgrade: talos.ClusterUpgrade{TalosVersion: "v1.13.9", Paused: true}},
+		"paused":              {upgrade: talos.ClusterUpgrade{TalosVersion: "v1.13.9", PauseBeforeNextMachine: true}},
 	} {
 		w := restoredStore(&talos.TalosCluster{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c"},
@@ -66,7 +66,7 @@ func TestRestorePausesUpgrades(t *testing.T) {
 		require.NoError(t, w.Process(t.Context()), name)
 		cluster, err := w.api.Fake.TalosV1alpha1().TalosClusters("site-a").Get(t.Context(), "c", metav1.GetOptions{})
 		require.NoError(t, err, name)
-		assert.Equal(t, tc.pauses || tc.upgrade.Paused, cluster.Spec.Upgrade.Paused, name)
+		assert.Equal(t, tc.pauses || tc.upgrade.PauseBeforeNextMachine, cluster.Spec.Upgrade.PauseBeforeNextMachine, name)
 		assert.Equal(t, tc.pauses, len(w.events.Take()) == 1, name)
 	}
 }

@@ -127,7 +127,7 @@ func TestDefaultConfigurationsNeedNoPatches(t *testing.T) {
 		assert.Empty(t, plan.Cluster.Spec.ConfigPatches, "v1.%d", minor)
 		assert.Equal(t, "v1.33.2", plan.Cluster.Spec.KubernetesVersion)
 		if minor >= 10 {
-			assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.TalosVersion)
+			assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.VersionContract)
 			assert.Empty(t, slices.Concat(plan.Machines[0].Spec.ConfigPatches, plan.Machines[1].Spec.ConfigPatches), "v1.%d", minor)
 			assert.Empty(t, plan.Notes)
 			continue

@@ -60,7 +60,7 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 		if render.ValidateContract(contract) != nil {
 			continue
 		}
-		p.cluster.Spec.TalosVersion = contract
+		p.cluster.Spec.VersionContract = contract
 		// A control plane has all defaults that depend on the contract.
 		size, err := p.patchSize(p.members[0])
 		firstErr = cmp.Or(firstErr, err)
@@ -72,7 +72,7 @@ func (p *planner) chooseContract(talosVersion *version.Version) error {
 	if best == "" {
 		return firstErr
 	}
-	p.cluster.Spec.TalosVersion = best
+	p.cluster.Spec.VersionContract = best
 	return nil
 }
 

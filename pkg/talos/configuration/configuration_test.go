@@ -76,7 +76,7 @@ func newPlant(t *testing.T) *plant {
 	p := &plant{
 		cluster: &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "line2"}, Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.1:6443", SecretsRef: v1alpha1.SecretReference{Name: "line2-secrets"},
-			TalosVersion: "v1.13", KubernetesVersion: "v1.36.2",
+			VersionContract: "v1.13", KubernetesVersion: "v1.36.2",
 		}},
 		machine: &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: uuid}, Spec: v1alpha1.TalosMachineSpec{
 			ClusterRef: v1alpha1.ClusterReference{Name: "line2"}, Identity: v1alpha1.MachineIdentity{UUID: uuid},

@@ -51,7 +51,7 @@ func TestSourceHashChangesWithEverySource(t *testing.T) {
 	for name, change := range map[string]func(Input){
 		"name":       func(in Input) { in.Cluster.Name = "other" },
 		"endpoint":   func(in Input) { in.Cluster.Spec.ControlPlaneEndpoint = "https://other" },
-		"contract":   func(in Input) { in.Cluster.Spec.TalosVersion = "v1.12" },
+		"contract":   func(in Input) { in.Cluster.Spec.VersionContract = "v1.12" },
 		"installer":  func(in Input) { in.Cluster.Spec.InstallImage = "other" },
 		"Talos":      func(in Input) { in.Cluster.Spec.Upgrade.TalosVersion = "v1.13.1" },
 		"Kubernetes": func(in Input) { in.Cluster.Spec.KubernetesVersion = "v1.36.1" },

@@ -67,7 +67,7 @@ func FuzzRender(f *testing.F) {
 		t *testing.T, role, talos, kubernetes, endpoint, disk, hostname, mac, address, gateway, label, value, size string, patch []byte,
 	) {
 		in := newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-			c.TalosVersion = talos
+			c.VersionContract = talos
 			c.KubernetesVersion = kubernetes
 			c.ControlPlaneEndpoint = endpoint
 			m.Role = v1alpha1.MachineRole(role)

@@ -22,7 +22,7 @@ const (
 
 // InstallerOf returns the installer image of a cluster's new machines, before patches.
 func InstallerOf(cluster *v1alpha1.TalosClusterSpec) string {
-	image := cmp.Or(cluster.InstallImage, DefaultInstaller(cluster.TalosVersion))
+	image := cmp.Or(cluster.InstallImage, DefaultInstaller(cluster.VersionContract))
 	if target := cluster.Upgrade.TalosVersion; target != "" && ImageVersion(image) != target {
 		return repositoryOf(image) + ":" + target
 	}

@@ -57,7 +57,7 @@ func TestUpgradeImageKeepsTheBuild(t *testing.T) {
 }
 
 func TestNewMachinesInstallTheVersionOfTheUpgrade(t *testing.T) {
-	spec := &v1alpha1.TalosClusterSpec{TalosVersion: "v1.12", InstallImage: "mirror:5000/installer:v1.12.3"}
+	spec := &v1alpha1.TalosClusterSpec{VersionContract: "v1.12", InstallImage: "mirror:5000/installer:v1.12.3"}
 	assert.Equal(t, spec.InstallImage, InstallerOf(spec))
 	spec.Upgrade.TalosVersion = "v1.13.9"
 	assert.Equal(t, "mirror:5000/installer:v1.13.9", InstallerOf(spec))

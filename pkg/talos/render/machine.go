@@ -263,7 +263,7 @@ func parseInterfaces(configs []v1alpha1.MachineLinkConfig) ([]networkInterface, 
 // volumeDocuments configures a user volume for each disk role, on the first matching disk that is not the system disk.
 func volumeDocuments(roles []v1alpha1.DiskRole, contract *config.VersionContract) ([]document, error) {
 	if len(roles) > 0 && !contract.Greater(config.TalosVersion1_9) {
-		return nil, fmt.Errorf("machine spec.diskRoles: needs Talos 1.10 or later, but the cluster's talosVersion is %s", contract)
+		return nil, fmt.Errorf("machine spec.diskRoles: needs Talos 1.10 or later, but the cluster's versionContract is %s", contract)
 	}
 	var out []document
 	for i, role := range roles {

@@ -118,7 +118,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	if err != nil {
 		return nil, err
 	}
-	contract, err := parseContract(in.Cluster.Spec.TalosVersion)
+	contract, err := parseContract(in.Cluster.Spec.VersionContract)
 	if err != nil {
 		return nil, err
 	}

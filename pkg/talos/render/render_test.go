@@ -52,7 +52,7 @@ func newInput(bundle *secrets.Bundle, change func(*v1alpha1.TalosClusterSpec, *v
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "plant"},
 			Spec: v1alpha1.TalosClusterSpec{
 				ControlPlaneEndpoint: "https://192.0.2.1:6443",
-				TalosVersion:         "v1.13",
+				VersionContract:      "v1.13",
 				KubernetesVersion:    "v1.36.0",
 			},
 		},
@@ -160,9 +160,9 @@ func TestRenderErrorsNameCause(t *testing.T) {
 			m.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: "floppy"}}
 		}, "spec.install.diskSelector"},
 
-		{"Talos version missing", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "" }, "spec.talosVersion"},
-		{"invalid Talos version", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "latest" }, "spec.talosVersion"},
-		{"Talos version too new", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = "v1.15.0" },
+		{"Talos version missing", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "" }, "spec.versionContract"},
+		{"invalid Talos version", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "latest" }, "spec.versionContract"},
+		{"Talos version too new", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "v1.15.0" },
 			"is not supported. Use v1.13"},
 		{"Kubernetes version without a patch number", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.36" },
 			"full version"},
@@ -206,7 +206,7 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		{"disk role without a selector", func(_ *clusterSpec, m *machineSpec) { m.DiskRoles = []v1alpha1.DiskRole{{Role: "data"}} },
 			"spec.diskRoles[0].diskSelector"},
 		{"disk role before Talos 1.10", func(c *clusterSpec, m *machineSpec) {
-			c.TalosVersion = "v1.9"
+			c.VersionContract = "v1.9"
 			c.KubernetesVersion = "v1.31.0"
 			m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Model: "X"}}}
 		}, "needs Talos 1.10"},
@@ -265,7 +265,8 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		}, "invalid"},
 		{"token as the role", func(_ *clusterSpec, m *machineSpec) { m.Role = v1alpha1.MachineRole(bundle.Secrets.BootstrapToken) },
 			"neither"},
-		{"secret as the version", func(c *clusterSpec, _ *machineSpec) { c.TalosVersion = bundle.Cluster.Secret }, "spec.talosVersion"},
+		{"secret as the version", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = bundle.Cluster.Secret },
+			"spec.versionContract"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			data, err := Render(newInput(bundle, tc.change))
@@ -330,7 +331,7 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 		for _, owner := range []string{"cluster", "machine"} {
 			t.Run(owner+" "+tc.name, func(t *testing.T) {
 				_, err := Render(newInput(bundle, func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-					c.TalosVersion = tc.talos
+					c.VersionContract = tc.talos
 					if tc.talos == "v1.10" {
 						c.KubernetesVersion = "v1.33.0"
 					}
@@ -431,7 +432,7 @@ func TestRenderIncludesApprovedSettings(t *testing.T) {
 // Req: T-15
 func TestOlderTalosHasNetworkInMachineSection(t *testing.T) {
 	data, err := Render(newInput(newBundle(t), func(c *v1alpha1.TalosClusterSpec, m *v1alpha1.TalosMachineSpec) {
-		c.TalosVersion = "v1.11.5"
+		c.VersionContract = "v1.11.5"
 		c.KubernetesVersion = "v1.34.1"
 		m.Network = &v1alpha1.MachineNetwork{
 			Hostname: "line-1",

@@ -38,7 +38,7 @@ func SourceHash(in Input) string {
 	values := source{
 		ClusterName:  in.Cluster.Name,
 		Endpoint:     cluster.ControlPlaneEndpoint,
-		Contract:     cluster.TalosVersion,
+		Contract:     cluster.VersionContract,
 		InstallImage: cluster.InstallImage,
 		TalosVersion: cluster.Upgrade.TalosVersion,
 		Versions:     VersionsOf(in.Cluster),

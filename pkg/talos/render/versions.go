@@ -26,10 +26,10 @@ const vanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2e
 func parseContract(talosVersion string) (*config.VersionContract, error) {
 	contract, err := config.ParseContractFromVersion(talosVersion)
 	if err != nil {
-		return nil, fmt.Errorf("cluster spec.talosVersion %q: must be a version such as v1.13", talosVersion)
+		return nil, fmt.Errorf("cluster spec.versionContract %q: must be a version such as v1.13", talosVersion)
 	}
 	if contract.Greater(&newestContract) {
-		return nil, fmt.Errorf("talosVersion %q is not supported. Use %s, and choose a newer Talos with spec.installImage",
+		return nil, fmt.Errorf("versionContract %q is not supported. Use %s, and choose a newer Talos with spec.installImage",
 			talosVersion, &newestContract)
 	}
 	return contract, nil
@@ -96,7 +96,7 @@ func ValidateVersions(talosVersion, installImage, kubernetesVersion string) erro
 }
 
 // talosOf returns the Talos version that limits a machine's Kubernetes version: the running one, or the one that will be installed.
-// It does not use spec.talosVersion, which does not change after the creation of the cluster.
+// It does not use spec.versionContract, which does not change after the creation of the cluster.
 func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine) string {
 	if machine.Status.TalosVersion != "" && configured(machine) {
 		return machine.Status.TalosVersion
@@ -104,7 +104,7 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	if installed := cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage)); installed != "" {
 		return installed
 	}
-	return cluster.TalosVersion
+	return cluster.VersionContract
 }
 
 func configured(machine *v1alpha1.TalosMachine) bool {

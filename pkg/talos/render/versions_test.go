@@ -57,7 +57,7 @@ func TestUpgradeAllowsOneMinorVersion(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var err error
 			for _, machine := range tc.machines {
-				err = cmp.Or(err, ValidateUpgrade(tc.from, tc.to, &v1alpha1.TalosClusterSpec{TalosVersion: "v1.13"}, machine))
+				err = cmp.Or(err, ValidateUpgrade(tc.from, tc.to, &v1alpha1.TalosClusterSpec{VersionContract: "v1.13"}, machine))
 			}
 			assert.Equal(t, tc.refused == "", err == nil)
 			if err != nil {

@@ -26,7 +26,7 @@ func newInput(patches ...string) render.Input {
 		Cluster: &v1alpha1.TalosCluster{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "plant"},
 			Spec: v1alpha1.TalosClusterSpec{
-				ControlPlaneEndpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13", KubernetesVersion: "v1.36.0",
+				ControlPlaneEndpoint: "https://192.0.2.1:6443", VersionContract: "v1.13", KubernetesVersion: "v1.36.0",
 			},
 		},
 		Machine: &v1alpha1.TalosMachine{

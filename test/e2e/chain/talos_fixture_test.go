@@ -73,7 +73,7 @@ func newCell(t *testing.T, ranges v1alpha1.TalosDiscovery) cell {
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://127.0.70.1:6443",
 			SecretsRef:           v1alpha1.SecretReference{Name: c.secretName()},
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.0",
 			Discovery:            ranges,
 		},

@@ -131,7 +131,7 @@ func (s *site) createCluster(talos string, addresses []string) {
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: env.Cluster.URL(),
 			SecretsRef:           v1alpha1.SecretReference{Name: secret.Name},
-			TalosVersion:         "v1.12",
+			VersionContract:      "v1.12",
 			KubernetesVersion:    oldKubernetes,
 			InstallImage:         installer + talos,
 			ConfigPatches: []v1alpha1.ConfigPatch{

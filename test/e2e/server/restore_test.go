@@ -401,7 +401,7 @@ func createApprovedMachine(t *testing.T, namespace, machine string) {
 		ObjectMeta: metav1.ObjectMeta{Name: "cluster"},
 		Spec: talosv1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://127.0.0.1:6443", SecretsRef: talosv1alpha1.SecretReference{Name: "bundle"},
-			TalosVersion: "v1.13", KubernetesVersion: "v1.36.0", Paused: true,
+			VersionContract: "v1.13", KubernetesVersion: "v1.36.0", Paused: true,
 		},
 	}, create)
 	require.NoError(t, err)

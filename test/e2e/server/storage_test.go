@@ -52,7 +52,7 @@ func oneOfEachKind(t *testing.T, client versioned.Interface, namespace string, m
 	meta.Annotations = map[string]string{"marker": marker["talos"]}
 	_, err = talos.TalosClusters(namespace).Create(ctx, &talosv1alpha1.TalosCluster{ObjectMeta: meta, Spec: talosv1alpha1.TalosClusterSpec{
 		ControlPlaneEndpoint: "https://127.0.0.1:6443", SecretsRef: talosv1alpha1.SecretReference{Name: "bundle"},
-		TalosVersion: "v1.13", KubernetesVersion: "v1.36.0", Paused: true,
+		VersionContract: "v1.13", KubernetesVersion: "v1.36.0", Paused: true,
 	}}, create)
 	require.NoError(t, err)
 	meta.Name = machine

@@ -206,7 +206,7 @@ metadata: {namespace: site-a, name: plant}
 spec:
   controlPlaneEndpoint: https://%[1]s:6443
   secretsRef: {name: plant-bundle}
-  talosVersion: v1.13
+  versionContract: v1.13
   kubernetesVersion: v1.36.0
   discovery: {addresses: [%[1]s, %[2]s]}
 EOF`, firstAddress, secondAddress))

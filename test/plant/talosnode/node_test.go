@@ -128,7 +128,7 @@ func configuration(t *testing.T, bundle *secrets.Bundle, role v1alpha1.MachineRo
 	data, err := render.Render(render.Input{
 		Bundle: bundle,
 		Cluster: &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "plant"}, Spec: v1alpha1.TalosClusterSpec{
-			ControlPlaneEndpoint: "https://127.0.60.1:6443", TalosVersion: "v1.12", KubernetesVersion: "v1.34.1",
+			ControlPlaneEndpoint: "https://127.0.60.1:6443", VersionContract: "v1.12", KubernetesVersion: "v1.34.1",
 			// Without a version in the tag, the node installs the version of its boot medium.
 			InstallImage: "ghcr.io/siderolabs/installer:latest",
 		}},

@@ -176,7 +176,7 @@ func PlantCluster(edits ...func(*v1alpha1.TalosCluster)) *v1alpha1.TalosCluster 
 			},
 		},
 		Spec: v1alpha1.TalosClusterSpec{
-			ControlPlaneEndpoint: "https://192.0.2.5:6443", KubernetesVersion: "v1.36.2", TalosVersion: "v1.13",
+			ControlPlaneEndpoint: "https://192.0.2.5:6443", KubernetesVersion: "v1.36.2", VersionContract: "v1.13",
 			SecretsRef:    v1alpha1.SecretReference{Name: "plant-secrets"},
 			ConfigPatches: []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}},
 			Discovery:     v1alpha1.TalosDiscovery{Cidrs: []string{"192.0.2.0/24"}},

@@ -50,7 +50,7 @@ func newPlan(r Request, identity v1alpha1.MachineIdentity, linkMAC string) plan 
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: r.endpoint(),
 			SecretsRef:           v1alpha1.SecretReference{Name: r.Name + "-bundle"},
-			TalosVersion:         r.TalosVersion,
+			VersionContract:      r.TalosVersion,
 			KubernetesVersion:    r.KubernetesVersion,
 			InstallImage:         r.InstallImage,
 		},
@@ -153,7 +153,7 @@ func (p plan) validateFields(ctx context.Context) error {
 }
 
 func (p plan) validateTalosVersion() error {
-	version := p.cluster.Spec.TalosVersion
+	version := p.cluster.Spec.VersionContract
 	contract, err := config.ParseContractFromVersion(version)
 	if err != nil || !contract.Greater(config.TalosVersion1_11) {
 		return fmt.Errorf("--talos-version %s must be v1.12 or later, which can create the folder for the store", version)

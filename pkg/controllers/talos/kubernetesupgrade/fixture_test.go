@@ -118,7 +118,7 @@ func newFixture(t *testing.T, data []byte, patches []v1alpha1.ConfigPatch) *fixt
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c", Generation: 1},
 			Spec: v1alpha1.TalosClusterSpec{
 				ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "c-bundle"},
-				TalosVersion: "v1.13", KubernetesVersion: former, ConfigPatches: patches,
+				VersionContract: "v1.13", KubernetesVersion: former, ConfigPatches: patches,
 			},
 			Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())}},
 		}),
@@ -293,7 +293,7 @@ func (f *fixture) upgradeTo(version string) {
 func (f *fixture) retry() { f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.Attempt++ }) }
 
 func (f *fixture) pause(paused bool) {
-	f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.Paused = paused })
+	f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = paused })
 }
 
 func (f *fixture) progress() v1alpha1.UpgradeProgress {

@@ -574,7 +574,7 @@ func TestPausedUpgradeOffersNoReboot(t *testing.T) {
 		f.upgradeTo(target)
 		f.edit(func(c *v1alpha1.TalosCluster) {
 			c.Status.Upgrade.Components.APIServer = target
-			c.Spec.Upgrade.Paused = true
+			c.Spec.Upgrade.PauseBeforeNextMachine = true
 		})
 		config, err := rendered(render.Input{Cluster: f.cluster(), Machine: f.machine(1), Bundle: f.bundle})
 		require.NoError(t, err)

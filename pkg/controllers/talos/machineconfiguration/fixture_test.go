@@ -78,7 +78,7 @@ func cluster() *v1alpha1.TalosCluster {
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.100:6443",
 			SecretsRef:           v1alpha1.SecretReference{Name: "c-bundle"},
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.2",
 		},
 	}

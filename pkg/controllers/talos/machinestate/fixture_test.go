@@ -118,7 +118,7 @@ func newCluster() *v1alpha1.TalosCluster {
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.100:6443",
 			SecretsRef:           v1alpha1.SecretReference{Name: "c-bundle"},
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.2",
 		},
 		Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: ptr.To(metav1.Now())}},

@@ -37,7 +37,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	case askedFor && !d.clearedFor(v1alpha1.OperationReboot):
 		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits until the Node is drained. See status.operation")
 		return false
-	case !askedFor && d.status.Operation.Underway() && !d.clearedFor(v1alpha1.OperationRestart):
+	case !askedFor && d.status.Operation.Underway() && !d.clearedFor(v1alpha1.OperationRestartAPIServer):
 		d.set(v1alpha1.ReasonWaitingForTurn, "the update waits for the end of the machine's operation")
 		return false
 	}
@@ -84,7 +84,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits for a new check of the Units. See status.operation")
 		return false
 	}
-	if !askedFor && d.stopsHostAPI() && (!d.clearedFor(v1alpha1.OperationRestart) || d.clearanceExpired()) {
+	if !askedFor && d.stopsHostAPI() && (!d.clearedFor(v1alpha1.OperationRestartAPIServer) || d.clearanceExpired()) {
 		d.set(v1alpha1.ReasonWaitingForUnits,
 			"the restart of the only API server waits until all Units are at rest, or for consent: "+d.command("consent"))
 		return false

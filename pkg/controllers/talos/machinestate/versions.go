@@ -44,7 +44,7 @@ func (in input) talosDifference() string {
 	switch {
 	case differ(status.TalosVersion, target):
 		return fmt.Sprintf("the machine runs Talos %s, not %s yet. See status.operation", status.TalosVersion, target)
-	case target != "", in.cluster.Spec.InstallImage == "" && image == render.DefaultInstaller(in.cluster.Spec.TalosVersion):
+	case target != "", in.cluster.Spec.InstallImage == "" && image == render.DefaultInstaller(in.cluster.Spec.VersionContract):
 		return ""
 	case differ(status.TalosVersion, render.ImageVersion(image)):
 		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",

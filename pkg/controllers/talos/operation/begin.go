@@ -30,7 +30,7 @@ func (r run) begin(ctx context.Context, m *member) error {
 	switch op.Type {
 	case v1alpha1.OperationReplace:
 		return r.step(ctx, m, op, v1alpha1.StepRemoving, removing)
-	case v1alpha1.OperationRestart:
+	case v1alpha1.OperationRestartAPIServer:
 		// Package machinestate looks for other claims before it sends the change.
 		return r.step(ctx, m, op, v1alpha1.StepRebooting, "the Kubernetes API server restarts")
 	case v1alpha1.OperationUpgrade:

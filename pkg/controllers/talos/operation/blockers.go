@@ -49,7 +49,7 @@ func (s *observedState) clusterBlockers(m *member, kind v1alpha1.OperationType) 
 	if unhealthy := s.healthBlocker(m, kind); unhealthy != nil {
 		blockers = append(blockers, *unhealthy)
 	}
-	if kind != v1alpha1.OperationRestart && s.strandsServer(m) {
+	if kind != v1alpha1.OperationRestartAPIServer && s.strandsServer(m) {
 		blockers = append(blockers, newBlocker(v1alpha1.ReasonServerNeedsMachine, nodeObject(m.hostNode),
 			"the server would not start again on its cordoned Node: kubectl uncordon "+m.hostNode))
 	}

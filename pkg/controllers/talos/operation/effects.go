@@ -75,7 +75,7 @@ func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType, usage 
 			effects.Blockers = append(effects.Blockers, effect)
 		}
 	}
-	if kind == v1alpha1.OperationRestart {
+	if kind == v1alpha1.OperationRestartAPIServer {
 		// No pod stops.
 		usage.Units = nil
 	} else if m.nodeProblem != "" {
@@ -159,7 +159,7 @@ func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool
 
 // outageOf returns why no HOLD can be sent while a machine is away, or "".
 func (s *observedState) outageOf(m *member, kind v1alpha1.OperationType) string {
-	restarts := kind == v1alpha1.OperationRestart
+	restarts := kind == v1alpha1.OperationRestartAPIServer
 	stopsAPI := restarts || s.losesQuorum(m, kind)
 	isHostCluster := slices.ContainsFunc(s.members, func(other *member) bool { return other.hostNode != "" })
 	switch {

@@ -145,7 +145,7 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c", Generation: 1},
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "b"},
-			TalosVersion: "v1.12", KubernetesVersion: "v1.35.2",
+			VersionContract: "v1.12", KubernetesVersion: "v1.35.2",
 		},
 		Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: past}},
 	}}

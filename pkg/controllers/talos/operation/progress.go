@@ -79,7 +79,7 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 		show(v1alpha1.UpgradeWaiting, active)
 	case active != nil:
 		show(v1alpha1.UpgradeRunning, active)
-	case waiting != nil && r.cluster.Spec.Upgrade.Paused:
+	case waiting != nil && r.cluster.Spec.Upgrade.PauseBeforeNextMachine:
 		show(v1alpha1.UpgradePaused, waiting)
 	case waiting != nil:
 		show(v1alpha1.UpgradeWaiting, waiting)

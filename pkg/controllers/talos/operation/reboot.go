@@ -71,7 +71,7 @@ func upToDate(m *v1alpha1.TalosMachine) metav1.Condition {
 	return ptr.Deref(meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionUpToDate), metav1.Condition{})
 }
 
-// awaitsRestart reports whether package machinestate waits for an operation Restart.
+// awaitsRestart reports whether package machinestate waits for an operation RestartAPIServer.
 func awaitsRestart(m *v1alpha1.TalosMachine) bool {
 	return upToDate(m).Reason == v1alpha1.ReasonWaitingForUnits
 }

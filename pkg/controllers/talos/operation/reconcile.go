@@ -116,7 +116,7 @@ func (r run) tidy(ctx context.Context, m *member) error {
 		planned.Type = v1alpha1.OperationUpgrade
 		planned.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target}
 	case awaitsRestart(m.TalosMachine):
-		planned.Type = v1alpha1.OperationRestart
+		planned.Type = v1alpha1.OperationRestartAPIServer
 	default:
 		return nil
 	}
@@ -139,7 +139,7 @@ func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 		return r.unready(m) == ""
 	case op.Type == v1alpha1.OperationReboot:
 		return op.Step != v1alpha1.StepRebooting && !m.RebootRequested()
-	case op.Type == v1alpha1.OperationRestart:
+	case op.Type == v1alpha1.OperationRestartAPIServer:
 		return !op.Underway() && !awaitsRestart(m.TalosMachine)
 	case op.Upgrade == nil:
 		return true
@@ -167,7 +167,7 @@ func (r run) advance(ctx context.Context, m *member) error {
 		return r.verifyUpgrade(ctx, m, op)
 	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationReboot:
 		return r.verifyReboot(ctx, m, op)
-	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationRestart:
+	case op.Step == v1alpha1.StepRebooting && op.Type == v1alpha1.OperationRestartAPIServer:
 		return r.verifyRestart(ctx, m, op)
 	case leavesCluster(op) && op.Removes():
 		return r.remove(ctx, m, op)

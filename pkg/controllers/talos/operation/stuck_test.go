@@ -105,7 +105,7 @@ func TestPauseEndsDrainWithoutKubernetesAPI(t *testing.T) {
 		s.untilMessage(2, "default/protected")
 		s.setAPIDown(true)
 		s.untilMessage(2, "cannot be drained")
-		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Paused = true })
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.PauseBeforeNextMachine = true })
 		s.consent(2)
 		s.pass(time.Minute)
 		assert.Empty(t, s.reboots())

@@ -178,14 +178,14 @@ func TestDrainRespectsBudgets(t *testing.T) {
 			assert.Equal(t, v1alpha1.UpgradeWaiting, s.progress().Phase)
 			assert.Contains(t, s.progress().Message, "default/protected (its PodDisruptionBudget forbids the eviction)")
 
-			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Paused = true })
+			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.PauseBeforeNextMachine = true })
 			s.untilPhase(v1alpha1.UpgradePaused)
 			s.expectReleased(2)
 			require.NoError(t, s.kube.CoreV1().Pods("default").Delete(t.Context(), "protected", metav1.DeleteOptions{}))
 			s.pass(time.Minute)
 			assert.Equal(t, []int{1}, s.reboots())
 
-			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Paused = false })
+			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.PauseBeforeNextMachine = false })
 			s.untilPhase(v1alpha1.UpgradeComplete)
 			s.expectUpgraded()
 			assert.Len(t, s.node(2).Calls(machine.OpInstall, machine.OpPull), 1)

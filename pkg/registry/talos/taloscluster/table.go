@@ -69,10 +69,10 @@ func newTable(clock clock.PassiveClock) table {
 			Cell:        func(c *talos.TalosCluster) any { return answered(c) },
 		},
 		{
-			Name:        "Talos",
-			Description: "Talos version of the generated configuration.",
+			Name:        "Contract",
+			Description: "Talos version whose format and defaults the generated configuration has.",
 			Wide:        true,
-			Cell:        func(c *talos.TalosCluster) any { return c.Spec.TalosVersion },
+			Cell:        func(c *talos.TalosCluster) any { return c.Spec.VersionContract },
 		},
 		{
 			Name:        "Kubernetes",

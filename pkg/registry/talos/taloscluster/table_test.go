@@ -18,7 +18,7 @@ import (
 func TestTableOfTalosClusters(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	created := metav1.ObjectMeta{Name: "line2", CreationTimestamp: metav1.NewTime(now.Add(-time.Hour))}
-	spec := talos.TalosClusterSpec{ControlPlaneEndpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13", KubernetesVersion: "v1.36.2"}
+	spec := talos.TalosClusterSpec{ControlPlaneEndpoint: "https://192.0.2.1:6443", VersionContract: "v1.13", KubernetesVersion: "v1.36.2"}
 	for _, tc := range []struct {
 		name    string
 		cluster talos.TalosCluster
@@ -51,7 +51,7 @@ func TestTableOfTalosClusters(t *testing.T) {
 		{
 			name: "paused, without a sweep",
 			cluster: talos.TalosCluster{ObjectMeta: created, Spec: talos.TalosClusterSpec{
-				ControlPlaneEndpoint: "https://192.0.2.1", TalosVersion: "v1.13", KubernetesVersion: "v1.36.2", Paused: true,
+				ControlPlaneEndpoint: "https://192.0.2.1", VersionContract: "v1.13", KubernetesVersion: "v1.36.2", Paused: true,
 			}},
 			want: []any{
 				"line2", "https://192.0.2.1", int64(0), int64(0), int64(0), int64(0), "Paused", "<none>", "<none>", "<none>",

@@ -330,7 +330,8 @@ func TestEditAndStatusWritesCannotApprove(t *testing.T) {
 	}
 	for _, patch := range []struct{ how, body string }{
 		{"--type=merge", approval},
-		{"--type=merge", `{"status":{"phase":"Approved","approval":{"user":"mallory","time":"2026-01-01T00:00:00Z","identity":{}}}}`},
+		{"--type=merge",
+			`{"status":{"phase":"Approved","approval":{"user":"mallory","approvedAt":"2026-01-01T00:00:00Z","identity":{}}}}`},
 		{"--type=json", `[{"op":"replace","path":"/spec/approved","value":true}]`},
 	} {
 		args := []string{"patch", m.kind.full(), machine.Name, "-n", m.namespace, "--subresource=status", patch.how, "-p", patch.body}
@@ -379,8 +380,8 @@ func TestStatusRecordsTheApproval(t *testing.T) {
 			have := now.Status.Approval
 			require.NotNil(t, have)
 			require.Equal(t, m.user, have.User)
-			require.False(t, have.Time.Time.Before(began), have)
-			require.LessOrEqual(t, time.Since(have.Time.Time), time.Minute)
+			require.False(t, have.ApprovedAt.Time.Before(began), have)
+			require.LessOrEqual(t, time.Since(have.ApprovedAt.Time), time.Minute)
 			require.Equal(t, machine.Name, have.Identity.UUID)
 			require.Equal(t, machine.Spec.Identity.Serial, have.Identity.Serial)
 			require.Equal(t, tc.fingerprint, have.Fingerprint)

@@ -147,7 +147,7 @@ func TestMachineSubresourcesWriteOnlyTheirOwnFields(t *testing.T) {
 		},
 		"status": fields{
 			"observedEndpoint": "192.0.2.99",
-			"approval":         fields{"user": "mallory", "time": "2026-01-01T00:00:00Z", "identity": fields{"uuid": "x"}},
+			"approval":         fields{"user": "mallory", "approvedAt": "2026-01-01T00:00:00Z", "identity": fields{"uuid": "x"}},
 		},
 	}
 	maps.Copy(change["spec"].(fields), approvalSet())
@@ -384,7 +384,7 @@ func TestStatusIsIgnoredOnCreate(t *testing.T) {
 		case "TalosMachine":
 			forged["phase"] = "Running"
 			initial = fields{"phase": "Pending"}
-			forged["approval"] = fields{"user": "mallory", "time": "2026-01-01T00:00:00Z", "identity": fields{}}
+			forged["approval"] = fields{"user": "mallory", "approvedAt": "2026-01-01T00:00:00Z", "identity": fields{}}
 		case "TalosCluster":
 			initial = fields{"machines": fields{}}
 		}

@@ -28,5 +28,5 @@ func (m *TalosMachine) RebootRequested() bool {
 	case request.IntendedAt != nil:
 		return false
 	}
-	return !request.RequestedAt.Before(update.Since) && (approval == nil || !request.RequestedAt.Before(&approval.Time))
+	return !request.RequestedAt.Before(update.DetectedAt) && (approval == nil || !request.RequestedAt.Before(&approval.ApprovedAt))
 }

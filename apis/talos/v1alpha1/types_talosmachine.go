@@ -496,10 +496,10 @@ type MachineUpdate struct {
 	// +optional
 	// +k8s:optional
 	Hash string `json:"hash,omitempty" protobuf:"bytes,1,opt,name=hash"`
-	// Since when the machine should have the new configuration.
+	// When the server found that the machine needs the new configuration.
 	// +optional
 	// +k8s:optional
-	Since *metav1.Time `json:"since,omitempty" protobuf:"bytes,2,opt,name=since"`
+	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,2,opt,name=detectedAt"`
 	// Whether the change needs a reboot, according to a dry run. It then waits for a
 	// request to talosmachines/reboot.
 	// +optional
@@ -628,7 +628,7 @@ type MachineApproval struct {
 	// Authenticated user who approved the machine.
 	User string `json:"user" protobuf:"bytes,1,opt,name=user"`
 	// When the machine was approved.
-	Time metav1.Time `json:"time" protobuf:"bytes,2,opt,name=time"`
+	ApprovedAt metav1.Time `json:"approvedAt" protobuf:"bytes,2,opt,name=approvedAt"`
 	// Identity that was approved.
 	Identity MachineIdentity `json:"identity" protobuf:"bytes,3,opt,name=identity"`
 	// Fingerprint that was accepted, if any.

@@ -77,7 +77,7 @@ func describeApproval(machine *v1alpha1.TalosMachine, now time.Time) string {
 		return "approved as " + terminal.Clean(string(spec.Role))
 	default:
 		return fmt.Sprintf("approved as %s by %s, %s ago",
-			terminal.Clean(string(spec.Role)), terminal.Clean(given.User), terminal.Age(now, given.Time))
+			terminal.Clean(string(spec.Role)), terminal.Clean(given.User), terminal.Age(now, given.ApprovedAt))
 	}
 }
 

@@ -157,8 +157,8 @@ func (r rebootCommand) printWaiting(machine *v1alpha1.TalosMachine) {
 	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
 	table := printers.GetNewTabWriter(r.Out)
 	fmt.Fprintf(table, "  Configuration:\t%s\n", terminal.Clean(update.Hash))
-	if update.Since != nil {
-		fmt.Fprintf(table, "  Waits:\tfor %s\n", terminal.Age(r.Clock.Now(), *update.Since))
+	if update.DetectedAt != nil {
+		fmt.Fprintf(table, "  Waits:\tfor %s\n", terminal.Age(r.Clock.Now(), *update.DetectedAt))
 	}
 	if found := condition(machine, v1alpha1.ConditionRebootRequired); found != nil {
 		fmt.Fprintf(table, "  Why:\t%s\n", terminal.Clean(found.Message))

@@ -248,8 +248,8 @@ func TestRebootIsRequestedOnce(t *testing.T) {
 		}, false},
 		{"new request after a failed reboot", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.IntendedAt = at(0) }, true},
 		{"new request after a failed drain", plugintest.InOperation(v1alpha1.OperationReboot, v1alpha1.StepFailed), true},
-		{"new request after a new approval", func(m *v1alpha1.TalosMachine) { m.Status.Approval.Time = *at(0) }, true},
-		{"new request after the change was repeated", func(m *v1alpha1.TalosMachine) { m.Status.Update.Since = at(0) }, true},
+		{"new request after a new approval", func(m *v1alpha1.TalosMachine) { m.Status.Approval.ApprovedAt = *at(0) }, true},
+		{"new request after the change was repeated", func(m *v1alpha1.TalosMachine) { m.Status.Update.DetectedAt = at(0) }, true},
 		{"new request for another change", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.Hash = "other" }, true},
 		{"new request after a completed reboot", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.CompletedAt = at(0) }, true},
 	} {

@@ -40,7 +40,7 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 
 // unacted reports whether the server would configure or update the machine because of an approval in the snapshot.
 func unacted(m *v1alpha1.TalosMachine, mark Mark) bool {
-	approvedSince := m.Status.Approval != nil && mark.since(m, &m.Status.Approval.Time)
+	approvedSince := m.Status.Approval != nil && mark.since(m, &m.Status.Approval.ApprovedAt)
 	if !ptr.Deref(m.Spec.Approved, false) || approvedSince {
 		return false
 	}
@@ -149,7 +149,7 @@ func lapse(m *v1alpha1.TalosMachine, mark Mark) string {
 	}
 	by := "the approval"
 	if approval := m.Status.Approval; approval != nil && approval.User != "" {
-		by = fmt.Sprintf("the approval of %s (%s)", approval.User, approval.Time.UTC().Format(time.RFC3339))
+		by = fmt.Sprintf("the approval of %s (%s)", approval.User, approval.ApprovedAt.UTC().Format(time.RFC3339))
 	}
 	return fmt.Sprintf("%s and %s. So %s is void. Check the machine and approve it again", mark, what, by)
 }

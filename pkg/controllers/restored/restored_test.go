@@ -343,7 +343,7 @@ func approved(name string, edits ...func(*talos.TalosMachine)) *talos.TalosMachi
 	m := &talos.TalosMachine{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name},
 		Spec:       talos.TalosMachineSpec{Approved: ptr.To(true)},
-		Status:     talos.TalosMachineStatus{Phase: talos.MachineApproved, Approval: &talos.MachineApproval{User: "ada", Time: earlier}},
+		Status:     talos.TalosMachineStatus{Phase: talos.MachineApproved, Approval: &talos.MachineApproval{User: "ada", ApprovedAt: earlier}},
 	}
 	for _, edit := range edits {
 		edit(m)
@@ -374,7 +374,7 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 		}), lapses: true, says: "its configuration had not been sent"},
 		{name: "configured", machine: approved("m", configured)},
 		{name: "configured, change pending", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Update = &talos.MachineUpdate{Hash: "h2", Since: &earlier}
+			m.Status.Update = &talos.MachineUpdate{Hash: "h2", DetectedAt: &earlier}
 		}), lapses: true, says: "a change of its configuration had not been sent"},
 		{name: "configured, change needs a reboot, none requested", machine: approved("m", configured, func(m *talos.TalosMachine) {
 			m.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
@@ -391,7 +391,7 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 		})},
 		{name: "not approved", machine: approved("m", func(m *talos.TalosMachine) { m.Spec.Approved = nil })},
 		{name: "approved after the restore", machine: approved("m", func(m *talos.TalosMachine) {
-			m.Status.Approval.Time = metav1.NewTime(now)
+			m.Status.Approval.ApprovedAt = metav1.NewTime(now)
 		}), since: true},
 		{
 			name:    "approved before the restore, changed after it",

@@ -64,8 +64,8 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 	mustPlugin(t, append(args, "--renew")...)
 	m = f.waitForRunning(t, "worker")
 	assert.Empty(t, condition(m.Status.Conditions, "BackInMaintenance"), "a stale BackInMaintenance is left")
-	assert.True(t, m.Status.Configuration.IntendedAt.After(m.Status.Approval.Time.Add(-time.Second)),
-		"configured at %s, approved at %s", m.Status.Configuration.IntendedAt, m.Status.Approval.Time)
+	assert.True(t, m.Status.Configuration.IntendedAt.After(m.Status.Approval.ApprovedAt.Add(-time.Second)),
+		"configured at %s, approved at %s", m.Status.Configuration.IntendedAt, m.Status.Approval.ApprovedAt)
 	f.sweepAgain(t)
 	got := sent(f.node("worker"))
 	require.Len(t, got, 2)

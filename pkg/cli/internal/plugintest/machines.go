@@ -22,7 +22,7 @@ func ApproveAs(m *v1alpha1.TalosMachine, role v1alpha1.MachineRole) {
 	m.Spec.Role = role
 	m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 	m.Status.Phase = v1alpha1.MachineApproved
-	m.Status.Approval = &v1alpha1.MachineApproval{User: "alice", Time: metav1.NewTime(Now().Add(-time.Hour))}
+	m.Status.Approval = &v1alpha1.MachineApproval{User: "alice", ApprovedAt: metav1.NewTime(Now().Add(-time.Hour))}
 }
 
 // Sweep returns a search that began and ended so many seconds after Now. It is still running if ended is 0.
@@ -252,7 +252,7 @@ func WaitingForReboot(m *v1alpha1.TalosMachine) {
 	m.Status.Phase = v1alpha1.MachineRunning
 	m.Status.NodeName = "mixer-1"
 	m.Status.Update = &v1alpha1.MachineUpdate{
-		Hash: WaitingHash, RebootRequired: true, Since: ptr.To(metav1.NewTime(Now().Add(-7 * time.Minute))),
+		Hash: WaitingHash, RebootRequired: true, DetectedAt: ptr.To(metav1.NewTime(Now().Add(-7 * time.Minute))),
 	}
 	WithCondition(v1alpha1.ConditionRebootRequired, "machine.install.extraKernelArgs changes")(m)
 }

@@ -579,7 +579,7 @@ func TestPausedUpgradeOffersNoReboot(t *testing.T) {
 		config, err := rendered(render.Input{Cluster: f.cluster(), Machine: f.machine(1), Bundle: f.bundle})
 		require.NoError(t, err)
 		f.editMachine(1, func(m *v1alpha1.TalosMachine) {
-			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), Since: new(metav1.Now()), RebootRequired: true}
+			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), DetectedAt: new(metav1.Now()), RebootRequired: true}
 		})
 		f.run()
 		f.pass(time.Minute)

@@ -81,7 +81,7 @@ func TestDuplicateValueIsNotSent(t *testing.T) {
 			return machine(func(m *v1alpha1.TalosMachine) {
 				m.Name = name
 				m.Spec.Network = &v1alpha1.MachineNetwork{Hostname: "twin"}
-				m.Status.Approval = &v1alpha1.MachineApproval{Time: metav1.NewTime(approved)}
+				m.Status.Approval = &v1alpha1.MachineApproval{ApprovedAt: metav1.NewTime(approved)}
 			})
 		}
 		other := twin("0c1d2e3f-8899-4aab-bccd-ddeeff001122", time.Now().Add(-time.Hour))

@@ -295,7 +295,7 @@ func TestRefusalIsFinalUntilNewDecision(t *testing.T) {
 		},
 		"renewed approval": func(w *fixture) {
 			m := w.machine()
-			m.Status.Approval = &v1alpha1.MachineApproval{User: "alice", Time: metav1.NewTime(time.Now())}
+			m.Status.Approval = &v1alpha1.MachineApproval{User: "alice", ApprovedAt: metav1.NewTime(time.Now())}
 			_, err := w.api.Fake.TalosV1alpha1().TalosMachines(namespace).UpdateStatus(context.Background(), m, metav1.UpdateOptions{})
 			require.NoError(w.t, err)
 		},
@@ -343,7 +343,7 @@ func TestSecondRefusalIsFinalToo(t *testing.T) {
 		}
 
 		setStatus(func(s *v1alpha1.TalosMachineStatus) {
-			s.Approval = &v1alpha1.MachineApproval{User: "alice", Time: metav1.NewTime(time.Now())}
+			s.Approval = &v1alpha1.MachineApproval{User: "alice", ApprovedAt: metav1.NewTime(time.Now())}
 		})
 		w.expectSends(2)
 		w.pass(time.Hour)

@@ -178,10 +178,10 @@ func approvedBefore(a, b *v1alpha1.TalosMachine) bool {
 	switch {
 	case first == nil || second == nil:
 		return first != nil || (second == nil && a.Name < b.Name)
-	case first.Time.Equal(&second.Time):
+	case first.ApprovedAt.Equal(&second.ApprovedAt):
 		return a.Name < b.Name
 	}
-	return first.Time.Before(&second.Time)
+	return first.ApprovedAt.Before(&second.ApprovedAt)
 }
 
 // hasLeftMaintenance reports whether a machine has left maintenance mode: then it requests a client certificate.
@@ -208,7 +208,7 @@ func refusedBefore(machine *v1alpha1.TalosMachine, intent v1alpha1.MachineConfig
 	if refused == nil || last == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
 		return "", false
 	}
-	if approval := machine.Status.Approval; approval != nil && approval.Time.After(refused.LastTransitionTime.Time) {
+	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(refused.LastTransitionTime.Time) {
 		return "", false
 	}
 	return refused.Message, true

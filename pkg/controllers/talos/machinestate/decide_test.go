@@ -28,7 +28,7 @@ func at(d time.Duration) *metav1.Time { return ptr.To(metav1.NewTime(base().Add(
 // pictureOf returns the facts of a healthy machine that runs its desired configuration.
 func pictureOf(m *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster) input {
 	m.Status.ConfigHash = oldHash
-	m.Status.Approval.Time = metav1.NewTime(base().Add(-time.Hour))
+	m.Status.Approval.ApprovedAt = metav1.NewTime(base().Add(-time.Hour))
 	m.Status.Configuration.AppliedAt = at(-time.Hour)
 	return input{
 		machine: m, cluster: cluster, now: base(), bundleHash: bundleHash(0),
@@ -43,7 +43,7 @@ func pictureOf(m *v1alpha1.TalosMachine, cluster *v1alpha1.TalosCluster) input {
 
 func waiting(p *input) {
 	p.desired.hash = newHash
-	p.machine.Status.Update = &v1alpha1.MachineUpdate{Hash: newHash, Since: at(-time.Minute)}
+	p.machine.Status.Update = &v1alpha1.MachineUpdate{Hash: newHash, DetectedAt: at(-time.Minute)}
 }
 
 func waitingForReboot(p *input) {
@@ -86,7 +86,7 @@ func rebootBegun(ago time.Duration, heard bool) func(*input) {
 		u.AppliedAt = at(-ago)
 		r.IntendedAt = at(-ago)
 		u.RebootRequired = !heard
-		u.Since = at(-ago - time.Minute)
+		u.DetectedAt = at(-ago - time.Minute)
 		r.RequestedAt = at(-ago - time.Second)
 	}
 }
@@ -285,7 +285,7 @@ func TestRebootHappensOnceForItsConfiguration(t *testing.T) {
 			v1alpha1.ReasonRebootRequired, stepNone, "reboot", false},
 		{"reboot requested without a configuration hash", after(asked, func(p *input) { p.machine.Status.Reboot.Hash = "" }),
 			v1alpha1.ReasonRebootRequired, stepNone, "reboot", false},
-		{"reboot requested before the current approval", after(asked, func(p *input) { p.machine.Status.Approval.Time = *at(0) }),
+		{"reboot requested before the current approval", after(asked, func(p *input) { p.machine.Status.Approval.ApprovedAt = *at(0) }),
 			v1alpha1.ReasonRebootRequired, stepNone, "reboot", false},
 		{"reboot requested before the change", after(asked, func(p *input) { p.machine.Status.Reboot.RequestedAt = at(-2 * time.Minute) }),
 			v1alpha1.ReasonRebootRequired, stepNone, "reboot", false},
@@ -356,7 +356,7 @@ func TestRebootHappensOnceForItsConfiguration(t *testing.T) {
 		},
 		{
 			"result unknown, approved again",
-			after(rebootBegun(rebootSettling, false), func(p *input) { p.machine.Status.Approval.Time = *at(0) }),
+			after(rebootBegun(rebootSettling, false), func(p *input) { p.machine.Status.Approval.ApprovedAt = *at(0) }),
 			v1alpha1.ReasonRebootRequired, stepNone, "reboot", false,
 		},
 		{"result unknown for long: given up", rebootBegun(rebootTime+time.Second, false), v1alpha1.ReasonRebootFailed, stepNone, "reboot",

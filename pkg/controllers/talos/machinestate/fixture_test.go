@@ -140,7 +140,7 @@ func member(n int, role v1alpha1.MachineRole, edits ...func(*v1alpha1.TalosMachi
 		},
 		Status: v1alpha1.TalosMachineStatus{
 			Phase:    v1alpha1.MachineRunning,
-			Approval: &v1alpha1.MachineApproval{User: "ada", Time: now},
+			Approval: &v1alpha1.MachineApproval{User: "ada", ApprovedAt: now},
 			Configuration: &v1alpha1.MachineConfiguration{
 				Endpoint: address(n), IntendedAt: &now, AppliedAt: &now, BundleHash: bundleHash(0),
 			},

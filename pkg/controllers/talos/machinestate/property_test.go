@@ -103,7 +103,7 @@ func (h *history) approve(n int, approved bool) {
 	h.edit(n, func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(approved) })
 	if approved {
 		h.editStatus(n, func(s *v1alpha1.TalosMachineStatus) {
-			s.Approval = &v1alpha1.MachineApproval{User: "ada", Time: metav1.Now()}
+			s.Approval = &v1alpha1.MachineApproval{User: "ada", ApprovedAt: metav1.Now()}
 		})
 	}
 }

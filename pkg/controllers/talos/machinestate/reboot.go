@@ -76,7 +76,7 @@ func (d *decision) awaitReboot() {
 // isOutdated reports whether a request is older than the last approval or than the change that waits.
 func isOutdated(m *v1alpha1.TalosMachine, u *v1alpha1.MachineUpdate, r *v1alpha1.MachineRebootStatus) bool {
 	approval := m.Status.Approval
-	return r.RequestedAt == nil || (approval != nil && r.RequestedAt.Before(&approval.Time)) || r.RequestedAt.Before(u.Since)
+	return r.RequestedAt == nil || (approval != nil && r.RequestedAt.Before(&approval.ApprovedAt)) || r.RequestedAt.Before(u.DetectedAt)
 }
 
 // whileRebooting waits for the machine. If it is unknown whether the machine got the request and it shows no sign of a reboot, the request

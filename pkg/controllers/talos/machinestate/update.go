@@ -101,7 +101,7 @@ func (d *decision) updateNotApplied(u *v1alpha1.MachineUpdate) {
 // releaseTurn ends an attempt without effect. The turn is free, and the update waits again.
 func (d *decision) releaseTurn(rebootRequired bool) {
 	u := d.status.Update
-	d.status.Update = &v1alpha1.MachineUpdate{Hash: u.Hash, Since: u.Since, RebootRequired: rebootRequired}
+	d.status.Update = &v1alpha1.MachineUpdate{Hash: u.Hash, DetectedAt: u.DetectedAt, RebootRequired: rebootRequired}
 }
 
 // update checks each step up to sending the configuration and stops at the first blocker.
@@ -178,11 +178,11 @@ func (d *decision) dryRunPassed() bool {
 		return false
 	}
 	since := d.stamp()
-	if s.Update != nil && s.Update.Since != nil {
-		since = s.Update.Since
+	if s.Update != nil && s.Update.DetectedAt != nil {
+		since = s.Update.DetectedAt
 	}
 
-	s.Update = &v1alpha1.MachineUpdate{Hash: d.desired.hash, Since: since}
+	s.Update = &v1alpha1.MachineUpdate{Hash: d.desired.hash, DetectedAt: since}
 	if problem := d.dryRun.problem; problem != nil {
 		d.set(problem.reason, problem.message)
 		return false

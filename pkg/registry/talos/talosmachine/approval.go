@@ -69,7 +69,7 @@ func changesApproval(stored, machine *v1alpha1.TalosMachine) bool {
 
 func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {
 	approval := &v1alpha1.MachineApproval{
-		Time:                  metav1.NewTime(clock.Now()),
+		ApprovedAt:            metav1.NewTime(clock.Now()),
 		Identity:              *machine.Spec.Identity.DeepCopy(),
 		Fingerprint:           machine.Spec.AcceptedFingerprint,
 		UnverifiedFingerprint: machine.Spec.AcceptUnverifiedFingerprint,

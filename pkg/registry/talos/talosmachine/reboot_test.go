@@ -85,11 +85,11 @@ func TestRebootNeedsWaitingConfiguration(t *testing.T) {
 		},
 		{name: "request from before the approval", machine: waiting(func(m *talos.TalosMachine) {
 			m.Status.Reboot = before("h2", false, false)
-			m.Status.Approval.Time = metav1.Time{Time: earlier.Add(time.Second)}
+			m.Status.Approval.ApprovedAt = metav1.Time{Time: earlier.Add(time.Second)}
 		}), want: asked},
 		{name: "request from before the same configuration returned", machine: waiting(func(m *talos.TalosMachine) {
 			m.Status.Reboot = before("h2", false, false)
-			m.Status.Update.Since = &metav1.Time{Time: earlier.Add(time.Second)}
+			m.Status.Update.DetectedAt = &metav1.Time{Time: earlier.Add(time.Second)}
 		}), want: asked},
 		{
 			name:    "request after a reboot that changed nothing",

@@ -76,7 +76,7 @@ func approvedBy(name string) *talos.TalosMachine {
 	machine.Spec.AcceptedFingerprint = onScreen
 	machine.Status.Phase = talos.MachineApproved
 	machine.Status.Approval = &talos.MachineApproval{
-		User: name, Time: earlier, Identity: machine.Spec.Identity, Fingerprint: onScreen, Role: talos.RoleControlPlane,
+		User: name, ApprovedAt: earlier, Identity: machine.Spec.Identity, Fingerprint: onScreen, Role: talos.RoleControlPlane,
 	}
 	return machine
 }
@@ -101,7 +101,7 @@ func inPhase(machine *talos.TalosMachine, phase talos.MachinePhase, applied bool
 func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 	given := func(user, fingerprint string, unverified bool, role talos.MachineRole, when metav1.Time) *talos.MachineApproval {
 		return &talos.MachineApproval{
-			User: user, Time: when, Identity: pending().Spec.Identity,
+			User: user, ApprovedAt: when, Identity: pending().Spec.Identity,
 			Fingerprint: fingerprint, UnverifiedFingerprint: unverified, Role: role,
 		}
 	}
@@ -291,7 +291,7 @@ func TestStatusSubresourceCannotWriteApproval(t *testing.T) {
 		machine := stored.DeepCopy()
 		machine.Spec.Approved = ptr.To(true)
 		machine.Spec.Role = talos.RoleWorker
-		machine.Status.Approval = &talos.MachineApproval{User: "mallory", Time: metav1.NewTime(now)}
+		machine.Status.Approval = &talos.MachineApproval{User: "mallory", ApprovedAt: metav1.NewTime(now)}
 		machine.Status.Phase = talos.MachineRunning
 		machine.Status.NodeName = "n1"
 		machine.Generation = 9

@@ -220,6 +220,7 @@ func operationOptions(s *shared) operation.Options {
 	return operation.Options{
 		Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial, Connect: operation.ConnectKubernetes,
 		Host: s.Host, HostNodes: caches.Of(s.HostInformers.Core().V1().Nodes()), Namespace: s.Namespace, Plant: newPlant(s.Dependencies),
+		NewID: s.NewID,
 	}
 }
 

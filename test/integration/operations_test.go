@@ -79,7 +79,7 @@ func TestConsentNeedsOverrideWhereTheUnitsAre(t *testing.T) {
 	require.NotNil(t, operation)
 	consent := func() error {
 		_, err := m.alice.GiveConsent(t.Context(), name, &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{
-			OperationCreatedAt: operation.CreatedAt, Consent: v1alpha1.Consent{Namespaces: []string{m.namespace, units}, Reason: "agreed"},
+			OperationID: operation.ID, Consent: v1alpha1.Consent{Namespaces: []string{m.namespace, units}, Reason: "agreed"},
 		}}, metav1.CreateOptions{})
 		return err
 	}

@@ -46,6 +46,8 @@ const (
 
 // MachineOperation is work that takes a running machine out of service.
 type MachineOperation struct {
+	// Unique id of the operation. A ConsentRequest names it.
+	ID string `json:"id" protobuf:"bytes,12,opt,name=id"`
 	// Upgrade, Reboot, RestartAPIServer, Reset or Replace.
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
@@ -56,7 +58,7 @@ type MachineOperation struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
-	// When the operation was requested or planned. It identifies the operation in a ConsentRequest.
+	// When the operation was requested or planned.
 	CreatedAt metav1.Time `json:"createdAt" protobuf:"bytes,4,opt,name=createdAt"`
 	// When the current step began.
 	// +optional
@@ -150,8 +152,8 @@ type ConsentRequest struct {
 
 // ConsentRequestSpec names an operation and the accepted effects.
 type ConsentRequestSpec struct {
-	// Value of status.operation.createdAt. The request is refused if the machine has another operation.
-	OperationCreatedAt metav1.Time `json:"operationCreatedAt" protobuf:"bytes,1,opt,name=operationCreatedAt"`
+	// Value of status.operation.id. The request is refused if the machine has another operation.
+	OperationID string `json:"operationID" protobuf:"bytes,1,opt,name=operationID"`
 	// Accepted effects.
 	// +optional
 	Consent Consent `json:"consent,omitempty" protobuf:"bytes,2,opt,name=consent"`

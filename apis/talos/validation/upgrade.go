@@ -36,8 +36,8 @@ func ValidateUpgradePlan(plan *talos.UpgradePlan) field.ErrorList {
 func ValidateConsentRequest(request *talos.ConsentRequest) field.ErrorList {
 	var errs field.ErrorList
 	path := field.NewPath("spec")
-	if request.Spec.OperationCreatedAt.IsZero() {
-		errs = append(errs, field.Required(path.Child("operationCreatedAt"), "copy status.operation.createdAt of the machine"))
+	if request.Spec.OperationID == "" {
+		errs = append(errs, field.Required(path.Child("operationID"), "copy status.operation.id of the machine"))
 	}
 	consent := &request.Spec.Consent
 	path = path.Child("consent")

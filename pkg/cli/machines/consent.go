@@ -165,7 +165,7 @@ func (c *consentCommand) withdrawFrom(ctx context.Context, operation *v1alpha1.M
 
 func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) error {
 	// The time makes sure that the consent goes only to the operation that was shown.
-	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationCreatedAt: operation.CreatedAt, Consent: consent}}
+	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationID: operation.ID, Consent: consent}}
 	_, err := c.Client.TalosV1alpha1().TalosMachines(c.Namespace).GiveConsent(ctx, c.machine, body, metav1.CreateOptions{})
 	if err == nil {
 		return nil

@@ -56,7 +56,7 @@ func TestConsentAcceptsExactlyWhatItShowed(t *testing.T) {
 				return
 			}
 			require.Equal(t, []string{"consent"}, stores(s))
-			assert.Equal(t, v1alpha1.ConsentRequestSpec{OperationCreatedAt: machine.Status.Operation.CreatedAt, Consent: *test.sent},
+			assert.Equal(t, v1alpha1.ConsentRequestSpec{OperationID: machine.Status.Operation.ID, Consent: *test.sent},
 				s.Writes()[0].(clienttesting.CreateActionImpl).Object.(*v1alpha1.ConsentRequest).Spec)
 		})
 	}

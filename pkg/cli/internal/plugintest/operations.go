@@ -50,7 +50,7 @@ func InOperation(
 	kind v1alpha1.OperationType, step v1alpha1.OperationStep, edits ...func(*v1alpha1.MachineOperation),
 ) func(*v1alpha1.TalosMachine) {
 	return func(m *v1alpha1.TalosMachine) {
-		m.Status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: step, CreatedAt: *Ago(time.Hour)}
+		m.Status.Operation = &v1alpha1.MachineOperation{ID: "operation-1", Type: kind, Step: step, CreatedAt: *Ago(time.Hour)}
 		if kind == v1alpha1.OperationUpgrade {
 			m.Status.Operation.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: "v1.13.9"}
 		}

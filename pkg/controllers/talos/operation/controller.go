@@ -57,6 +57,8 @@ type Options struct {
 	HostNodes caches.Nodes
 	Namespace string
 	Plant     evacuation.Plant
+	// NewID returns a unique ID for an operation.
+	NewID func() string
 }
 
 // Controller runs the operations of machines.

@@ -23,6 +23,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/watch"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
@@ -451,7 +452,7 @@ func (s *site) launch() (kill func()) {
 			),
 			Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
 		},
-		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s,
+		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s, NewID: newID,
 		Host: s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}
 	runs := []func(context.Context) error{New(s.options).Run}
@@ -574,11 +575,15 @@ func (s *site) consent(n int) {
 	})
 }
 
+func newID() string { return string(uuid.NewUUID()) }
+
 // request requests an operation, like its subresource.
 func (s *site) request(n int, kind v1alpha1.OperationType) {
 	s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) {
 		now := metav1.Now().Rfc3339Copy()
-		status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepWaiting, CreatedAt: now, RequestedBy: "ada"}
+		status.Operation = &v1alpha1.MachineOperation{
+			ID: newID(), Type: kind, Step: v1alpha1.StepWaiting, CreatedAt: now, RequestedBy: "ada",
+		}
 		if kind == v1alpha1.OperationReboot {
 			status.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: new(metav1.Now()), Hash: status.Update.Hash}
 		}

@@ -120,6 +120,7 @@ func (r run) tidy(ctx context.Context, m *member) error {
 	default:
 		return nil
 	}
+	planned.ID = r.NewID()
 	return r.store(ctx, m, planned)
 }
 

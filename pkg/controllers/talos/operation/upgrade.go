@@ -108,7 +108,7 @@ func (r run) install(ctx context.Context, m *member, op *v1alpha1.MachineOperati
 }
 
 func sameStep(a, b *v1alpha1.MachineOperation) bool {
-	return a != nil && a.Type == b.Type && a.Step == b.Step && a.CreatedAt.Equal(&b.CreatedAt)
+	return a != nil && a.ID == b.ID && a.Step == b.Step
 }
 
 // bootID returns the current boot id of a machine. Its error is a message for users.

@@ -74,7 +74,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	switch {
 	case current == nil:
 		return conflict(machine, "the machine has no operation (status.operation)")
-	case !current.CreatedAt.Equal(&spec.OperationCreatedAt):
+	case current.ID != spec.OperationID:
 		return conflict(machine, "the machine now has another operation, %s from %s: check its blockers and give consent again",
 			current.Type, current.CreatedAt.UTC().Format(time.RFC3339))
 	case !slices.Contains([]talos.OperationStep{talos.StepWaiting, talos.StepInstalling, talos.StepDraining}, current.Step):

@@ -38,6 +38,7 @@ type operations struct {
 	status      statusStore
 	checker     Checker
 	clock       clock.PassiveClock
+	newID       func() string
 	events      corev1client.EventsGetter
 	eventSource string
 }
@@ -113,14 +114,9 @@ func checkManaged(machine *talos.TalosMachine) error {
 }
 
 // setOperation replaces the operation of a machine with a new one that waits.
-func setOperation(machine *talos.TalosMachine, kind talos.OperationType, user string, now time.Time) {
-	// Times are stored in seconds, and consent for the former operation must not fit the new one.
-	createdAt := now.Truncate(time.Second)
-	if former := machine.Status.Operation; former != nil && !createdAt.After(former.CreatedAt.Time) {
-		createdAt = former.CreatedAt.Add(time.Second)
-	}
+func (o operations) setOperation(machine *talos.TalosMachine, kind talos.OperationType, user string) {
 	machine.Status.Operation = &talos.MachineOperation{
-		Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(createdAt), RequestedBy: user,
+		ID: o.newID(), Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(o.clock.Now()), RequestedBy: user,
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,6 +21,9 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
+// storedID is the ID of the operation with which a test begins.
+const storedID = "stored"
+
 var dryRun = []string{metav1.DryRunAll}
 
 // world has one stored machine, the result of its checks, and its Events.
@@ -33,6 +35,7 @@ type world struct {
 	duringCheck func()
 	admission   error
 	events      []string
+	ids         int
 }
 
 // running returns a running machine whose new configuration waits for a reboot.
@@ -45,7 +48,7 @@ func running(operation *talos.MachineOperation) *world {
 
 func inStep(kind talos.OperationType, step talos.OperationStep) *talos.MachineOperation {
 	return &talos.MachineOperation{
-		Type: kind, Step: step, CreatedAt: earlier, RequestedBy: "bo", Consent: &talos.Consent{SkipDrain: true, User: "bo"},
+		ID: storedID, Type: kind, Step: step, CreatedAt: earlier, RequestedBy: "bo", Consent: &talos.Consent{SkipDrain: true, User: "bo"},
 	}
 }
 
@@ -59,7 +62,7 @@ func eachOperation(t *testing.T, check func(*testing.T, *talos.MachineOperation)
 }
 
 func requestedNow(kind talos.OperationType) *talos.MachineOperation {
-	return &talos.MachineOperation{Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(now), RequestedBy: "ada"}
+	return &talos.MachineOperation{ID: "id-1", Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(now), RequestedBy: "ada"}
 }
 
 func (w *world) Get(context.Context, string, *metav1.GetOptions) (runtime.Object, error) {
@@ -102,7 +105,12 @@ func (s eventSink) Create(_ context.Context, event *corev1.Event, _ metav1.Creat
 }
 
 func (w *world) operations() operations {
-	return operations{status: w, checker: w, clock: noon, events: w}
+	return operations{status: w, checker: w, clock: noon, newID: w.newID, events: w}
+}
+
+func (w *world) newID() string {
+	w.ids++
+	return fmt.Sprint("id-", w.ids)
 }
 
 func (w *world) post(to rest.NamedCreater, body runtime.Object, dryRun []string) (runtime.Object, error) {
@@ -115,8 +123,8 @@ func (w *world) remove(kind talos.OperationType, confirm string, dryRun ...strin
 	return w.post(removal, &talos.RemovalRequest{Spec: talos.RemovalRequestSpec{Confirm: confirm}}, dryRun)
 }
 
-func (w *world) consent(createdAt metav1.Time, consent talos.Consent, dryRun ...string) error {
-	request := &talos.ConsentRequest{Spec: talos.ConsentRequestSpec{OperationCreatedAt: createdAt, Consent: consent}}
+func (w *world) consent(id string, consent talos.Consent, dryRun ...string) error {
+	request := &talos.ConsentRequest{Spec: talos.ConsentRequestSpec{OperationID: id, Consent: consent}}
 	_, err := w.post(&Consent{w.operations()}, request, dryRun)
 	return err
 }
@@ -246,12 +254,12 @@ func TestConsentChangesTheBlockersAtOnce(t *testing.T) {
 	w := running(nil)
 	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
 	w.machine.Status.Operation.Assessment = needsConsent(talos.ReasonQuorumLoss)
-	createdAt := w.machine.Status.Operation.CreatedAt
+	id := w.machine.Status.Operation.ID
 	require.NoError(t, w.reboot(talos.RebootRequestSpec{AcceptQuorumLoss: true}))
 	assert.Empty(t, w.machine.Status.Operation.Blockers)
-	require.NoError(t, w.consent(createdAt, talos.Consent{}))
+	require.NoError(t, w.consent(id, talos.Consent{}))
 	assert.Len(t, w.machine.Status.Operation.Blockers, 1)
-	require.NoError(t, w.consent(createdAt, talos.Consent{AcceptQuorumLoss: true}))
+	require.NoError(t, w.consent(id, talos.Consent{AcceptQuorumLoss: true}))
 	assert.Empty(t, w.machine.Status.Operation.Blockers)
 }
 
@@ -259,13 +267,13 @@ func TestConsentChangesTheBlockersAtOnce(t *testing.T) {
 func TestConsentNeverFitsTheNextOperation(t *testing.T) {
 	w := running(nil)
 	require.NoError(t, w.reboot(talos.RebootRequestSpec{}))
-	first := w.machine.Status.Operation.CreatedAt
+	first := w.machine.Status.Operation.ID
 	require.NoError(t, w.consent(first, talos.Consent{SkipDrain: true}))
 
 	// The clock shows the same second.
 	_, err := w.remove(talos.OperationReset, uuid)
 	require.NoError(t, err)
-	assert.Equal(t, first.Add(time.Second), w.machine.Status.Operation.CreatedAt.Time)
+	assert.NotEqual(t, first, w.machine.Status.Operation.ID)
 	assert.Nil(t, w.machine.Status.Reboot)
 	assert.ErrorContains(t, w.consent(first, talos.Consent{SkipDrain: true}), "another operation")
 	assert.Nil(t, w.machine.Status.Operation.Consent)
@@ -276,7 +284,7 @@ func TestConsentByTypeAndStep(t *testing.T) {
 	eachOperation(t, func(t *testing.T, operation *talos.MachineOperation) {
 		for _, consent := range []talos.Consent{{Namespaces: []string{"site-a"}}, {AcceptQuorumLoss: true}, {SkipDrain: true}} {
 			w := running(operation)
-			err := w.consent(earlier, consent)
+			err := w.consent(storedID, consent)
 			want := operation.DeepCopy()
 			early := slices.Contains([]talos.OperationStep{"Waiting", "Installing", "Draining"}, operation.Step)
 			if early && (operation.Type == "Upgrade" || operation.Type == "Reboot" || (operation.Type == "Reset" && consent.SkipDrain)) {
@@ -289,18 +297,18 @@ func TestConsentByTypeAndStep(t *testing.T) {
 			assert.Equal(t, want, w.machine.Status.Operation, consent)
 		}
 	})
-	assert.ErrorContains(t, running(nil).consent(earlier, talos.Consent{SkipDrain: true}), "no operation")
+	assert.ErrorContains(t, running(nil).consent(storedID, talos.Consent{SkipDrain: true}), "no operation")
 }
 
 // Req: L-03
 func TestConsentNamesTheAuthenticatedUser(t *testing.T) {
 	w := running(inStep(talos.OperationUpgrade, talos.StepWaiting))
 	consent := talos.Consent{Namespaces: []string{"a", "b"}, AcceptQuorumLoss: true, Reason: "night shift", User: "the manager"}
-	require.NoError(t, w.consent(earlier, consent, dryRun...))
+	require.NoError(t, w.consent(storedID, consent, dryRun...))
 	assert.Equal(t, "bo", w.machine.Status.Operation.Consent.User, "dry run")
-	require.NoError(t, w.consent(earlier, consent))
+	require.NoError(t, w.consent(storedID, consent))
 	assert.Equal(t, "ada", w.machine.Status.Operation.Consent.User)
-	require.NoError(t, w.consent(earlier, talos.Consent{}))
+	require.NoError(t, w.consent(storedID, talos.Consent{}))
 	assert.Nil(t, w.machine.Status.Operation.Consent)
 	assert.Equal(t, []string{
 		`ConsentChanged: user "ada" accepts for the operation Upgrade: its effects on the Units in a, b; etcd loses its quorum. ` +
@@ -323,9 +331,9 @@ func TestInvalidConsentIsRefusedBeforeAdmission(t *testing.T) {
 		"reason: Invalid":          {Reason: "a\nb"},
 		"admission was asked":      {Namespaces: []string{"a"}},
 	} {
-		assert.ErrorContains(t, w.consent(earlier, consent), text)
+		assert.ErrorContains(t, w.consent(storedID, consent), text)
 	}
-	assert.ErrorContains(t, w.consent(metav1.Time{}, talos.Consent{}), "spec.operationCreatedAt: Required")
+	assert.ErrorContains(t, w.consent("", talos.Consent{}), "spec.operationID: Required")
 	assert.Equal(t, operation, w.machine.Status.Operation)
 }
 

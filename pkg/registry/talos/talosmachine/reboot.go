@@ -3,7 +3,6 @@ package talosmachine
 import (
 	"cmp"
 	"context"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -39,7 +38,7 @@ func (r *Reboot) Create(
 	}
 	user := userName(ctx)
 	machine, err := r.change(ctx, name, options, func(machine *talos.TalosMachine) error {
-		return requestReboot(machine, request.Spec, user, r.clock.Now())
+		return r.request(machine, request.Spec, user)
 	})
 	if err != nil {
 		return nil, err
@@ -74,8 +73,8 @@ func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.
 	return assessment
 }
 
-// requestReboot records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
-func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string, now time.Time) error {
+// request records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
+func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string) error {
 	if err := checkManaged(machine); err != nil {
 		return err
 	}
@@ -93,10 +92,11 @@ func requestReboot(machine *talos.TalosMachine, spec talos.RebootRequestSpec, us
 		if err := checkRebootable(machine); err != nil {
 			return err
 		}
-		setOperation(machine, talos.OperationReboot, user, now)
+		r.setOperation(machine, talos.OperationReboot, user)
 	}
 	if !active {
-		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: user, Hash: update.Hash}
+		now := metav1.NewTime(r.clock.Now())
+		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &now, RequestedBy: user, Hash: update.Hash}
 	}
 	if spec.AcceptQuorumLoss {
 		return acceptQuorumLoss(machine, user)

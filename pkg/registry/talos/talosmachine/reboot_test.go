@@ -104,7 +104,8 @@ func TestRebootNeedsWaitingConfiguration(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := tc.machine.DeepCopy()
-			err := requestReboot(machine, talos.RebootRequestSpec{Hash: tc.hash}, "ada", now)
+			reboot := &Reboot{new(world).operations()}
+			err := reboot.request(machine, talos.RebootRequestSpec{Hash: tc.hash}, "ada")
 			if tc.refused == nil {
 				require.NoError(t, err)
 				assert.Equal(t, tc.want, machine.Status.Reboot)

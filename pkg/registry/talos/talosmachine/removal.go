@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -70,7 +69,7 @@ func (r *Removal) Create(
 	}
 	user := userName(ctx)
 	changed, err := r.change(ctx, name, options, func(current *talos.TalosMachine) error {
-		return requestRemoval(current, r.kind, user, r.clock.Now())
+		return r.request(current, user)
 	})
 	if err != nil {
 		return nil, err
@@ -101,13 +100,13 @@ func checkRemovable(machine *talos.TalosMachine, kind talos.OperationType) error
 	return nil
 }
 
-// requestRemoval gives a machine the operation, unless it has it already.
-func requestRemoval(machine *talos.TalosMachine, kind talos.OperationType, user string, now time.Time) error {
-	if err := checkRemovable(machine, kind); err != nil {
+// request gives a machine the operation, unless it has it already.
+func (r *Removal) request(machine *talos.TalosMachine, user string) error {
+	if err := checkRemovable(machine, r.kind); err != nil {
 		return err
 	}
-	if !hasOperation(machine, kind) {
-		setOperation(machine, kind, user, now)
+	if !hasOperation(machine, r.kind) {
+		r.setOperation(machine, r.kind, user)
 	}
 	// A reboot that has not begun has lost its operation.
 	if reboot := machine.Status.Reboot; reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil {

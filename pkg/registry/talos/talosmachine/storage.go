@@ -1,6 +1,7 @@
 package talosmachine
 
 import (
+	"crypto/rand"
 	"maps"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -38,7 +39,9 @@ func Install(group object.Group, deps Dependencies) error {
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
 	approval := object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...)
-	requests := operations{status: status, checker: deps.Operations, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
+	requests := operations{
+		status: status, checker: deps.Operations, clock: group.Clock, newID: rand.Text, events: deps.Events, eventSource: deps.EventSource,
+	}
 	maps.Copy(group.Served, map[string]rest.Storage{
 		"talosmachines":          store,
 		"talosmachines/status":   status,

@@ -360,17 +360,19 @@ func TestStatusRecordsTheApproval(t *testing.T) {
 	m.grant(t, "update,patch", "talosmachines,talosmachines/approval,talosmachines/status")
 	m.grant(t, "approve", "talosmachines/approval")
 	for _, tc := range []struct {
-		name, patch, fingerprint string
-		unverified               bool
+		name, patch string
+		trust       *v1alpha1.MachineTrust
 	}{
-		{"a worker", approval, "", false},
+		{"a worker", approval, nil},
 		{
 			"a control plane with the console's fingerprint",
-			`{"spec":{"approved":true,"role":"controlplane","install":{"disk":"/dev/sda"},"acceptedFingerprint":"` + fingerprint + `"}}`,
-			fingerprint, false,
+			`{"spec":{"approved":true,"role":"controlplane","install":{"disk":"/dev/sda"},` +
+				`"trust":{"mode":"Fingerprint","fingerprint":"` + fingerprint + `"}}}`,
+			v1alpha1.NewFingerprintTrust(fingerprint),
 		},
 		{"a control plane without",
-			`{"spec":{"approved":true,"role":"controlplane","install":{"disk":"/dev/sda"},"acceptUnverifiedFingerprint":true}}`, "", true},
+			`{"spec":{"approved":true,"role":"controlplane","install":{"disk":"/dev/sda"},"trust":{"mode":"Unverified"}}}`,
+			&v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := m.pending(t)
@@ -384,8 +386,7 @@ func TestStatusRecordsTheApproval(t *testing.T) {
 			require.LessOrEqual(t, time.Since(have.ApprovedAt.Time), time.Minute)
 			require.Equal(t, machine.Name, have.Identity.UUID)
 			require.Equal(t, machine.Spec.Identity.Serial, have.Identity.Serial)
-			require.Equal(t, tc.fingerprint, have.Fingerprint)
-			require.Equal(t, tc.unverified, have.UnverifiedFingerprint)
+			require.Equal(t, tc.trust, have.Trust)
 			// Status writes cannot change the record of an approval.
 			for _, patch := range []string{`{"status":{"approval":{"user":"mallory"}}}`, `{"status":{"approval":null}}`} {
 				err := m.patch(t, machine.Name, patch, "status")
@@ -413,7 +414,7 @@ func TestIncompleteApprovalIsRefused(t *testing.T) {
 		{"without a role", `{"spec":{"approved":true,"install":{"disk":"/dev/sda"}}}`, "spec.role"},
 		{"without a disk", `{"spec":{"approved":true,"role":"worker"}}`, "spec.install"},
 		{"of a control plane without a fingerprint", `{"spec":{"approved":true,"role":"controlplane","install":{"disk":"/dev/sda"}}}`,
-			"spec.acceptedFingerprint"},
+			"spec.trust"},
 	} {
 		for _, subresource := range [][]string{nil, {"approval"}} {
 			machine := m.pending(t)
@@ -470,12 +471,12 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 	m.grant(t, "update,patch", "talosmachines,talosmachines/approval")
 	changes := []struct{ name, patch, message string }{
 		{"un-approve", `{"spec":{"approved":false}}`, "withdraw the approval"},
-		{"role", `{"spec":{"role":"controlplane","acceptUnverifiedFingerprint":true}}`, "spec.role"},
+		{"role", `{"spec":{"role":"controlplane","trust":{"mode":"Unverified"}}}`, "spec.role"},
 		{"install", `{"spec":{"install":{"disk":"/dev/sdb"}}}`, "spec.install"},
 		{"disk roles", `{"spec":{"diskRoles":[{"role":"data","diskSelector":{"type":"ssd"}}]}}`, "spec.diskRoles"},
 		{"network", `{"spec":{"network":{"hostname":"w2"}}}`, "spec.network"},
 		{"patches", `{"spec":{"configPatches":[{"inline":"machine:\n  sysctls:\n    a.b: \"2\"\n"}]}}`, "spec.configPatches"},
-		{"fingerprint", `{"spec":{"acceptedFingerprint":"` + fingerprint + `"}}`, "spec.acceptedFingerprint"},
+		{"fingerprint", `{"spec":{"trust":{"mode":"Fingerprint","fingerprint":"` + fingerprint + `"}}}`, "spec.trust"},
 	}
 	refused := m.approved(t)
 	for _, change := range changes {
@@ -497,11 +498,10 @@ func TestChangingApprovedFieldsRequiresApproveVerb(t *testing.T) {
 		assert.NoError(t, m.patch(t, pending.Name, change.patch), "%s of a pending machine", change.name)
 	}
 	for member, value := range map[string]string{
-		"spec.acceptedFingerprint":         `"` + fingerprint + `"`,
-		"spec.acceptUnverifiedFingerprint": "true",
-		"spec.acceptSharedHardware":        "true",
-		"spec.acceptedDrift":               `"0123"`,
-		"spec.rejected":                    `{"reason":"x"}`,
+		"spec.trust":                `{"mode":"Adopt"}`,
+		"spec.acceptSharedHardware": "true",
+		"spec.acceptedDrift":        `"0123"`,
+		"spec.rejected":             `{"reason":"x"}`,
 	} {
 		patch := `{"spec":{"` + strings.TrimPrefix(member, "spec.") + `":` + value + `}}`
 		m.checkForbidden(t, member+" of a pending machine", m.patch(t, pending.Name, patch), member)

@@ -123,16 +123,15 @@ func overwrite(object *unstructured.Unstructured, change fields) {
 // approvalSet returns the spec fields that the approval subresource includes.
 func approvalSet() fields {
 	return fields{
-		"approved":                    true,
-		"role":                        "worker",
-		"install":                     fields{"disk": "/dev/sda"},
-		"network":                     fields{"nameservers": []any{"192.0.2.53"}},
-		"nodeLabels":                  fields{"a": "b"},
-		"nodeTaints":                  []any{fields{"key": "k", "effect": "NoSchedule"}},
-		"diskRoles":                   []any{fields{"role": "data", "diskSelector": fields{"type": "ssd"}}},
-		"acceptedFingerprint":         "MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI=",
-		"acceptUnverifiedFingerprint": true,
-		"acceptSharedHardware":        true,
+		"approved":             true,
+		"role":                 "worker",
+		"install":              fields{"disk": "/dev/sda"},
+		"network":              fields{"nameservers": []any{"192.0.2.53"}},
+		"nodeLabels":           fields{"a": "b"},
+		"nodeTaints":           []any{fields{"key": "k", "effect": "NoSchedule"}},
+		"diskRoles":            []any{fields{"role": "data", "diskSelector": fields{"type": "ssd"}}},
+		"trust":                fields{"mode": "Fingerprint", "fingerprint": "MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI="},
+		"acceptSharedHardware": true,
 	}
 }
 

@@ -6,9 +6,18 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 )
 
-// NoFingerprint is a value of spec.acceptedFingerprint that no certificate has. It approves a machine that already runs: the server
-// neither installs nor bootstraps it.
-const NoFingerprint = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+// NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
+func NewFingerprintTrust(fingerprint string) *MachineTrust {
+	if fingerprint == "" {
+		return nil
+	}
+	return &MachineTrust{Mode: TrustFingerprint, Fingerprint: fingerprint}
+}
+
+// HasMode reports whether the trust is set and has the mode.
+func (t *MachineTrust) HasMode(mode TrustMode) bool {
+	return t != nil && t.Mode == mode
+}
 
 // ConditionsForApprovers returns the conditions of an approved machine that only another approval solves.
 func ConditionsForApprovers() []string {

@@ -119,17 +119,11 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	ConfigPatches []ConfigPatch `json:"configPatches,omitempty" protobuf:"bytes,12,rep,name=configPatches"`
-	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
-	// Configuration is sent only to a machine with this fingerprint.
+	// How the server knows that the right machine gets the configuration. The approval of a
+	// control plane needs it. Without it, a worker's certificate is not checked.
 	// +optional
 	// +k8s:optional
-	// +k8s:maxLength=128
-	AcceptedFingerprint string `json:"acceptedFingerprint,omitempty" protobuf:"bytes,13,opt,name=acceptedFingerprint"`
-	// Accepts that a control plane machine is configured without comparing the
-	// fingerprint on its console. Recorded in status.approval.
-	// +optional
-	// +k8s:optional
-	AcceptUnverifiedFingerprint bool `json:"acceptUnverifiedFingerprint,omitempty" protobuf:"varint,14,opt,name=acceptUnverifiedFingerprint"`
+	Trust *MachineTrust `json:"trust,omitempty" protobuf:"bytes,13,opt,name=trust"`
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	// +optional
 	// +k8s:optional
@@ -140,6 +134,34 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=64
 	AcceptedDrift string `json:"acceptedDrift,omitempty" protobuf:"bytes,16,opt,name=acceptedDrift"`
+}
+
+// TrustMode is the way in which an approver trusts a machine.
+// +enum
+// +k8s:enum
+type TrustMode string
+
+const (
+	// TrustFingerprint sends the first configuration only to a machine whose certificate has the fingerprint.
+	TrustFingerprint TrustMode = "Fingerprint"
+	// TrustUnverified sends the first configuration without a check of the certificate.
+	TrustUnverified TrustMode = "Unverified"
+	// TrustAdopt accepts only a machine that already runs with the cluster's secrets. The server neither installs nor bootstraps it.
+	TrustAdopt TrustMode = "Adopt"
+)
+
+// MachineTrust is the approver's decision about the certificate of a machine.
+type MachineTrust struct {
+	// Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked.
+	// Adopt: the machine must already run with the cluster's secrets, and is never installed.
+	// +k8s:required
+	Mode TrustMode `json:"mode" protobuf:"bytes,1,opt,name=mode,casttype=TrustMode"`
+	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
+	// The mode Fingerprint needs it, and the other modes refuse it.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=128
+	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,2,opt,name=fingerprint"`
 }
 
 // ClusterReference names a TalosCluster in the same namespace.
@@ -631,14 +653,10 @@ type MachineApproval struct {
 	ApprovedAt metav1.Time `json:"approvedAt" protobuf:"bytes,2,opt,name=approvedAt"`
 	// Identity that was approved.
 	Identity MachineIdentity `json:"identity" protobuf:"bytes,3,opt,name=identity"`
-	// Fingerprint that was accepted, if any.
+	// Value of spec.trust that was approved.
 	// +optional
 	// +k8s:optional
-	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,4,opt,name=fingerprint"`
-	// Whether the user accepted a transfer without a verified fingerprint.
-	// +optional
-	// +k8s:optional
-	UnverifiedFingerprint bool `json:"unverifiedFingerprint,omitempty" protobuf:"varint,5,opt,name=unverifiedFingerprint"`
+	Trust *MachineTrust `json:"trust,omitempty" protobuf:"bytes,4,opt,name=trust"`
 	// Role that was approved.
 	// +optional
 	// +k8s:optional

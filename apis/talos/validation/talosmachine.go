@@ -91,14 +91,29 @@ func validateMachineSpec(spec *talos.TalosMachineSpec, path *field.Path) field.E
 	}
 	errs = append(errs, validateNetwork(spec.Network, path.Child("network"))...)
 	errs = append(errs, validateMachinePatches(spec.ConfigPatches, path.Child("configPatches"))...)
+	return append(errs, validateTrust(spec.Trust, path.Child("trust"))...)
+}
 
-	if print := spec.AcceptedFingerprint; print != "" {
-		if raw, err := base64.StdEncoding.DecodeString(print); err != nil || len(raw) != 32 {
-			errs = append(errs, field.Invalid(path.Child("acceptedFingerprint"), print,
-				"must be the fingerprint from the machine's console: a SHA-256 in base64, 44 characters"))
-		}
+// validateTrust checks that exactly the mode Fingerprint has a fingerprint. Markers check the mode.
+func validateTrust(trust *talos.MachineTrust, path *field.Path) field.ErrorList {
+	if trust == nil {
+		return nil
 	}
-	return errs
+	path = path.Child("fingerprint")
+	if trust.Mode != talos.TrustFingerprint {
+		if trust.Fingerprint != "" {
+			return field.ErrorList{field.Forbidden(path, "remove it, or set the mode Fingerprint")}
+		}
+		return nil
+	}
+	if trust.Fingerprint == "" {
+		return field.ErrorList{field.Required(path, "the mode is Fingerprint: set the fingerprint from the machine's console")}
+	}
+	if raw, err := base64.StdEncoding.DecodeString(trust.Fingerprint); err != nil || len(raw) != 32 {
+		return field.ErrorList{field.Invalid(path, trust.Fingerprint,
+			"must be the fingerprint from the machine's console: a SHA-256 in base64, 44 characters")}
+	}
+	return nil
 }
 
 // validateApproval checks that an approved machine has a role and an install disk. A control plane machine receives the
@@ -119,10 +134,10 @@ func validateApproval(spec *talos.TalosMachineSpec, path *field.Path) field.Erro
 		errs = append(errs,
 			field.Required(path.Child("install"), "spec.approved is true: choose the install disk with disk or diskSelector"))
 	}
-	if spec.Role == talos.RoleControlPlane && spec.AcceptedFingerprint == "" && !spec.AcceptUnverifiedFingerprint {
-		errs = append(errs, field.Required(path.Child("acceptedFingerprint"),
+	if spec.Role == talos.RoleControlPlane && spec.Trust == nil {
+		errs = append(errs, field.Required(path.Child("trust"),
 			"spec.approved is true and spec.role is controlplane: "+
-				"set the fingerprint from the machine's console, or acceptUnverifiedFingerprint: true"))
+				"set the mode Fingerprint with the fingerprint from the machine's console, or the mode Unverified"))
 	}
 	return errs
 }

@@ -237,20 +237,23 @@ func TestApproval(t *testing.T) {
 		{"rejected", func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "spare"} }, "spec.approved",
 			[]string{"true", "spec.rejected"}},
 		{"control plane without a fingerprint", func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane },
-			"spec.acceptedFingerprint", []string{"Required", "controlplane", "acceptUnverifiedFingerprint: true"}},
+			"spec.trust", []string{"Required", "controlplane", "Unverified"}},
 		{"control plane with a fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
-			s.AcceptedFingerprint = fingerprint
+			s.Trust = talos.NewFingerprintTrust(fingerprint)
 		}, "", nil},
 		{"control plane with unverified fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
-			s.AcceptUnverifiedFingerprint = true
+			s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
 		}, "", nil},
-		{"worker with a fingerprint", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = fingerprint }, "", nil},
-		{"fingerprint in hexadecimal", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = strings.Repeat("ab", 32) },
-			"spec.acceptedFingerprint", []string{"base64"}},
-		{"short fingerprint", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "YWJj" }, "spec.acceptedFingerprint",
-			[]string{"YWJj", "SHA-256"}},
+		{"worker with a fingerprint", trust(talos.TrustFingerprint, fingerprint), "", nil},
+		{"fingerprint in hexadecimal", trust(talos.TrustFingerprint, strings.Repeat("ab", 32)),
+			"spec.trust.fingerprint", []string{"base64"}},
+		{"short fingerprint", trust(talos.TrustFingerprint, "YWJj"), "spec.trust.fingerprint", []string{"YWJj", "SHA-256"}},
+		{"mode Fingerprint without one", trust(talos.TrustFingerprint, ""), "spec.trust.fingerprint", []string{"Required"}},
+		{"mode Unverified with a fingerprint", trust(talos.TrustUnverified, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
+		{"mode Adopt with a fingerprint", trust(talos.TrustAdopt, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
+		{"mode Adopt", trust(talos.TrustAdopt, ""), "", nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := approved()
@@ -258,7 +261,7 @@ func TestApproval(t *testing.T) {
 			checkMachine(t, machine, tc.field, tc.texts...)
 
 			// An incomplete machine is valid as long as it is not approved.
-			if tc.field != "spec.acceptedFingerprint" || machine.Spec.AcceptedFingerprint == "" {
+			if tc.field != "spec.trust.fingerprint" {
 				for _, not := range []*bool{nil, ptr.To(false)} {
 					machine.Spec.Approved = not
 					checkMachine(t, machine, "")
@@ -475,4 +478,8 @@ func TestStatus(t *testing.T) {
 		check(t, ValidateTalosMachineStatusUpdate(&talos.TalosMachine{Status: talos.TalosMachineStatus{Conditions: tc.conditions}}, nil),
 			tc.field)
 	}
+}
+
+func trust(mode talos.TrustMode, fingerprint string) func(*talos.TalosMachineSpec) {
+	return func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: mode, Fingerprint: fingerprint} }
 }

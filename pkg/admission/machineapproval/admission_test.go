@@ -134,11 +134,11 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		return with(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: reason} })
 	}
 	accepting := func(fingerprint string) *talos.TalosMachine {
-		return with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = fingerprint })
+		return with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust(fingerprint) })
 	}
 	const (
 		rejecting = "set or change spec.rejected"
-		accepted  = "set or change spec.acceptedFingerprint, also before the approval"
+		accepted  = "set or change spec.trust, also before the approval"
 	)
 
 	updates := []change{
@@ -180,10 +180,11 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 				s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
 			}), altering("spec.configPatches.inline"),
 		},
-		{"fingerprint of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "x" }),
-			altering("spec.acceptedFingerprint")},
+		{"fingerprint of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }), altering("spec.trust")},
 		{"unverified fingerprint of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.AcceptUnverifiedFingerprint = true }), altering("spec.acceptUnverifiedFingerprint")},
+			spec(func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }),
+			altering("spec.trust")},
 		{"shared hardware of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
 			altering("spec.acceptSharedHardware")},
 		{"role and network of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
@@ -214,12 +215,12 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			"set or change spec.configPatches"},
 
 		{"fingerprint of a pending machine", pending(), accepting("a"), accepted},
-		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), accepted},
+		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), "set or change spec.trust.fingerprint"},
 		{"fingerprint removed from a pending machine", accepting("a"), pending(), accepted},
 		{
 			"unverified fingerprint of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptUnverifiedFingerprint = true }),
-			"set or change spec.acceptUnverifiedFingerprint",
+			with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }),
+			"set or change spec.trust",
 		},
 		{
 			"shared hardware of a pending machine", pending(),
@@ -227,10 +228,9 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 			"set or change spec.acceptSharedHardware",
 		},
 		{"all acceptances on a pending machine", pending(), with(accepting("a"), func(s *talos.TalosMachineSpec) {
-			s.AcceptUnverifiedFingerprint = true
 			s.AcceptSharedHardware = true
 		}),
-			"set or change spec.acceptedFingerprint, spec.acceptUnverifiedFingerprint, spec.acceptSharedHardware"},
+			"set or change spec.trust, spec.acceptSharedHardware"},
 		{"unchanged fingerprint", accepting("a"), with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), ""},
 		{"withdrawal with a new fingerprint", approved(),
 			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), "withdraw the approval"},
@@ -367,7 +367,7 @@ func TestServerCannotApprove(t *testing.T) {
 				with(approved(), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }), "", http.StatusForbidden, 0},
 			{"unchanged approval subresource", pending(), pending(), "approval", http.StatusForbidden, 0},
 			{"fingerprint of a pending machine", pending(),
-				with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "x" }), "", http.StatusForbidden, 0},
+				with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }), "", http.StatusForbidden, 0},
 			{"new machine with accepted shared hardware", nil,
 				with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), "", http.StatusForbidden, 0},
 			{"reject", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "x"} }),

@@ -256,13 +256,13 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 		name             string
 		network          *v1alpha1.MachineNetwork
 		patches, cluster []v1alpha1.ConfigPatch
-		fingerprint      string
+		trust            *v1alpha1.MachineTrust
 		refused          string
 	}{
 		{name: "own link", network: link(ownMAC, "10.0.0.1/24")},
 		{name: "foreign link", network: link(foreignMAC, "10.0.0.1/24"), refused: "spec.network.links[0].permanentMAC: Invalid value"},
 		{name: "foreign link in a patch", patches: inline(selector), refused: "no link with the MAC address " + foreignMAC},
-		{name: "foreign link of an adopted machine", patches: inline(selector), fingerprint: v1alpha1.NoFingerprint},
+		{name: "foreign link of an adopted machine", patches: inline(selector), trust: &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}},
 		{name: "link of another machine in the cluster's patch", cluster: inline(selector)},
 		{name: "used address", network: link(ownMAC, "10.0.0.7/16"), refused: `spec.network.links[0].addresses[0]: Duplicate value`},
 		{name: "used name of a Node", network: &v1alpha1.MachineNetwork{Hostname: "twin.b.example"},
@@ -275,7 +275,7 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 			expect(t, p.approve(t, func(spec *v1alpha1.TalosMachineSpec) {
 				spec.Network = tc.network
 				spec.ConfigPatches = tc.patches
-				spec.AcceptedFingerprint = tc.fingerprint
+				spec.Trust = tc.trust
 			}), tc.refused)
 		})
 	}

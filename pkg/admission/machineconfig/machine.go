@@ -90,7 +90,7 @@ func checkPending(ctx context.Context, in render.Input) *field.Error {
 func (c change) checkLinks() *field.Error {
 	machine := c.in.Machine
 	// A machine that is adopted keeps what it has.
-	if machine.Spec.AcceptedFingerprint == v1alpha1.NoFingerprint && machine.Status.Configuration == nil {
+	if machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && machine.Status.Configuration == nil {
 		return nil
 	}
 	for _, mac := range c.after.MACs {

@@ -63,7 +63,7 @@ func expectAdopted(t *testing.T, s *plugintest.Session) {
 		machine, err := s.Client.TalosV1alpha1().TalosMachines("site-a").Get(t.Context(), running.Identity.UUID, metav1.GetOptions{})
 		require.NoError(t, err)
 		assert.True(t, approved(machine))
-		assert.Equal(t, v1alpha1.NoFingerprint, machine.Spec.AcceptedFingerprint)
+		assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}, machine.Spec.Trust)
 		assert.Contains(t, s.Out, "talosmachine/"+machine.Name+" adopted\n")
 	}
 }
@@ -203,7 +203,7 @@ func TestAdoptReplacesNothing(t *testing.T) {
 			plugintest.ApproveAs(p.Machines[1], v1alpha1.RoleWorker)
 		},
 		"is rejected":           func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
-		"approved with another": func(p adoption.Plan) { p.Machines[1].Spec.AcceptedFingerprint = "" },
+		"approved with another": func(p adoption.Plan) { p.Machines[1].Spec.Trust = nil },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

@@ -75,7 +75,7 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 			spec := s.Approval(t).Object.(*v1alpha1.TalosMachine).Spec
 			assert.True(t, *spec.Approved, spec)
 			assert.Equal(t, v1alpha1.RoleControlPlane, spec.Role)
-			assert.Equal(t, plugintest.Fingerprint, spec.AcceptedFingerprint)
+			assert.Equal(t, v1alpha1.NewFingerprintTrust(plugintest.Fingerprint), spec.Trust)
 			assert.Equal(t, "/dev/sda", spec.Install.Disk)
 		})
 	}

@@ -71,15 +71,14 @@ func (w approvalValues) applyTo(stored *v1alpha1.TalosMachine) *v1alpha1.TalosMa
 	}
 	switch {
 	case w.fingerprint != "":
-		spec.AcceptUnverifiedFingerprint = false
-		if !sameFingerprint(w.fingerprint, spec.AcceptedFingerprint) {
-			spec.AcceptedFingerprint = w.fingerprint
+		unchanged := spec.Trust.HasMode(v1alpha1.TrustFingerprint) && sameFingerprint(w.fingerprint, spec.Trust.Fingerprint)
+		if !unchanged {
+			spec.Trust = v1alpha1.NewFingerprintTrust(w.fingerprint)
 		}
 	case w.acceptUnverified:
-		spec.AcceptedFingerprint = ""
-		spec.AcceptUnverifiedFingerprint = true
-	case !approved(stored):
-		spec.AcceptUnverifiedFingerprint = false
+		spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
+	case !approved(stored) && spec.Trust.HasMode(v1alpha1.TrustUnverified):
+		spec.Trust = nil
 	}
 	switch {
 	case w.acceptShared:

@@ -458,31 +458,33 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 }
 
 func (a approveCommand) validateFingerprint(shown, wanted *v1alpha1.TalosMachine, renewal string) error {
+	const readFingerprint = "Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. " +
+		"To go without it, add --accept-unverified-fingerprint. This is recorded."
 	spec := &wanted.Spec
-	acceptedBefore := approved(shown) && (spec.AcceptedFingerprint != "" || spec.AcceptUnverifiedFingerprint)
+	acceptedBefore := approved(shown) && spec.Trust != nil
 	if spec.Role == v1alpha1.RoleControlPlane && a.values.fingerprint == "" && !a.values.acceptUnverified && !acceptedBefore {
-		return terminal.NewError(fingerprintRequired,
-			"Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. "+
-				"To go without it, add --accept-unverified-fingerprint. This is recorded.")
+		return terminal.NewError(fingerprintRequired, readFingerprint)
 	}
 	seen := ""
 	if shown.Status.Hardware != nil {
 		seen = shown.Status.Hardware.Fingerprint
 	}
-	if spec.AcceptedFingerprint == "" || seen == "" || sameFingerprint(spec.AcceptedFingerprint, seen) {
+	switch trust := spec.Trust; {
+	case seen == "", trust == nil, trust.Mode == v1alpha1.TrustUnverified:
 		return nil
-	}
-	if renewal != "" && a.values.fingerprint == "" {
-		return terminal.NewError("the accepted fingerprint is out of date: it changes with every start of the machine",
-			"Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. "+
-				"To go without it, add --accept-unverified-fingerprint. This is recorded.")
+	case trust.Mode == v1alpha1.TrustAdopt:
+		return terminal.NewError("spec.trust.mode is Adopt, so an installation needs the fingerprint of the machine", readFingerprint)
+	case sameFingerprint(trust.Fingerprint, seen):
+		return nil
+	case renewal != "" && a.values.fingerprint == "":
+		return terminal.NewError("the accepted fingerprint is out of date: it changes with every start of the machine", readFingerprint)
 	}
 	source := "--fingerprint"
 	if a.values.fingerprint == "" {
-		source = "the stored spec.acceptedFingerprint"
+		source = "the stored spec.trust.fingerprint"
 	}
 	return terminal.NewError(fmt.Sprintf("DO NOT APPROVE: the fingerprints differ. %s is %s, but the machine at this address has %s",
-		source, terminal.Clean(spec.AcceptedFingerprint), terminal.Clean(seen)),
+		source, terminal.Clean(spec.Trust.Fingerprint), terminal.Clean(seen)),
 		"Another machine may answer at this address, or the fingerprint is out of date: "+
 			"it changes when the machine starts, sets its clock or gets another address, "+
 			"and every 12 hours. "+

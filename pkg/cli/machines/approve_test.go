@@ -104,7 +104,7 @@ func TestApproveRefuses(t *testing.T) {
 		"  /dev/sdb       4.0 TB   hdd    ST4000NM   ZC1B\n"
 	approve := func(args ...string) []string { return append([]string{"approve", "machine", plugintest.UUID}, args...) }
 	unverifiedByManifest := func(m *v1alpha1.TalosMachine) {
-		m.Spec.AcceptUnverifiedFingerprint = true
+		m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 	}
 	for _, test := range []struct {
 		name       string
@@ -194,7 +194,7 @@ func TestApproveRefuses(t *testing.T) {
 		},
 		{
 			name: "control plane with a fingerprint only in a manifest",
-			edit: func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = plugintest.Fingerprint },
+			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.Fingerprint) },
 			args: approve("--role", "controlplane", "--install-disk", "/dev/sda", "--yes"),
 			what: "needs the fingerprint",
 			todo: "console",
@@ -207,10 +207,19 @@ func TestApproveRefuses(t *testing.T) {
 			todo: "Another machine may answer",
 		},
 		{
-			name: "stored fingerprint of another machine",
-			edit: func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = plugintest.OtherFingerprint },
+			name: "adopted machine in maintenance mode",
+			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt} },
 			args: plugintest.ApprovalArgs("--yes"),
-			what: "DO NOT APPROVE: the fingerprints differ. the stored spec.acceptedFingerprint",
+			what: "spec.trust.mode is Adopt",
+			todo: "add --fingerprint",
+		},
+		{
+			name: "stored fingerprint of another machine",
+			edit: func(m *v1alpha1.TalosMachine) {
+				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
+			},
+			args: plugintest.ApprovalArgs("--yes"),
+			what: "DO NOT APPROVE: the fingerprints differ. the stored spec.trust.fingerprint",
 			todo: "Another machine",
 		},
 		{
@@ -384,8 +393,7 @@ func TestApproveAccepts(t *testing.T) {
 			},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
 				assert.Equal(t, v1alpha1.RoleControlPlane, spec.Role)
-				assert.Equal(t, plugintest.Fingerprint, spec.AcceptedFingerprint)
-				assert.False(t, spec.AcceptUnverifiedFingerprint)
+				assert.Equal(t, v1alpha1.NewFingerprintTrust(plugintest.Fingerprint), spec.Trust)
 			}},
 		{name: "control plane with --accept-unverified-fingerprint",
 			args: []string{
@@ -393,16 +401,14 @@ func TestApproveAccepts(t *testing.T) {
 				"--accept-unverified-fingerprint", "-y",
 			},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
-				assert.Empty(t, spec.AcceptedFingerprint)
-				assert.True(t, spec.AcceptUnverifiedFingerprint)
+				assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}, spec.Trust)
 			}},
 		{
 			name: "worker accepted as unverified only by a manifest",
-			edit: func(m *v1alpha1.TalosMachine) { m.Spec.AcceptUnverifiedFingerprint = true },
+			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified} },
 			args: plugintest.ApprovalArgs("-y"),
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
-				assert.False(t, spec.AcceptUnverifiedFingerprint,
-					"acceptUnverifiedFingerprint is true, want false without the approver's flag")
+				assert.Nil(t, spec.Trust, "the mode Unverified needs the approver's flag")
 			},
 		},
 		{name: "UUID in upper case, name in the format of -o name",
@@ -513,7 +519,7 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 		{name: "control plane with a changed fingerprint",
 			edit: func(m *v1alpha1.TalosMachine) {
 				plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
-				m.Spec.AcceptedFingerprint = plugintest.OtherFingerprint
+				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 			},
 			args: []string{
 				"approve", "machine", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint",
@@ -521,7 +527,7 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 			}},
 		{name: "control plane without a repeated fingerprint", edit: func(m *v1alpha1.TalosMachine) {
 			plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
-			m.Spec.AcceptUnverifiedFingerprint = true
+			m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 		}, args: []string{"approve", "machine", plugintest.UUID, "--role", "controlplane"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -135,7 +135,7 @@ func TestApprovalIsNotRenewed(t *testing.T) {
 	asControlPlane := func(m *v1alpha1.TalosMachine) {
 		plugintest.BackInMaintenance(m)
 		m.Spec.Role = v1alpha1.RoleControlPlane
-		m.Spec.AcceptUnverifiedFingerprint = true
+		m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 	}
 	for _, test := range []struct {
 		name       string
@@ -166,7 +166,7 @@ func TestApprovalIsNotRenewed(t *testing.T) {
 			todo: "console"},
 		{name: "control plane, fingerprint only of the last approval", edit: func(m *v1alpha1.TalosMachine) {
 			plugintest.BackInMaintenance(m)
-			m.Spec.AcceptedFingerprint = plugintest.OtherFingerprint
+			m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 		},
 			args: plugintest.ApprovalArgs("--renew", "--yes"), what: "the accepted fingerprint is out of date", todo: "add --fingerprint"},
 		{

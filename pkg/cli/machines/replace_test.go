@@ -37,7 +37,7 @@ func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	old := member(func(m *v1alpha1.TalosMachine) {
 		m.Labels = map[string]string{"bus": "can", "app.kubernetes.io/instance": "plant"}
 		m.Spec.Role = v1alpha1.RoleControlPlane
-		m.Spec.AcceptedFingerprint = plugintest.OtherFingerprint
+		m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 		m.Spec.NodeLabels = map[string]string{"line": "mixing"}
 		m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "plant", Effect: v1alpha1.TaintNoSchedule}}
 		m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}, MinSize: "1GiB"}}
@@ -59,7 +59,7 @@ func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	want := old.Spec.DeepCopy()
 	want.Identity = spare.Spec.Identity
 	want.Endpoint = spare.Spec.Endpoint
-	want.AcceptedFingerprint = plugintest.Fingerprint
+	want.Trust = v1alpha1.NewFingerprintTrust(plugintest.Fingerprint)
 	want.NodeLabels["hall"] = "3"
 	want.Network.Links[0].PermanentMAC = "b4:45:06:bb:00:01"
 	want.DiskRoles[0].DiskSelector.Serial = "ZC1B"

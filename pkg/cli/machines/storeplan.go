@@ -27,7 +27,7 @@ import (
 )
 
 // storePlan stores the objects of a running cluster, and waits until the server has adopted all machines. It approves them with
-// v1alpha1.NoFingerprint, so that none is installed. It keeps objects that agree with the plan, so it can be repeated.
+// the mode Adopt, so that none is installed. It keeps objects that agree with the plan, so it can be repeated.
 func storePlan(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
 	writes, err := missingWrites(ctx, t, plan)
 	if err != nil {
@@ -213,8 +213,7 @@ func inSecret(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }
 func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMachine) error {
 	machine := planned.DeepCopy()
 	machine.Spec.Approved = ptr.To(true)
-	machine.Spec.AcceptedFingerprint = v1alpha1.NoFingerprint
-	machine.Spec.AcceptUnverifiedFingerprint = false
+	machine.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}
 
 	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	write := plannedWrite{

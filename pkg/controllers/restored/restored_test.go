@@ -343,7 +343,9 @@ func approved(name string, edits ...func(*talos.TalosMachine)) *talos.TalosMachi
 	m := &talos.TalosMachine{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: name},
 		Spec:       talos.TalosMachineSpec{Approved: ptr.To(true)},
-		Status:     talos.TalosMachineStatus{Phase: talos.MachineApproved, Approval: &talos.MachineApproval{User: "ada", ApprovedAt: earlier}},
+		Status: talos.TalosMachineStatus{
+			Phase: talos.MachineApproved, Approval: &talos.MachineApproval{User: "ada", ApprovedAt: earlier},
+		},
 	}
 	for _, edit := range edits {
 		edit(m)

@@ -100,8 +100,7 @@ func written(k kind, subresource string) func(member string) bool {
 		return in("spec.endpoint")
 	case "approval":
 		return in("spec.approved", "spec.rejected", "spec.role", "spec.nodeLabels", "spec.nodeTaints", "spec.install",
-			"spec.diskRoles", "spec.network", "spec.acceptedFingerprint", "spec.acceptUnverifiedFingerprint",
-			"spec.acceptSharedHardware", "spec.acceptedDrift")
+			"spec.diskRoles", "spec.network", "spec.trust", "spec.acceptSharedHardware", "spec.acceptedDrift")
 	}
 	panic(fmt.Sprintf("%s/%s has no rule in this test", k.resource, subresource))
 }

@@ -63,11 +63,11 @@ func newMember(machine Machine, options Options) (*member, error) {
 			Identity: v1alpha1.MachineIdentity{
 				UUID: machine.Identity.UUID, Serial: machine.Identity.Serial, MACAddresses: machine.Identity.MACs,
 			},
-			Role:                role,
-			Approved:            ptr.To(true),
-			AcceptedFingerprint: v1alpha1.NoFingerprint,
-			Endpoint:            machine.Address.String(),
-			Install:             install,
+			Role:     role,
+			Approved: ptr.To(true),
+			Trust:    &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt},
+			Endpoint: machine.Address.String(),
+			Install:  install,
 		},
 	}
 	return m, nil

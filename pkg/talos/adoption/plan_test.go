@@ -74,7 +74,7 @@ func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 				running, _, err := render.Normalise(machines[i].Config)
 				require.NoError(t, err)
 				require.Equal(t, string(running), string(rendered(t, plan, machine)))
-				assert.Equal(t, v1alpha1.NoFingerprint, machine.Spec.AcceptedFingerprint)
+				assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}, machine.Spec.Trust)
 
 				machine.Spec.NodeLabels = labels.Merge(machine.Spec.NodeLabels, labels.Set{"line": "mixing"})
 				assert.Equal(t, []string{"machine.nodeLabels.line"}, changedPaths(t, running, rendered(t, plan, machine)))

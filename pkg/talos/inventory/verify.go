@@ -25,7 +25,14 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 			fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
 		}
 	}
-	if accepted := machine.Spec.AcceptedFingerprint; accepted != "" && !maintenance.SameFingerprint(accepted, fingerprint) {
+	switch trust := machine.Spec.Trust; {
+	case trust == nil, trust.Mode == v1alpha1.TrustUnverified:
+	case trust.Mode == v1alpha1.TrustAdopt:
+		return &Mismatch{
+			v1alpha1.ReasonFingerprintMismatch,
+			fmt.Sprintf("spec.trust.mode is Adopt, but %s is in maintenance mode with the fingerprint %s", address, fingerprint),
+		}
+	case !maintenance.SameFingerprint(trust.Fingerprint, fingerprint):
 		return &Mismatch{
 			v1alpha1.ReasonFingerprintMismatch,
 			fmt.Sprintf("the certificate at %s has the fingerprint %s, not the accepted one", address, fingerprint),

@@ -55,8 +55,8 @@ func TestApprovedMachineGetsOneConfiguration(t *testing.T) {
 	assert.Equal(t, sent.Hash, configured.Status.ConfigHash, "what was sent is not what is recorded")
 	a := configured.Status.Approval
 	require.NotNil(t, a)
-	assert.NotEmpty(t, a.Fingerprint)
-	assert.False(t, a.UnverifiedFingerprint)
+	require.True(t, a.Trust.HasMode(v1alpha1.TrustFingerprint), a.Trust)
+	assert.NotEmpty(t, a.Trust.Fingerprint)
 	assert.Equal(t, control.Hardware().Serial, a.Identity.Serial)
 
 	// Workers join the cluster, including one with an older Talos.
@@ -112,7 +112,9 @@ func TestUnexpectedMachineGetsNoConfiguration(t *testing.T) {
 			node := nodes[name]
 			before, err := c.machines.Get(t.Context(), names[name], metav1.GetOptions{})
 			require.NoError(t, err)
-			c.approveDirectly(t, before, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedFingerprint = test.fingerprint })
+			c.approveDirectly(t, before, func(spec *v1alpha1.TalosMachineSpec) {
+				spec.Trust = v1alpha1.NewFingerprintTrust(test.fingerprint)
+			})
 			m := c.waitForConfigured(t, names[name], "False "+test.reason)
 			assert.Equal(t, "True "+test.reason, condition(m.Status.Conditions, test.reason))
 			assert.Nil(t, m.Status.Configuration)
@@ -151,8 +153,7 @@ func TestControlPlaneNeedsFingerprintOrExplicitAcceptance(t *testing.T) {
 	m := c.waitForApplied(t, name)
 	a := m.Status.Approval
 	require.NotNil(t, a)
-	assert.True(t, a.UnverifiedFingerprint)
-	assert.Empty(t, a.Fingerprint)
+	assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}, a.Trust)
 	expectOneConfiguration(t, node, v1alpha1.RoleControlPlane)
 }
 

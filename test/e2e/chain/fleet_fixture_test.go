@@ -101,7 +101,7 @@ func (f fleet) approveAs(t *testing.T, name string, role v1alpha1.MachineRole, e
 		spec.Role = role
 		spec.Network = &v1alpha1.MachineNetwork{Hostname: name}
 		if role == v1alpha1.RoleControlPlane {
-			spec.AcceptedFingerprint = f.node(name).Fingerprint()
+			spec.Trust = v1alpha1.NewFingerprintTrust(f.node(name).Fingerprint())
 		}
 		for _, edit := range edits {
 			edit(spec)

@@ -87,7 +87,7 @@ func TestKilledServerBootstrapsEtcdOnce(t *testing.T) {
 	c.expectNoLeaks(t)
 	c.approveDirectly(t, c.waitForPending(t, node), func(spec *v1alpha1.TalosMachineSpec) {
 		spec.Role = v1alpha1.RoleControlPlane
-		spec.AcceptedFingerprint = node.Fingerprint()
+		spec.Trust = v1alpha1.NewFingerprintTrust(node.Fingerprint())
 	})
 	// The node is still installing, so it is not bootstrapped yet.
 	c.waitForApplied(t, node.Hardware().UUID)

@@ -224,7 +224,7 @@ func TestSlowMachineIsConfigured(t *testing.T) {
 	require.NoError(t, node.Inject(talosnode.FaultSlow))
 	c.approveDirectly(t, m, func(spec *v1alpha1.TalosMachineSpec) {
 		spec.Role = v1alpha1.RoleControlPlane
-		spec.AcceptUnverifiedFingerprint = true
+		spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 	})
 	m = c.waitForApplied(t, m.Name)
 	assert.Equal(t, "True Applied", condition(m.Status.Conditions, "Configured"))

@@ -45,7 +45,8 @@ func TestOperatorNeedsOnlyTheKeyboard(t *testing.T) {
 				return err
 			}
 			spec := machine.Spec
-			if spec.Role != talos.RoleControlPlane || spec.AcceptedFingerprint != machine.Status.Hardware.Fingerprint ||
+			verified := spec.Trust.HasMode(talos.TrustFingerprint) && spec.Trust.Fingerprint == machine.Status.Hardware.Fingerprint
+			if spec.Role != talos.RoleControlPlane || !verified ||
 				spec.Install.Disk != "/dev/nvme0n1" || spec.Network.Hostname != "control-1" {
 				return fmt.Errorf("approved is %+v", spec)
 			}

@@ -156,7 +156,7 @@ func (s *site) approve(name string) {
 		m.Spec.NodeLabels = s.pair(slices.Index(s.names(), name) / 2)
 		if strings.HasPrefix(name, "control") {
 			m.Spec.Role = v1alpha1.RoleControlPlane
-			m.Spec.AcceptedFingerprint = s.nodes[name].Fingerprint()
+			m.Spec.Trust = v1alpha1.NewFingerprintTrust(s.nodes[name].Fingerprint())
 		}
 		_, err = s.machines.UpdateApproval(s.Context(), m.Name, m, metav1.UpdateOptions{})
 		return err

@@ -127,7 +127,7 @@ func (r *run) confirm(ctx context.Context, read maintenance.Hardware) (record, e
 	linkMAC, linkErr := chooseLink(r.request, hardware.Links)
 	p := newPlan(r.request, inventory.Stored(id), linkMAC)
 	shown := p.machine
-	shown.Spec.AcceptedFingerprint = r.request.Fingerprint
+	shown.Spec.Trust = v1alpha1.NewFingerprintTrust(r.request.Fingerprint)
 	shown.Status.Hardware = hardware
 
 	if err := r.checkIdentity(read); err != nil {
@@ -218,7 +218,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	defer session.Close()
 	p.machine.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: confirmed.InstallDisk}
 	for _, fingerprint := range []string{confirmed.Fingerprint, r.request.Fingerprint} {
-		p.machine.Spec.AcceptedFingerprint = fingerprint
+		p.machine.Spec.Trust = v1alpha1.NewFingerprintTrust(fingerprint)
 		if err := r.verify(p.machine, read, session.Fingerprint()); err != nil {
 			return "", err
 		}

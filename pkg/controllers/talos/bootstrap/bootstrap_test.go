@@ -23,7 +23,7 @@ import (
 
 // Req: L-05
 func TestAdoptedClusterIsNeverBootstrapped(t *testing.T) {
-	adopted := func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = v1alpha1.NoFingerprint }
+	adopted := func(m *v1alpha1.TalosMachine) { m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt} }
 	for name, objects := range map[string][]runtime.Object{
 		"the members of etcd are not stored yet": {cluster(), controlPlane(1, adopted)},
 		"a new control plane is faster":          {cluster(), controlPlane(1), controlPlane(2, adopted, unconfigured)},

@@ -97,7 +97,7 @@ func subjectOf(m *v1alpha1.TalosMachine) (subject, bool) {
 		installing: m.Status.Phase == v1alpha1.MachineInstalling || m.Status.Phase == v1alpha1.MachineConfiguring,
 		bundleHash: configuration.BundleHash,
 	}
-	s.adopted = s.approved && m.Spec.AcceptedFingerprint == v1alpha1.NoFingerprint
+	s.adopted = s.approved && m.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
 
 	if configuration.AppliedAt != nil {
 		s.appliedAt = configuration.AppliedAt.Time

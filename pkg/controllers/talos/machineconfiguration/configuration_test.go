@@ -65,7 +65,7 @@ func TestApprovedMachineIsConfiguredOnce(t *testing.T) {
 				n.warnings = []string{"mind the gap"}
 				w := start(t, n, cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Role = role
-					m.Spec.AcceptedFingerprint = print
+					m.Spec.Trust = v1alpha1.NewFingerprintTrust(print)
 				}))
 				var recorded v1alpha1.TalosMachineStatus
 				n.set(func(n *node) { n.onApply = func() { recorded = w.machine().Status } })
@@ -116,7 +116,7 @@ func TestFirstConfigurationRecordsTaintsOfWorkers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := start(t, newNode(), cluster(), secret(data), machine(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Role = test.role
-					m.Spec.AcceptedFingerprint = print
+					m.Spec.Trust = v1alpha1.NewFingerprintTrust(print)
 					m.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "line", Effect: v1alpha1.TaintNoSchedule}}
 					m.Status.Conditions = test.conditions
 				}))
@@ -222,16 +222,13 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 		{"no endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "" }, func(*node) {}, v1alpha1.ReasonEndpointNotSet},
 		{"host name as endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "node.example" }, func(*node) {},
 			v1alpha1.ReasonEndpointNotSet},
-		{"another fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = otherPrint }, func(*node) {},
+		{"another fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust(otherPrint) }, func(*node) {},
 			v1alpha1.ReasonFingerprintMismatch},
-		{"invalid fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.AcceptedFingerprint = "yes" }, func(*node) {},
+		{"invalid fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust("yes") }, func(*node) {},
 			v1alpha1.ReasonFingerprintMismatch},
 		{
-			"another fingerprint, unverified fingerprint accepted",
-			func(m *v1alpha1.TalosMachine) {
-				m.Spec.AcceptedFingerprint = otherPrint
-				m.Spec.AcceptUnverifiedFingerprint = true
-			},
+			"mode Adopt in maintenance mode",
+			func(m *v1alpha1.TalosMachine) { m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt} },
 			func(*node) {}, v1alpha1.ReasonFingerprintMismatch,
 		},
 		{"control plane without a fingerprint", controlPlane, func(*node) {}, v1alpha1.ReasonFingerprintRequired},
@@ -274,8 +271,7 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 				})
 				w.edit(func(m *v1alpha1.TalosMachine) {
 					m.Spec.Endpoint = endpoint
-					m.Spec.AcceptedFingerprint = ""
-					m.Spec.AcceptUnverifiedFingerprint = true
+					m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 				})
 				w.pass(time.Minute)
 				w.expect(v1alpha1.ReasonApplied)

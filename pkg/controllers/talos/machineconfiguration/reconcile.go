@@ -136,11 +136,10 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 			"spec.endpoint %q is not an IPv4 address. Set it to the machine's address", machine.Spec.Endpoint)
 	}
 
-	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.AcceptedFingerprint == "" &&
-		!machine.Spec.AcceptUnverifiedFingerprint {
+	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.Trust == nil {
 		return stop(v1alpha1.ReasonFingerprintRequired,
 			"a control plane gets the cluster's keys. "+
-				"Approve it with acceptedFingerprint, which its console shows, or with acceptUnverifiedFingerprint")
+				"Approve it with spec.trust: the fingerprint that its console shows, or the mode Unverified")
 	}
 	bundleHash, err := bundlestore.HashOf(bundle)
 	if err != nil {

@@ -69,13 +69,12 @@ func changesApproval(stored, machine *v1alpha1.TalosMachine) bool {
 
 func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {
 	approval := &v1alpha1.MachineApproval{
-		ApprovedAt:            metav1.NewTime(clock.Now()),
-		Identity:              *machine.Spec.Identity.DeepCopy(),
-		Fingerprint:           machine.Spec.AcceptedFingerprint,
-		UnverifiedFingerprint: machine.Spec.AcceptUnverifiedFingerprint,
-		Role:                  machine.Spec.Role,
-		InstallDisk:           installDisk(machine),
-		SharedHardware:        machine.Spec.AcceptSharedHardware,
+		ApprovedAt:     metav1.NewTime(clock.Now()),
+		Identity:       *machine.Spec.Identity.DeepCopy(),
+		Trust:          machine.Spec.Trust.DeepCopy(),
+		Role:           machine.Spec.Role,
+		InstallDisk:    installDisk(machine),
+		SharedHardware: machine.Spec.AcceptSharedHardware,
 	}
 	if user, ok := genericapirequest.UserFrom(ctx); ok {
 		approval.User = user.GetName()

@@ -114,7 +114,7 @@ func (partOfSpec) ValidateUpdate(_ context.Context, obj, old runtime.Object) fie
 func approvalFields() [][]any {
 	names := []string{
 		"approved", "rejected", "role", "nodeLabels", "nodeTaints", "install", "diskRoles", "network",
-		"acceptedFingerprint", "acceptUnverifiedFingerprint", "acceptSharedHardware", "acceptedDrift",
+		"trust", "acceptSharedHardware", "acceptedDrift",
 	}
 	paths := make([][]any, len(names))
 	for i, name := range names {
@@ -133,8 +133,7 @@ func copyApproval(to, from *talos.TalosMachineSpec) {
 	to.Install = from.Install
 	to.DiskRoles = from.DiskRoles
 	to.Network = from.Network
-	to.AcceptedFingerprint = from.AcceptedFingerprint
-	to.AcceptUnverifiedFingerprint = from.AcceptUnverifiedFingerprint
+	to.Trust = from.Trust
 	to.AcceptSharedHardware = from.AcceptSharedHardware
 	to.AcceptedDrift = from.AcceptedDrift
 }
@@ -162,8 +161,7 @@ func keepAbsentApproval(spec *talos.TalosMachineSpec, stored talos.TalosMachineS
 	spec.Rejected = cmp.Or(spec.Rejected, stored.Rejected)
 	spec.Role = cmp.Or(spec.Role, stored.Role)
 	spec.Install = cmp.Or(spec.Install, stored.Install)
-	spec.AcceptedFingerprint = cmp.Or(spec.AcceptedFingerprint, stored.AcceptedFingerprint)
-	spec.AcceptUnverifiedFingerprint = spec.AcceptUnverifiedFingerprint || stored.AcceptUnverifiedFingerprint
+	spec.Trust = cmp.Or(spec.Trust, stored.Trust)
 	spec.AcceptSharedHardware = spec.AcceptSharedHardware || stored.AcceptSharedHardware
 	spec.AcceptedDrift = cmp.Or(spec.AcceptedDrift, stored.AcceptedDrift)
 }

@@ -73,10 +73,11 @@ func approvedBy(name string) *talos.TalosMachine {
 	machine.Spec.Approved = ptr.To(true)
 	machine.Spec.Role = talos.RoleControlPlane
 	machine.Spec.Install = &talos.MachineInstall{Disk: "/dev/sda"}
-	machine.Spec.AcceptedFingerprint = onScreen
+	machine.Spec.Trust = talos.NewFingerprintTrust(onScreen)
 	machine.Status.Phase = talos.MachineApproved
 	machine.Status.Approval = &talos.MachineApproval{
-		User: name, ApprovedAt: earlier, Identity: machine.Spec.Identity, Fingerprint: onScreen, Role: talos.RoleControlPlane,
+		User: name, ApprovedAt: earlier, Identity: machine.Spec.Identity,
+		Trust: machine.Spec.Trust.DeepCopy(), Role: talos.RoleControlPlane,
 	}
 	return machine
 }
@@ -99,13 +100,15 @@ func inPhase(machine *talos.TalosMachine, phase talos.MachinePhase, applied bool
 
 // Req: T-13. The cases run on both resources that can write the approval.
 func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
-	given := func(user, fingerprint string, unverified bool, role talos.MachineRole, when metav1.Time) *talos.MachineApproval {
+	given := func(user string, trust *talos.MachineTrust, role talos.MachineRole, when metav1.Time) *talos.MachineApproval {
 		return &talos.MachineApproval{
 			User: user, ApprovedAt: when, Identity: pending().Spec.Identity,
-			Fingerprint: fingerprint, UnverifiedFingerprint: unverified, Role: role,
+			Trust: trust, Role: role,
 		}
 	}
-	kept := given("bo", onScreen, false, talos.RoleControlPlane, earlier)
+	unverified := &talos.MachineTrust{Mode: talos.TrustUnverified}
+	verified := talos.NewFingerprintTrust
+	kept := given("bo", verified(onScreen), talos.RoleControlPlane, earlier)
 	for _, tc := range []struct {
 		name     string
 		stored   *talos.TalosMachine
@@ -121,17 +124,17 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 			name: "approval records user, time, identity and fingerprint", stored: pending(),
 			write: func(spec *talos.TalosMachineSpec) {
 				spec.Approved = ptr.To(true)
-				spec.AcceptedFingerprint = onScreen
+				spec.Trust = talos.NewFingerprintTrust(onScreen)
 			},
-			approval: given("ada", onScreen, false, "", metav1.NewTime(now)), phase: talos.MachineApproved,
+			approval: given("ada", verified(onScreen), "", metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "approval records an unverified fingerprint", stored: pending(),
 			write: func(spec *talos.TalosMachineSpec) {
 				spec.Approved = ptr.To(true)
-				spec.AcceptUnverifiedFingerprint = true
+				spec.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
 			},
-			approval: given("ada", "", true, "", metav1.NewTime(now)), phase: talos.MachineApproved,
+			approval: given("ada", unverified, "", metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "repeated approval keeps the first approver", stored: approvedBy("bo"),
@@ -140,12 +143,12 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		{
 			name: "new role renews the approval", stored: approvedBy("bo"),
 			write:    func(spec *talos.TalosMachineSpec) { spec.Role = talos.RoleWorker },
-			approval: given("ada", onScreen, false, talos.RoleWorker, metav1.NewTime(now)), phase: talos.MachineApproved,
+			approval: given("ada", verified(onScreen), talos.RoleWorker, metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "new disk renews the approval", stored: approvedBy("bo"),
 			write:    func(spec *talos.TalosMachineSpec) { spec.Install = &talos.MachineInstall{Disk: "/dev/sdb"} },
-			approval: given("ada", onScreen, false, talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
+			approval: given("ada", verified(onScreen), talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "labels and taints keep the approver", stored: approvedBy("bo"),
@@ -156,18 +159,18 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 		},
 		{
 			name: "new fingerprint renews the approval", stored: approvedBy("bo"),
-			write:    func(spec *talos.TalosMachineSpec) { spec.AcceptedFingerprint = another },
-			approval: given("ada", another, false, talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
+			write:    func(spec *talos.TalosMachineSpec) { spec.Trust = talos.NewFingerprintTrust(another) },
+			approval: given("ada", verified(another), talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "unverified fingerprint renews the approval", stored: approvedBy("bo"),
-			write:    func(spec *talos.TalosMachineSpec) { spec.AcceptUnverifiedFingerprint = true },
-			approval: given("ada", onScreen, true, talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
+			write:    func(spec *talos.TalosMachineSpec) { spec.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} },
+			approval: given("ada", unverified, talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineApproved,
 		},
 		{
 			name: "new fingerprint keeps the phase of a failed machine", stored: inPhase(approvedBy("bo"), talos.MachineFailed, false),
-			write:    func(spec *talos.TalosMachineSpec) { spec.AcceptedFingerprint = another },
-			approval: given("ada", another, false, talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineFailed,
+			write:    func(spec *talos.TalosMachineSpec) { spec.Trust = talos.NewFingerprintTrust(another) },
+			approval: given("ada", verified(another), talos.RoleControlPlane, metav1.NewTime(now)), phase: talos.MachineFailed,
 		},
 		{
 			name: "approved: false withdraws the approval", stored: approvedBy("bo"),
@@ -187,9 +190,9 @@ func TestWriteUpdatesApprovalAndPhase(t *testing.T) {
 			name: "new approval after configuration keeps the phase", stored: inPhase(pending(), talos.MachineRunning, true),
 			write: func(spec *talos.TalosMachineSpec) {
 				spec.Approved = ptr.To(true)
-				spec.AcceptedFingerprint = onScreen
+				spec.Trust = talos.NewFingerprintTrust(onScreen)
 			},
-			approval: given("ada", onScreen, false, "", metav1.NewTime(now)), phase: talos.MachineRunning,
+			approval: given("ada", verified(onScreen), "", metav1.NewTime(now)), phase: talos.MachineRunning,
 		},
 		{
 			name:   "rejection changes the phase",
@@ -334,7 +337,7 @@ func full(t *testing.T, variant string) talos.TalosMachineSpec {
 		Endpoint: variant, NodeLabels: map[string]string{variant: "x"}, NodeTaints: []talos.NodeTaint{{Key: variant}},
 		Install: &talos.MachineInstall{Disk: variant}, DiskRoles: []talos.DiskRole{{Role: variant}},
 		Network: &talos.MachineNetwork{Hostname: variant}, ConfigPatches: []talos.ConfigPatch{{Inline: variant}},
-		AcceptedFingerprint: variant, AcceptUnverifiedFingerprint: true, AcceptSharedHardware: true, AcceptedDrift: variant,
+		Trust: talos.NewFingerprintTrust(variant), AcceptSharedHardware: true, AcceptedDrift: variant,
 	}
 	for i := range reflect.TypeOf(spec).NumField() {
 		if reflect.ValueOf(spec).Field(i).IsZero() {

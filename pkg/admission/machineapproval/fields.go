@@ -19,16 +19,21 @@ var (
 	// After the approval, on the machine and on its cluster. selectingLabels guards the labels that have an effect.
 	harmless = []string{"metadata.annotations", "metadata.labels"}
 
+	// Finalizers and owners are not listed: they would stay after the approval, and decide when the object is deleted.
+	openMetadata = slices.Concat(harmless, []string{
+		"metadata.name", "metadata.generateName", "metadata.namespace", "metadata.uid", "metadata.creationTimestamp",
+	})
+
 	// Before the approval, an editor may prepare what the review shows, but no patch, no installer, and no decision of an approver.
-	openInPendingMachine = []string{
-		"metadata", "spec.clusterRef", "spec.identity", "spec.endpoint", "spec.role", "spec.nodeLabels", "spec.nodeTaints", "spec.install",
+	openInPendingMachine = slices.Concat(openMetadata, []string{
+		"spec.clusterRef", "spec.identity", "spec.endpoint", "spec.role", "spec.nodeLabels", "spec.nodeTaints", "spec.install",
 		"spec.diskRoles", "spec.network",
 		"spec.approved", // classify guards the value true.
-	}
-	openInEmptyCluster = []string{
-		"metadata", "spec.controlPlaneEndpoint", "spec.secretsRef", "spec.versionContract", "spec.kubernetesVersion", "spec.discovery",
+	})
+	openInEmptyCluster = slices.Concat(openMetadata, []string{
+		"spec.controlPlaneEndpoint", "spec.secretsRef", "spec.versionContract", "spec.kubernetesVersion", "spec.discovery",
 		"spec.paused", "spec.backup", "spec.upgrade.pauseBeforeNextMachine", "spec.upgrade.windows", "spec.upgrade.attempt",
-	}
+	})
 
 	// The server sets these fields. newClaims guards managedFields, and RBAC guards the status.
 	notEdited = []string{"apiVersion", "kind", "metadata.resourceVersion", "metadata.generation", "metadata.managedFields", "status"}

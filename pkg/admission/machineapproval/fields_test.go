@@ -46,6 +46,7 @@ func changeEachField(f *randfill.Filler, v reflect.Value, path string, check fun
 // Req: I-13, T-13
 func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 	harmless := []string{"Annotations", "Labels", "ResourceVersion", "Generation"}
+	openMetadata := slices.Concat(harmless, []string{"GenerateName", "Namespace", "UID", "CreationTimestamp"})
 	for seed := range int64(5) {
 		f := randfill.NewWithSeed(seed).NilChance(0).NumElements(1, 1).Funcs(
 			func(s *string, c randfill.Continue) { *s = fmt.Sprint("s", c.Uint32()) },
@@ -61,9 +62,6 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 				assert.Equal(t, want, code(write()), "seed %d, %s, %s", seed, name, path)
 			}
 			changeEachField(f, reflect.ValueOf(spec).Elem(), "Spec.", check)
-			if meta == nil {
-				return
-			}
 			for field, value := range reflect.ValueOf(meta).Elem().Fields() {
 				if !value.IsZero() && field.Name != "Name" {
 					changeEachField(f, value, field.Name+".", check)
@@ -86,10 +84,10 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 
 		storedMachine.Spec.Approved = new(false)
 		machine = storedMachine.DeepCopy()
-		walk("pending machine", nil, &machine.Spec, []string{
+		walk("pending machine", &machine.ObjectMeta, &machine.Spec, slices.Concat(openMetadata, []string{
 			"Spec.ClusterRef", "Spec.Identity", "Spec.Endpoint", "Spec.Role", "Spec.NodeLabels", "Spec.NodeTaints", "Spec.Install",
 			"Spec.DiskRoles", "Spec.Network", "Spec.Approved",
-		}, func() error {
+		}), func() error {
 			if talos.IsApproved(machine) {
 				return nil // Other tests cover the approval itself.
 			}
@@ -102,10 +100,10 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		walk("cluster with an approved machine", &cluster.ObjectMeta, &cluster.Spec, harmless, func() error {
 			return validateCluster(pluginWith(&recorder{}, approved()), storedCluster, cluster, "", false, "editor")
 		})
-		walk("cluster without approved machines", nil, &cluster.Spec, []string{
+		walk("cluster without approved machines", &cluster.ObjectMeta, &cluster.Spec, slices.Concat(openMetadata, []string{
 			"Spec.ControlPlaneEndpoint", "Spec.SecretsRef", "Spec.VersionContract", "Spec.KubernetesVersion", "Spec.Discovery",
 			"Spec.Paused", "Spec.Backup", "Spec.Upgrade.PauseBeforeNextMachine", "Spec.Upgrade.Windows", "Spec.Upgrade.Attempt",
-		}, func() error {
+		}), func() error {
 			return validateCluster(pluginWith(&recorder{}, pending()), storedCluster, cluster, "", false, "editor")
 		})
 	}
@@ -160,6 +158,21 @@ func TestOnlyClaimsOfOptionalFieldsAreGuarded(t *testing.T) {
 			assert.NoError(t, validate(plugin, claimed, claimed, "", false, "editor"), field)
 			assert.NoError(t, validate(plugin, claimed, approved(), "", false, "editor"), "an update that omits %s drops its claim", field)
 		}
+	}
+}
+
+// Req: I-13
+func TestEditorCannotCreateWithFinalizersOrOwners(t *testing.T) {
+	for field, plant := range map[string]func(metav1.Object){
+		"metadata.finalizers":      func(object metav1.Object) { object.SetFinalizers([]string{"example.com/hold"}) },
+		"metadata.ownerReferences": func(object metav1.Object) { object.SetOwnerReferences([]metav1.OwnerReference{{Name: "owner"}}) },
+	} {
+		machine := pending()
+		plant(machine)
+		assert.ErrorContains(t, validate(newPlugin(&recorder{}), nil, machine, "", false, "editor"), field)
+		cluster := &talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c1"}}
+		plant(cluster)
+		assert.ErrorContains(t, validateCluster(newPlugin(&recorder{}), nil, cluster, "", false, "editor"), field)
 	}
 }
 

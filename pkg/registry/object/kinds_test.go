@@ -91,6 +91,10 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			switch storage := storage.(type) {
 			case *object.REST:
 				k.main = storage
+			case *talosmachine.Machines:
+				k.main = storage.REST
+			case *talosmachine.Approval:
+				k.subresources["approval"] = storage.Subresource
 			case *object.Subresource:
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage

@@ -43,7 +43,7 @@ func Install(group object.Group, deps Dependencies) error {
 		status: status, checker: deps.Operations, clock: group.Clock, newID: rand.Text, events: deps.Events, eventSource: deps.EventSource,
 	}
 	maps.Copy(group.Served, map[string]rest.Storage{
-		"talosmachines":          store,
+		"talosmachines":          &Machines{REST: store, reviewer: deps.Reviewer},
 		"talosmachines/status":   status,
 		"talosmachines/approval": &Approval{Subresource: approval, reviewer: deps.Reviewer},
 		"talosmachines/endpoint": object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"}),

@@ -40,7 +40,7 @@ func cluster() *talos.TalosCluster {
 		Spec: talos.TalosClusterSpec{
 			ControlPlaneEndpoint: "https://192.0.2.1:6443",
 			SecretsRef:           talos.SecretReference{Name: "c1-bundle"},
-			TalosVersion:         "v1.13",
+			VersionContract:      "v1.13",
 			KubernetesVersion:    "v1.36.2",
 		},
 	}
@@ -107,12 +107,13 @@ func TestClusters(t *testing.T) {
 		{"endpoint in capitals", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://API.example" },
 			"spec.controlPlaneEndpoint", []string{"lower-case"}},
 
-		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.13.9" }, "", nil},
-		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.14.0-alpha.1" }, "", nil},
-		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.TalosVersion = "1.13" }, "spec.talosVersion",
+		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9" }, "", nil},
+		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.14.0-alpha.1" }, "", nil},
+		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.VersionContract = "1.13" }, "spec.versionContract",
 			[]string{`"1.13"`, "v1.MINOR"}},
-		{"Talos v2", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v2.0" }, "spec.talosVersion", nil},
-		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.TalosVersion = "v1.13.9\n" }, "spec.talosVersion", nil},
+		{"Talos v2", func(s *talos.TalosClusterSpec) { s.VersionContract = "v2.0" }, "spec.versionContract", nil},
+		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9\n" },
+			"spec.versionContract", nil},
 		{"Kubernetes version without a patch number", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36" },
 			"spec.kubernetesVersion", []string{`"v1.36"`, "v1.MINOR.PATCH"}},
 		{"latest as Kubernetes version", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "latest" }, "spec.kubernetesVersion", nil},
@@ -236,20 +237,23 @@ func TestApproval(t *testing.T) {
 		{"rejected", func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "spare"} }, "spec.approved",
 			[]string{"true", "spec.rejected"}},
 		{"control plane without a fingerprint", func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane },
-			"spec.acceptedFingerprint", []string{"Required", "controlplane", "acceptUnverifiedFingerprint: true"}},
+			"spec.trust", []string{"Required", "controlplane", "Unverified"}},
 		{"control plane with a fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
-			s.AcceptedFingerprint = fingerprint
+			s.Trust = talos.NewFingerprintTrust(fingerprint)
 		}, "", nil},
 		{"control plane with unverified fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
-			s.AcceptUnverifiedFingerprint = true
+			s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
 		}, "", nil},
-		{"worker with a fingerprint", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = fingerprint }, "", nil},
-		{"fingerprint in hexadecimal", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = strings.Repeat("ab", 32) },
-			"spec.acceptedFingerprint", []string{"base64"}},
-		{"short fingerprint", func(s *talos.TalosMachineSpec) { s.AcceptedFingerprint = "YWJj" }, "spec.acceptedFingerprint",
-			[]string{"YWJj", "SHA-256"}},
+		{"worker with a fingerprint", trust(talos.TrustFingerprint, fingerprint), "", nil},
+		{"fingerprint in hexadecimal", trust(talos.TrustFingerprint, strings.Repeat("ab", 32)),
+			"spec.trust.fingerprint", []string{"base64"}},
+		{"short fingerprint", trust(talos.TrustFingerprint, "YWJj"), "spec.trust.fingerprint", []string{"YWJj", "SHA-256"}},
+		{"mode Fingerprint without one", trust(talos.TrustFingerprint, ""), "spec.trust.fingerprint", []string{"Required"}},
+		{"mode Unverified with a fingerprint", trust(talos.TrustUnverified, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
+		{"mode Adopt with a fingerprint", trust(talos.TrustAdopt, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
+		{"mode Adopt", trust(talos.TrustAdopt, ""), "", nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := approved()
@@ -257,7 +261,7 @@ func TestApproval(t *testing.T) {
 			checkMachine(t, machine, tc.field, tc.texts...)
 
 			// An incomplete machine is valid as long as it is not approved.
-			if tc.field != "spec.acceptedFingerprint" || machine.Spec.AcceptedFingerprint == "" {
+			if tc.field != "spec.trust.fingerprint" {
 				for _, not := range []*bool{nil, ptr.To(false)} {
 					machine.Spec.Approved = not
 					checkMachine(t, machine, "")
@@ -474,4 +478,8 @@ func TestStatus(t *testing.T) {
 		check(t, ValidateTalosMachineStatusUpdate(&talos.TalosMachine{Status: talos.TalosMachineStatus{Conditions: tc.conditions}}, nil),
 			tc.field)
 	}
+}
+
+func trust(mode talos.TrustMode, fingerprint string) func(*talos.TalosMachineSpec) {
+	return func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: mode, Fingerprint: fingerprint} }
 }

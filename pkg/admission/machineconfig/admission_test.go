@@ -64,7 +64,7 @@ func newPlant() *plant {
 		cluster: &v1alpha1.TalosCluster{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "c"},
 			Spec: v1alpha1.TalosClusterSpec{
-				ControlPlaneEndpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13", KubernetesVersion: "v1.35.2",
+				ControlPlaneEndpoint: "https://192.0.2.1:6443", VersionContract: "v1.13", KubernetesVersion: "v1.35.2",
 			},
 			Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: &now}},
 		},
@@ -256,13 +256,13 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 		name             string
 		network          *v1alpha1.MachineNetwork
 		patches, cluster []v1alpha1.ConfigPatch
-		fingerprint      string
+		trust            *v1alpha1.MachineTrust
 		refused          string
 	}{
 		{name: "own link", network: link(ownMAC, "10.0.0.1/24")},
 		{name: "foreign link", network: link(foreignMAC, "10.0.0.1/24"), refused: "spec.network.links[0].permanentMAC: Invalid value"},
 		{name: "foreign link in a patch", patches: inline(selector), refused: "no link with the MAC address " + foreignMAC},
-		{name: "foreign link of an adopted machine", patches: inline(selector), fingerprint: v1alpha1.NoFingerprint},
+		{name: "foreign link of an adopted machine", patches: inline(selector), trust: &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}},
 		{name: "link of another machine in the cluster's patch", cluster: inline(selector)},
 		{name: "used address", network: link(ownMAC, "10.0.0.7/16"), refused: `spec.network.links[0].addresses[0]: Duplicate value`},
 		{name: "used name of a Node", network: &v1alpha1.MachineNetwork{Hostname: "twin.b.example"},
@@ -275,7 +275,7 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 			expect(t, p.approve(t, func(spec *v1alpha1.TalosMachineSpec) {
 				spec.Network = tc.network
 				spec.ConfigPatches = tc.patches
-				spec.AcceptedFingerprint = tc.fingerprint
+				spec.Trust = tc.trust
 			}), tc.refused)
 		})
 	}
@@ -320,12 +320,12 @@ func TestNewClusterNeedsSupportedVersions(t *testing.T) {
 		{"v1.6", "", "v1.29.0", ""},
 		{"v1.13", "r.example/installer:v1.14.0", "v1.37.0", ""},
 		{"v1.13", "", "v1.20.0", `spec.kubernetesVersion: Invalid value: "v1.20.0"`},
-		{"v1.14", "", "v1.36.2", `spec.talosVersion: Invalid value: "v1.14": talosVersion "v1.14" is not supported. Use v1.13`},
+		{"v1.14", "", "v1.36.2", `spec.versionContract: Invalid value: "v1.14": versionContract "v1.14" is not supported. Use v1.13`},
 	} {
 		p := newPlant()
 		created := p.cluster.DeepCopy()
 		created.Name = "new"
-		created.Spec.TalosVersion = tc.talos
+		created.Spec.VersionContract = tc.talos
 		created.Spec.InstallImage = tc.image
 		created.Spec.KubernetesVersion = tc.kubernetes
 		expect(t, p.write(t, nil, created), tc.refused)

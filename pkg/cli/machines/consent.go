@@ -130,7 +130,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) []string {
 	var accepted []string
 	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
-		if operation.Type != v1alpha1.OperationRestart {
+		if operation.Type != v1alpha1.OperationRestartAPIServer {
 			accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
 				". This includes Units that start later.")
 		}
@@ -165,7 +165,7 @@ func (c *consentCommand) withdrawFrom(ctx context.Context, operation *v1alpha1.M
 
 func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) error {
 	// The time makes sure that the consent goes only to the operation that was shown.
-	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationCreatedAt: operation.CreatedAt, Consent: consent}}
+	body := &v1alpha1.ConsentRequest{Spec: v1alpha1.ConsentRequestSpec{OperationID: operation.ID, Consent: consent}}
 	_, err := c.Client.TalosV1alpha1().TalosMachines(c.Namespace).GiveConsent(ctx, c.machine, body, metav1.CreateOptions{})
 	if err == nil {
 		return nil

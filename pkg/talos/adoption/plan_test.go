@@ -74,7 +74,7 @@ func TestGeneratedClustersAreAdoptedUnchanged(t *testing.T) {
 				running, _, err := render.Normalise(machines[i].Config)
 				require.NoError(t, err)
 				require.Equal(t, string(running), string(rendered(t, plan, machine)))
-				assert.Equal(t, v1alpha1.NoFingerprint, machine.Spec.AcceptedFingerprint)
+				assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}, machine.Spec.Trust)
 
 				machine.Spec.NodeLabels = labels.Merge(machine.Spec.NodeLabels, labels.Set{"line": "mixing"})
 				assert.Equal(t, []string{"machine.nodeLabels.line"}, changedPaths(t, running, rendered(t, plan, machine)))
@@ -127,7 +127,7 @@ func TestDefaultConfigurationsNeedNoPatches(t *testing.T) {
 		assert.Empty(t, plan.Cluster.Spec.ConfigPatches, "v1.%d", minor)
 		assert.Equal(t, "v1.33.2", plan.Cluster.Spec.KubernetesVersion)
 		if minor >= 10 {
-			assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.TalosVersion)
+			assert.Equal(t, fmt.Sprintf("v1.%d", minor), plan.Cluster.Spec.VersionContract)
 			assert.Empty(t, slices.Concat(plan.Machines[0].Spec.ConfigPatches, plan.Machines[1].Spec.ConfigPatches), "v1.%d", minor)
 			assert.Empty(t, plan.Notes)
 			continue

@@ -131,7 +131,7 @@ func (s *site) createCluster(talos string, addresses []string) {
 		Spec: v1alpha1.TalosClusterSpec{
 			ControlPlaneEndpoint: env.Cluster.URL(),
 			SecretsRef:           v1alpha1.SecretReference{Name: secret.Name},
-			TalosVersion:         "v1.12",
+			VersionContract:      "v1.12",
 			KubernetesVersion:    oldKubernetes,
 			InstallImage:         installer + talos,
 			ConfigPatches: []v1alpha1.ConfigPatch{
@@ -156,7 +156,7 @@ func (s *site) approve(name string) {
 		m.Spec.NodeLabels = s.pair(slices.Index(s.names(), name) / 2)
 		if strings.HasPrefix(name, "control") {
 			m.Spec.Role = v1alpha1.RoleControlPlane
-			m.Spec.AcceptedFingerprint = s.nodes[name].Fingerprint()
+			m.Spec.Trust = v1alpha1.NewFingerprintTrust(s.nodes[name].Fingerprint())
 		}
 		_, err = s.machines.UpdateApproval(s.Context(), m.Name, m, metav1.UpdateOptions{})
 		return err

@@ -574,12 +574,12 @@ func TestPausedUpgradeOffersNoReboot(t *testing.T) {
 		f.upgradeTo(target)
 		f.edit(func(c *v1alpha1.TalosCluster) {
 			c.Status.Upgrade.Components.APIServer = target
-			c.Spec.Upgrade.Paused = true
+			c.Spec.Upgrade.PauseBeforeNextMachine = true
 		})
 		config, err := rendered(render.Input{Cluster: f.cluster(), Machine: f.machine(1), Bundle: f.bundle})
 		require.NoError(t, err)
 		f.editMachine(1, func(m *v1alpha1.TalosMachine) {
-			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), Since: new(metav1.Now()), RebootRequired: true}
+			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), DetectedAt: new(metav1.Now()), RebootRequired: true}
 		})
 		f.run()
 		f.pass(time.Minute)

@@ -136,11 +136,10 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 			"spec.endpoint %q is not an IPv4 address. Set it to the machine's address", machine.Spec.Endpoint)
 	}
 
-	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.AcceptedFingerprint == "" &&
-		!machine.Spec.AcceptUnverifiedFingerprint {
+	if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Spec.Trust == nil {
 		return stop(v1alpha1.ReasonFingerprintRequired,
 			"a control plane gets the cluster's keys. "+
-				"Approve it with acceptedFingerprint, which its console shows, or with acceptUnverifiedFingerprint")
+				"Approve it with spec.trust: the fingerprint that its console shows, or the mode Unverified")
 	}
 	bundleHash, err := bundlestore.HashOf(bundle)
 	if err != nil {
@@ -178,10 +177,10 @@ func approvedBefore(a, b *v1alpha1.TalosMachine) bool {
 	switch {
 	case first == nil || second == nil:
 		return first != nil || (second == nil && a.Name < b.Name)
-	case first.Time.Equal(&second.Time):
+	case first.ApprovedAt.Equal(&second.ApprovedAt):
 		return a.Name < b.Name
 	}
-	return first.Time.Before(&second.Time)
+	return first.ApprovedAt.Before(&second.ApprovedAt)
 }
 
 // hasLeftMaintenance reports whether a machine has left maintenance mode: then it requests a client certificate.
@@ -208,7 +207,7 @@ func refusedBefore(machine *v1alpha1.TalosMachine, intent v1alpha1.MachineConfig
 	if refused == nil || last == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
 		return "", false
 	}
-	if approval := machine.Status.Approval; approval != nil && approval.Time.After(refused.LastTransitionTime.Time) {
+	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(refused.LastTransitionTime.Time) {
 		return "", false
 	}
 	return refused.Message, true

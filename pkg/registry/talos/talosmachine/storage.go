@@ -1,6 +1,7 @@
 package talosmachine
 
 import (
+	"crypto/rand"
 	"maps"
 
 	"k8s.io/apimachinery/pkg/runtime"
@@ -38,9 +39,11 @@ func Install(group object.Group, deps Dependencies) error {
 	}
 	status := object.NewSubresource(store, newStatusOnly(group.Scheme), versions, []any{"status"})
 	approval := object.NewSubresource(store, newApproval(group.Scheme, group.Clock), versions, approvalFields()...)
-	requests := operations{status: status, checker: deps.Operations, clock: group.Clock, events: deps.Events, eventSource: deps.EventSource}
+	requests := operations{
+		status: status, checker: deps.Operations, clock: group.Clock, newID: rand.Text, events: deps.Events, eventSource: deps.EventSource,
+	}
 	maps.Copy(group.Served, map[string]rest.Storage{
-		"talosmachines":          store,
+		"talosmachines":          &Machines{REST: store, reviewer: deps.Reviewer},
 		"talosmachines/status":   status,
 		"talosmachines/approval": &Approval{Subresource: approval, reviewer: deps.Reviewer},
 		"talosmachines/endpoint": object.NewSubresource(store, newEndpoint(group.Scheme, group.Clock), versions, []any{"spec", "endpoint"}),

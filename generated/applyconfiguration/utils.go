@@ -78,16 +78,16 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ModbusConnectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ModbusConstant"):
 		return &physicalv1alpha1.ModbusConstantApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("ModbusProfile"):
-		return &physicalv1alpha1.ModbusProfileApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("ModbusSettings"):
+		return &physicalv1alpha1.ModbusSettingsApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ModbusWriteBlock"):
 		return &physicalv1alpha1.ModbusWriteBlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("OPCUAConnection"):
 		return &physicalv1alpha1.OPCUAConnectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("OutOfService"):
 		return &physicalv1alpha1.OutOfServiceApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("OverriddenModule"):
-		return &physicalv1alpha1.OverriddenModuleApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("OverriddenObject"):
+		return &physicalv1alpha1.OverriddenObjectApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ProbePlacement"):
 		return &physicalv1alpha1.ProbePlacementApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ProbeSettings"):
@@ -210,6 +210,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MachineRejectionApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineReview"):
 		return &applyconfigurationtalosv1alpha1.MachineReviewApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineTrust"):
+		return &applyconfigurationtalosv1alpha1.MachineTrustApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpdate"):
 		return &applyconfigurationtalosv1alpha1.MachineUpdateApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpgrade"):

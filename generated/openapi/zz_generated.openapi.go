@@ -57,12 +57,12 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.MachineReference{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref),
 		v1alpha1.ModbusConnection{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref),
 		v1alpha1.ModbusConstant{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusConstant(ref),
-		v1alpha1.ModbusProfile{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ModbusProfile(ref),
+		v1alpha1.ModbusSettings{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref),
 		v1alpha1.ModbusWriteBlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusWriteBlock(ref),
 		v1alpha1.ModuleChannel{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref),
 		v1alpha1.OPCUAConnection{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref),
 		v1alpha1.OutOfService{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref),
-		v1alpha1.OverriddenModule{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenModule(ref),
+		v1alpha1.OverriddenObject{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref),
 		v1alpha1.ProbePlacement{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ProbePlacement(ref),
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
 		v1alpha1.Scaling{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Scaling(ref),
@@ -141,6 +141,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref),
 		talosv1alpha1.MachineRejection{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineRejection(ref),
 		talosv1alpha1.MachineReview{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref),
+		talosv1alpha1.MachineTrust{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref),
 		talosv1alpha1.MachineUpdate{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref),
 		talosv1alpha1.MachineUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref),
 		talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref),
@@ -247,7 +248,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"address": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Address in the protocol's own notation. Modbus: \"coil:0\", \"discrete:0\", \"input:0\" or \"holding:0\" (with addressing reference: \"40001\"), or \"sunspec:103:14\". OPC UA: a NodeId. EtherNet/IP: a tag name. Append \"[3]\" for the fourth element of an array, \".5\" for bit 5 of an integer, or \".low\" or \".high\" for one byte of a Modbus register. \".4-6\" is a bit field: bits 4 to 6 of a Modbus register, as an unsigned number.",
+							Description: "Address in the protocol's own notation. Modbus: \"coil:0\", \"discrete:0\", \"input:0\" or \"holding:0\" (with addressing Reference: \"40001\"), or \"sunspec:103:14\". OPC UA: a NodeId. EtherNet/IP: a tag name. Append \"[3]\" for the fourth element of an array, \".5\" for bit 5 of an integer, or \".low\" or \".high\" for one byte of a Modbus register. \".4-6\" is a bit field: bits 4 to 6 of a Modbus register, as an unsigned number.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -290,7 +291,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 							Ref:         ref(v1alpha1.Scaling{}.OpenAPIModelName()),
 						},
 					},
-					"unit": {
+					"engineeringUnit": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Engineering unit, for example \"bar\" or \"°C\".",
 							Type:        []string{"string"},
@@ -635,7 +636,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleStatus(ref common.Ref
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, ReferencesResolved, OutputTaken.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -787,25 +788,25 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerSpec(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ControllerSpec selects the node of the Controller.",
+				Description: "ControllerSpec selects the node of the Controller. Set at most one of nodeName, machineRef and simulation.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"nodeName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the Node. Set at most one of nodeName, machineRef and simulation.",
+							Description: "Name of the Node. Not together with machineRef or simulation.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"machineRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "TalosMachine whose Node this Controller is. The server finds the Node by the machine's SMBIOS UUID.",
+							Description: "TalosMachine whose Node this Controller is. The server finds the Node by the machine's SMBIOS UUID. Not together with nodeName or simulation.",
 							Ref:         ref(v1alpha1.MachineReference{}.OpenAPIModelName()),
 						},
 					},
 					"simulation": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Marks a Controller without a node. Its heartbeat shows whether it is alive.",
+							Description: "Marks a Controller without a node. Its heartbeat shows whether it is alive. Not together with nodeName or machineRef.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -873,7 +874,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref common.Refere
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1156,7 +1157,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref common.Refer
 					"modbus": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Settings of Modbus devices. Only for protocol modbus.",
-							Ref:         ref(v1alpha1.ModbusProfile{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ModbusSettings{}.OpenAPIModelName()),
 						},
 					},
 					"ethernetip": {
@@ -1188,7 +1189,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfileSpec(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.EtherNetIPProfile{}.OpenAPIModelName(), v1alpha1.ModbusProfile{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.EtherNetIPProfile{}.OpenAPIModelName(), v1alpha1.ModbusSettings{}.OpenAPIModelName()},
 	}
 }
 
@@ -1488,7 +1489,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref common.Refere
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1531,7 +1532,7 @@ func schema_fieldplane_apis_physical_v1alpha1_EtherNetIPConnection(ref common.Re
 					},
 					"identityOnly": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Read only the device's identity. For devices that refuse a Forward Open.",
+							Description: "Read only the device's identity. For devices that refuse a Forward Open. Default: the profile's, else false.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -2078,7 +2079,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, ControllerFound, OutOfService.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2280,9 +2281,23 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 							Format:      "int32",
 						},
 					},
+					"framing": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Frame format of requests: TCP (default), or RTU for serial gateways that forward Modbus RTU frames.\n\nPossible enum values:\n - `\"RTU\"` is Modbus RTU with its checksum, inside a TCP connection.\n - `\"TCP\"` is Modbus TCP with its MBAP header.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"RTU", "TCP"},
+						},
+					},
+					"connectDelay": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time to wait between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD, CDAB, BADC or DCBA. Default: the profile's, else ABCD. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -2290,10 +2305,10 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"addressing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Notation of channel addresses: zeroBased (default; \"holding:100\") or reference (\"40101\" too).\n\nPossible enum values:\n - `\"reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"zeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
+							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its modules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"reference", "zeroBased"},
+							Enum:        []interface{}{"Reference", "ZeroBased"},
 						},
 					},
 					"closeAfterPoll": {
@@ -2308,20 +2323,6 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 							Description: "Number of TCP connections that the device accepts (1 to 64). If there are more clients, only the probe connects to the device, and the other clients use the probe.",
 							Type:        []string{"integer"},
 							Format:      "int32",
-						},
-					},
-					"framing": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Frame format of requests: tcp (default), or rtu for serial gateways that forward Modbus RTU frames.\n\nPossible enum values:\n - `\"rtu\"` is Modbus RTU with its checksum, inside a TCP connection.\n - `\"tcp\"` is Modbus TCP with its MBAP header.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"rtu", "tcp"},
-						},
-					},
-					"connectDelay": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Time to wait between connecting and the first request, for devices that are not ready earlier. At most 10s. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 					"requestDelay": {
@@ -2367,10 +2368,10 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"bitWrite": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How a bit, bit field or byte of a register is written: mask (default; function 22) or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit, and a change by the device between the read and the write is lost.\n\nPossible enum values:\n - `\"mask\"` uses function 22. The device keeps the other bits.\n - `\"readModifyWrite\"` reads the register, changes the bits, and writes the whole register.",
+							Description: "How a bit, bit field or byte of a register is written: Mask (default; function 22) or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit, and a change by the device between the read and the write is lost.\n\nPossible enum values:\n - `\"Mask\"` uses function 22. The device keeps the other bits.\n - `\"ReadModifyWrite\"` reads the register, changes the bits, and writes the whole register.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"mask", "readModifyWrite"},
+							Enum:        []interface{}{"Mask", "ReadModifyWrite"},
 						},
 					},
 					"writeBlocks": {
@@ -2436,16 +2437,16 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConstant(ref common.Referenc
 	}
 }
 
-func schema_fieldplane_apis_physical_v1alpha1_ModbusProfile(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ModbusProfile has the settings that all Modbus devices of a model share. They have the same meaning as in spec.modbus of an IOModule.",
+				Description: "ModbusSettings are the settings that all Modbus devices of a model share. A module's setting replaces that of its DeviceProfile.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA. CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and DCBA swap the two bytes of every register: also of 16-bit values, of texts, and before bits and bytes are selected. A channel's or tag's wordOrder overrides it. A wrong order gives wrong values without an error. Compare a value with a known reading.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -2453,22 +2454,22 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusProfile(ref common.Reference
 					},
 					"addressing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Notation of addresses in the profile's channels: zeroBased (default; \"holding:100\") or reference (\"40101\" too).\n\nPossible enum values:\n - `\"reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"zeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
+							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its modules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"reference", "zeroBased"},
+							Enum:        []interface{}{"Reference", "ZeroBased"},
 						},
 					},
 					"closeAfterPoll": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Close the connection after each poll.",
+							Description: "Close the connection after each poll. Use it with a long poll period, for devices that serve only one client at a time.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
 					"maxConnections": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of TCP connections that the device accepts (1 to 64).",
+							Description: "Number of TCP connections that the device accepts (1 to 64). If there are more clients, only the probe connects to the device, and the other clients use the probe.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2516,10 +2517,10 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusProfile(ref common.Reference
 					},
 					"bitWrite": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How a bit, bit field or byte of a register is written: mask (default; function 22) or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit, and a change by the device between the read and the write is lost.\n\nPossible enum values:\n - `\"mask\"` uses function 22. The device keeps the other bits.\n - `\"readModifyWrite\"` reads the register, changes the bits, and writes the whole register.",
+							Description: "How a bit, bit field or byte of a register is written: Mask (default; function 22) or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit, and a change by the device between the read and the write is lost.\n\nPossible enum values:\n - `\"Mask\"` uses function 22. The device keeps the other bits.\n - `\"ReadModifyWrite\"` reads the register, changes the bits, and writes the whole register.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"mask", "readModifyWrite"},
+							Enum:        []interface{}{"Mask", "ReadModifyWrite"},
 						},
 					},
 					"writeBlocks": {
@@ -2658,7 +2659,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 							Enum:        []interface{}{"Read", "ReadWrite", "Write"},
 						},
 					},
-					"unit": {
+					"engineeringUnit": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Engineering unit, for example \"bar\".",
 							Type:        []string{"string"},
@@ -2849,16 +2850,25 @@ func schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref common.ReferenceC
 	}
 }
 
-func schema_fieldplane_apis_physical_v1alpha1_OverriddenModule(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "OverriddenModule is an IOModule that a command ignored by override.",
+				Description: "OverriddenObject is an IOModule or a pod that a command ignored by override.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"module": {
+					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the IOModule.",
+							Description: "IOModule or Pod.\n\nPossible enum values:\n - `\"IOModule\"` : an IOModule that was not Online or not measured.\n - `\"Pod\"` : the pod of a former runtime that may still run.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"IOModule", "Pod"},
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the object.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -2866,27 +2876,27 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenModule(ref common.Refere
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "UID of the IOModule. Absent if the module did not exist.",
+							Description: "UID of the object. Absent if it did not exist.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the module at the override. Absent if the module did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
+							Description: "State of the IOModule at the override. Absent for a pod, and if the module did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Fault", "Offline", "Online", "Unknown"},
 						},
 					},
-					"since": {
+					"lastTransitionTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Since when the module was in that state.",
+							Description: "When the module entered that state.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
 				},
-				Required: []string{"module"},
+				Required: []string{"kind", "name"},
 			},
 		},
 		Dependencies: []string{
@@ -3073,7 +3083,7 @@ func schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref common.Referenc
 							Format:      "",
 						},
 					},
-					"since": {
+					"changedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the step began or the sequence ended, by the runtime's clock.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -3376,7 +3386,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Ref:         ref(v1alpha1.Scaling{}.OpenAPIModelName()),
 						},
 					},
-					"unit": {
+					"engineeringUnit": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Engineering unit, for example \"bar\".",
 							Type:        []string{"string"},
@@ -3396,11 +3406,12 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
-					"watchdog": {
+					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Makes the tag a watchdog: while the runtime supervises the device, it writes a changing value to the tag each period. When the value stops changing, the device can go to its own safe state. Users cannot write the tag. A watchdog needs access Write or ReadWrite, dataType bool or an integer, no scaling and no holdValue.",
-							Type:        []string{"boolean"},
+							Description: "Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite, cannot have a holdValue, and cannot be written by a step. Watchdog: while the runtime supervises the device, it writes a changing value to the tag each period. When the value stops changing, the device can go to its own safe state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling. Parameter: users may also write the tag while the Unit is Idle or Held, for example the size of the next batch.\n\nPossible enum values:\n - `\"Parameter\"` : users may also write the tag while the Unit is Idle or Held.\n - `\"Watchdog\"` : the runtime writes a changing value, which shows the device that it is supervised.",
+							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Parameter", "Watchdog"},
 						},
 					},
 					"channel": {
@@ -3478,13 +3489,6 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
-						},
-					},
-					"parameter": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.",
-							Type:        []string{"boolean"},
-							Format:      "",
 						},
 					},
 				},
@@ -3639,7 +3643,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagInterval(ref common.ReferenceCa
 				Description: "TagInterval summarizes the values of a tag in 10 seconds.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"time": {
+					"startedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the interval began.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -3670,7 +3674,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagInterval(ref common.ReferenceCa
 						},
 					},
 				},
-				Required: []string{"time", "min", "max", "last"},
+				Required: []string{"startedAt", "min", "max", "last"},
 			},
 		},
 		Dependencies: []string{
@@ -3759,24 +3763,16 @@ func schema_fieldplane_apis_physical_v1alpha1_TagReference(ref common.ReferenceC
 				Description: "TagReference names a tag of a Unit.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"controlModule": {
+					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ControlModule that has the tag.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the tag.",
+							Description: "The tag, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 				},
-				Required: []string{"controlModule", "name"},
+				Required: []string{"tag"},
 			},
 		},
 	}
@@ -3844,17 +3840,9 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 				Description: "TagValue is the value of a tag.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"controlModule": {
+					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ControlModule that has the tag.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the tag.",
+							Description: "The tag, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3891,14 +3879,14 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 							Format:      "int64",
 						},
 					},
-					"unit": {
+					"engineeringUnit": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Engineering unit.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
-					"sourceTime": {
+					"sourceTimestamp": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Time of the value: the device's own timestamp if it has one, else the time of the read. A watch does not report later reads with the same result.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
@@ -3973,7 +3961,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 						},
 					},
 				},
-				Required: []string{"controlModule", "name", "quality", "statusCode"},
+				Required: []string{"tag", "quality", "statusCode"},
 			},
 		},
 		Dependencies: []string{
@@ -3988,17 +3976,9 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWrite(ref common.ReferenceCallb
 				Description: "TagWrite is a value to write.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"controlModule": {
+					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ControlModule that has the tag.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the tag.",
+							Description: "The tag, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4013,7 +3993,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWrite(ref common.ReferenceCallb
 						},
 					},
 				},
-				Required: []string{"controlModule", "name"},
+				Required: []string{"tag"},
 			},
 		},
 	}
@@ -4026,17 +4006,9 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 				Description: "TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"controlModule": {
+					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ControlModule that has the tag.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the tag.",
+							Description: "The tag, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4057,7 +4029,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 							Format:      "",
 						},
 					},
-					"time": {
+					"requestedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the write was recorded.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
@@ -4086,7 +4058,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 						},
 					},
 				},
-				Required: []string{"controlModule", "name", "value"},
+				Required: []string{"tag", "value"},
 			},
 		},
 		Dependencies: []string{
@@ -4116,7 +4088,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 							Format:      "",
 						},
 					},
-					"since": {
+					"trippedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When it tripped.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -4188,17 +4160,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCall
 				Description: "UnitAlarm is an active alarm of a tag.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"controlModule": {
+					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ControlModule that has the tag.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Name of the tag.",
+							Description: "The tag, as CONTROLMODULE/TAG.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -4226,9 +4190,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCall
 							Format:      "",
 						},
 					},
-					"since": {
+					"raisedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Since when the value is outside the limit.",
+							Description: "When the alarm began.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -4240,7 +4204,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCall
 						},
 					},
 				},
-				Required: []string{"controlModule", "name"},
+				Required: []string{"tag"},
 			},
 		},
 		Dependencies: []string{
@@ -4378,7 +4342,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							Format:      "",
 						},
 					},
-					"time": {
+					"requestedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the server accepted the command.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -4555,34 +4519,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 				Description: "UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"cause": {
-						SchemaProps: spec.SchemaProps{
-							Description: "First cause of the hold.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Device", "Interlock", "Operator", "Sequence", "System"},
-						},
-					},
-					"modules": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "IOModules that are causes of the hold.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"since": {
+					"startedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the hold began.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -4610,7 +4547,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHold(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "All causes of this hold, oldest first, at most 64.",
+							Description: "Causes of this hold, oldest first. The first one began the hold. At most 64: later ones are not listed.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4652,7 +4589,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 							Format:      "",
 						},
 					},
-					"at": {
+					"detectedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the server detected it.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -5082,7 +5019,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed, WatchdogFailed, Publishing, TransientStateTimeout, Restored.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5138,21 +5075,16 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					"overridden": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
-								"x-kubernetes-list-map-keys": []interface{}{
-									"module",
-								},
-								"x-kubernetes-list-type":       "map",
-								"x-kubernetes-patch-merge-key": "module",
-								"x-kubernetes-patch-strategy":  "merge",
+								"x-kubernetes-list-type": "atomic",
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
+							Description: "IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.OverriddenModule{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.OverriddenObject{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -5250,7 +5182,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.OverriddenModule{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -6015,9 +5947,9 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 							Format:      "",
 						},
 					},
-					"paused": {
+					"pauseBeforeNextMachine": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Stops upgrades before the next machine. A machine that has begun finishes.",
+							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -6240,10 +6172,12 @@ func schema_fieldplane_apis_talos_v1alpha1_ConsentRequestSpec(ref common.Referen
 				Description: "ConsentRequestSpec names an operation and the accepted effects.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"operationCreatedAt": {
+					"operationID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value of status.operation.createdAt. The request is refused if the machine has another operation.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+							Description: "Value of status.operation.id. The request is refused if the machine has another operation.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 					"consent": {
@@ -6254,11 +6188,11 @@ func schema_fieldplane_apis_talos_v1alpha1_ConsentRequestSpec(ref common.Referen
 						},
 					},
 				},
-				Required: []string{"operationCreatedAt"},
+				Required: []string{"operationID"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Consent{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Consent{}.OpenAPIModelName()},
 	}
 }
 
@@ -6716,7 +6650,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 							Format:      "",
 						},
 					},
-					"time": {
+					"approvedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the machine was approved.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
@@ -6729,18 +6663,10 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 							Ref:         ref(talosv1alpha1.MachineIdentity{}.OpenAPIModelName()),
 						},
 					},
-					"fingerprint": {
+					"trust": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Fingerprint that was accepted, if any.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"unverifiedFingerprint": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Whether the user accepted a transfer without a verified fingerprint.",
-							Type:        []string{"boolean"},
-							Format:      "",
+							Description: "Value of spec.trust that was approved.",
+							Ref:         ref(talosv1alpha1.MachineTrust{}.OpenAPIModelName()),
 						},
 					},
 					"role": {
@@ -6765,11 +6691,11 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 						},
 					},
 				},
-				Required: []string{"user", "time", "identity"},
+				Required: []string{"user", "approvedAt", "identity"},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.MachineDisk{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.MachineDisk{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineTrust{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7284,13 +7210,21 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 				Description: "MachineOperation is work that takes a running machine out of service.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"type": {
+					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Upgrade, Reboot, Restart, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Restart\"` restarts the only Kubernetes API server of the host cluster, for another version or setting.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Description: "Unique id of the operation. A ConsentRequest names it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Reboot", "Replace", "Reset", "Restart", "Upgrade"},
+						},
+					},
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Upgrade, Reboot, RestartAPIServer, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"RestartAPIServer\"` restarts the only Kubernetes API server of the host cluster, for another version or setting.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Reboot", "Replace", "Reset", "RestartAPIServer", "Upgrade"},
 						},
 					},
 					"step": {
@@ -7311,7 +7245,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"createdAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the operation was requested or planned. It identifies the operation in a ConsentRequest.",
+							Description: "When the operation was requested or planned.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -7390,7 +7324,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 						},
 					},
 				},
-				Required: []string{"type", "step", "createdAt"},
+				Required: []string{"id", "type", "step", "createdAt"},
 			},
 		},
 		Dependencies: []string{
@@ -7476,7 +7410,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 				Properties: map[string]spec.Schema{
 					"hash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Identifies this review. If a write to talosmachines/approval has it, the write fails with 409 after a change of the machine, its cluster or their Secrets.",
+							Description: "Identifies this review. If an approval has it, the write fails with 409 after a change of the machine, its cluster or their Secrets.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7591,6 +7525,36 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MachineTrust is the approver's decision about the certificate of a machine.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"mode": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked. Adopt: the machine must already run with the cluster's secrets, and is never installed.\n\nPossible enum values:\n - `\"Adopt\"` accepts only a machine that already runs with the cluster's secrets. The server neither installs nor bootstraps it.\n - `\"Fingerprint\"` sends the first configuration only to a machine whose certificate has the fingerprint.\n - `\"Unverified\"` sends the first configuration without a check of the certificate.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Adopt", "Fingerprint", "Unverified"},
+						},
+					},
+					"fingerprint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Fingerprint of the maintenance-mode certificate, as shown on the machine's console. The mode Fingerprint needs it, and the other modes refuse it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"mode"},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -7605,9 +7569,9 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref common.ReferenceCal
 							Format:      "",
 						},
 					},
-					"since": {
+					"detectedAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Since when the machine should have the new configuration.",
+							Description: "When the server found that the machine needs the new configuration.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -8478,9 +8442,9 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 							Ref:         ref(talosv1alpha1.SecretReference{}.OpenAPIModelName()),
 						},
 					},
-					"talosVersion": {
+					"versionContract": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Talos version of the generated configuration, for example v1.13. It fixes the configuration's defaults (the version contract). Therefore it does not change when the machines are upgraded. Immutable.",
+							Description: "Talos version whose format and defaults the generated configuration has, for example v1.13. It does not change when the machines are upgraded: see upgrade.talosVersion. Immutable.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -8547,7 +8511,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterSpec(ref common.Reference
 						},
 					},
 				},
-				Required: []string{"controlPlaneEndpoint", "secretsRef", "talosVersion", "kubernetesVersion"},
+				Required: []string{"controlPlaneEndpoint", "secretsRef", "versionContract", "kubernetesVersion"},
 			},
 		},
 		Dependencies: []string{
@@ -8594,7 +8558,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Ready, BundleReady, DiscoveryReady, Bootstrapped.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -8925,18 +8889,10 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 							},
 						},
 					},
-					"acceptedFingerprint": {
+					"trust": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Fingerprint of the maintenance-mode certificate, as shown on the machine's console. Configuration is sent only to a machine with this fingerprint.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"acceptUnverifiedFingerprint": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Accepts that a control plane machine is configured without comparing the fingerprint on its console. Recorded in status.approval.",
-							Type:        []string{"boolean"},
-							Format:      "",
+							Description: "How the server knows that the right machine gets the configuration. The approval of a control plane needs it. Without it, a worker's certificate is not checked.",
+							Ref:         ref(talosv1alpha1.MachineTrust{}.OpenAPIModelName()),
 						},
 					},
 					"acceptSharedHardware": {
@@ -8958,7 +8914,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterReference{}.OpenAPIModelName(), talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.DiskRole{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineInstall{}.OpenAPIModelName(), talosv1alpha1.MachineNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineRejection{}.OpenAPIModelName(), talosv1alpha1.NodeTaint{}.OpenAPIModelName()},
+			talosv1alpha1.ClusterReference{}.OpenAPIModelName(), talosv1alpha1.ConfigPatch{}.OpenAPIModelName(), talosv1alpha1.DiskRole{}.OpenAPIModelName(), talosv1alpha1.MachineIdentity{}.OpenAPIModelName(), talosv1alpha1.MachineInstall{}.OpenAPIModelName(), talosv1alpha1.MachineNetwork{}.OpenAPIModelName(), talosv1alpha1.MachineRejection{}.OpenAPIModelName(), talosv1alpha1.MachineTrust{}.OpenAPIModelName(), talosv1alpha1.NodeTaint{}.OpenAPIModelName()},
 	}
 }
 
@@ -9048,7 +9004,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions: Rendered, Configured, Ready, UpToDate, Drifted, RebootRequired, BackInMaintenance, Paused, SharesHardware, and one for each problem.",
+							Description: "Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

@@ -96,7 +96,7 @@ func (m *ModbusConnection) Reset() { *m = ModbusConnection{} }
 
 func (m *ModbusConstant) Reset() { *m = ModbusConstant{} }
 
-func (m *ModbusProfile) Reset() { *m = ModbusProfile{} }
+func (m *ModbusSettings) Reset() { *m = ModbusSettings{} }
 
 func (m *ModbusWriteBlock) Reset() { *m = ModbusWriteBlock{} }
 
@@ -106,7 +106,7 @@ func (m *OPCUAConnection) Reset() { *m = OPCUAConnection{} }
 
 func (m *OutOfService) Reset() { *m = OutOfService{} }
 
-func (m *OverriddenModule) Reset() { *m = OverriddenModule{} }
+func (m *OverriddenObject) Reset() { *m = OverriddenObject{} }
 
 func (m *ProbePlacement) Reset() { *m = ProbePlacement{} }
 
@@ -256,9 +256,9 @@ func (m *Channel) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x4a
 	}
-	i -= len(m.Unit)
-	copy(dAtA[i:], m.Unit)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Unit)))
+	i -= len(m.EngineeringUnit)
+	copy(dAtA[i:], m.EngineeringUnit)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.EngineeringUnit)))
 	i--
 	dAtA[i] = 0x42
 	if m.Scaling != nil {
@@ -1487,14 +1487,16 @@ func (m *EtherNetIPConnection) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x20
 	}
-	i--
-	if m.IdentityOnly {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.IdentityOnly != nil {
+		i--
+		if *m.IdentityOnly {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
 	}
-	i--
-	dAtA[i] = 0x18
 	i -= len(m.Path)
 	copy(dAtA[i:], m.Path)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Path)))
@@ -1533,14 +1535,16 @@ func (m *EtherNetIPProfile) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x10
 	}
-	i--
-	if m.IdentityOnly {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.IdentityOnly != nil {
+		i--
+		if *m.IdentityOnly {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x8
 	}
-	i--
-	dAtA[i] = 0x8
 	return len(dAtA) - i, nil
 }
 
@@ -2264,74 +2268,16 @@ func (m *ModbusConnection) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i--
-	if m.ReadBitsFromZero {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x1
-	i--
-	dAtA[i] = 0x88
-	if len(m.WriteBlocks) > 0 {
-		for iNdEx := len(m.WriteBlocks) - 1; iNdEx >= 0; iNdEx-- {
-			{
-				size, err := m.WriteBlocks[iNdEx].MarshalToSizedBuffer(dAtA[:i])
-				if err != nil {
-					return 0, err
-				}
-				i -= size
-				i = encodeVarintGenerated(dAtA, i, uint64(size))
-			}
-			i--
-			dAtA[i] = 0x1
-			i--
-			dAtA[i] = 0x82
+	{
+		size, err := m.ModbusSettings.MarshalToSizedBuffer(dAtA[:i])
+		if err != nil {
+			return 0, err
 		}
+		i -= size
+		i = encodeVarintGenerated(dAtA, i, uint64(size))
 	}
-	i -= len(m.BitWrite)
-	copy(dAtA[i:], m.BitWrite)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BitWrite)))
 	i--
-	dAtA[i] = 0x7a
-	if m.RegisterWriteFunction != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.RegisterWriteFunction))
-		i--
-		dAtA[i] = 0x70
-	}
-	if m.CoilWriteFunction != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.CoilWriteFunction))
-		i--
-		dAtA[i] = 0x68
-	}
-	if m.MaxReadGap != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.MaxReadGap))
-		i--
-		dAtA[i] = 0x60
-	}
-	if m.MaxReadBits != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.MaxReadBits))
-		i--
-		dAtA[i] = 0x58
-	}
-	if m.MaxReadRegisters != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.MaxReadRegisters))
-		i--
-		dAtA[i] = 0x50
-	}
-	if m.RequestDelay != nil {
-		{
-			size, err := m.RequestDelay.MarshalToSizedBuffer(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = encodeVarintGenerated(dAtA, i, uint64(size))
-		}
-		i--
-		dAtA[i] = 0x4a
-	}
+	dAtA[i] = 0x2a
 	if m.ConnectDelay != nil {
 		{
 			size, err := m.ConnectDelay.MarshalToSizedBuffer(dAtA[:i])
@@ -2342,34 +2288,11 @@ func (m *ModbusConnection) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			i = encodeVarintGenerated(dAtA, i, uint64(size))
 		}
 		i--
-		dAtA[i] = 0x42
+		dAtA[i] = 0x22
 	}
 	i -= len(m.Framing)
 	copy(dAtA[i:], m.Framing)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Framing)))
-	i--
-	dAtA[i] = 0x3a
-	if m.MaxConnections != nil {
-		i = encodeVarintGenerated(dAtA, i, uint64(*m.MaxConnections))
-		i--
-		dAtA[i] = 0x30
-	}
-	i--
-	if m.CloseAfterPoll {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x28
-	i -= len(m.Addressing)
-	copy(dAtA[i:], m.Addressing)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Addressing)))
-	i--
-	dAtA[i] = 0x22
-	i -= len(m.WordOrder)
-	copy(dAtA[i:], m.WordOrder)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.WordOrder)))
 	i--
 	dAtA[i] = 0x1a
 	if m.UnitID != nil {
@@ -2418,7 +2341,7 @@ func (m *ModbusConstant) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
-func (m *ModbusProfile) Marshal() (dAtA []byte, err error) {
+func (m *ModbusSettings) Marshal() (dAtA []byte, err error) {
 	size := m.Size()
 	dAtA = make([]byte, size)
 	n, err := m.MarshalToSizedBuffer(dAtA[:size])
@@ -2428,24 +2351,26 @@ func (m *ModbusProfile) Marshal() (dAtA []byte, err error) {
 	return dAtA[:n], nil
 }
 
-func (m *ModbusProfile) MarshalTo(dAtA []byte) (int, error) {
+func (m *ModbusSettings) MarshalTo(dAtA []byte) (int, error) {
 	size := m.Size()
 	return m.MarshalToSizedBuffer(dAtA[:size])
 }
 
-func (m *ModbusProfile) MarshalToSizedBuffer(dAtA []byte) (int, error) {
+func (m *ModbusSettings) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i := len(dAtA)
 	_ = i
 	var l int
 	_ = l
-	i--
-	if m.ReadBitsFromZero {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.ReadBitsFromZero != nil {
+		i--
+		if *m.ReadBitsFromZero {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x68
 	}
-	i--
-	dAtA[i] = 0x68
 	if len(m.WriteBlocks) > 0 {
 		for iNdEx := len(m.WriteBlocks) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -2507,14 +2432,16 @@ func (m *ModbusProfile) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x20
 	}
-	i--
-	if m.CloseAfterPoll {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.CloseAfterPoll != nil {
+		i--
+		if *m.CloseAfterPoll {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
 	}
-	i--
-	dAtA[i] = 0x18
 	i -= len(m.Addressing)
 	copy(dAtA[i:], m.Addressing)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Addressing)))
@@ -2644,9 +2571,9 @@ func (m *ModuleChannel) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x42
 	}
-	i -= len(m.Unit)
-	copy(dAtA[i:], m.Unit)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Unit)))
+	i -= len(m.EngineeringUnit)
+	copy(dAtA[i:], m.EngineeringUnit)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.EngineeringUnit)))
 	i--
 	dAtA[i] = 0x3a
 	i -= len(m.Access)
@@ -2794,7 +2721,7 @@ func (m *OutOfService) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
-func (m *OverriddenModule) Marshal() (dAtA []byte, err error) {
+func (m *OverriddenObject) Marshal() (dAtA []byte, err error) {
 	size := m.Size()
 	dAtA = make([]byte, size)
 	n, err := m.MarshalToSizedBuffer(dAtA[:size])
@@ -2804,19 +2731,24 @@ func (m *OverriddenModule) Marshal() (dAtA []byte, err error) {
 	return dAtA[:n], nil
 }
 
-func (m *OverriddenModule) MarshalTo(dAtA []byte) (int, error) {
+func (m *OverriddenObject) MarshalTo(dAtA []byte) (int, error) {
 	size := m.Size()
 	return m.MarshalToSizedBuffer(dAtA[:size])
 }
 
-func (m *OverriddenModule) MarshalToSizedBuffer(dAtA []byte) (int, error) {
+func (m *OverriddenObject) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i := len(dAtA)
 	_ = i
 	var l int
 	_ = l
-	if m.Since != nil {
+	i -= len(m.Kind)
+	copy(dAtA[i:], m.Kind)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Kind)))
+	i--
+	dAtA[i] = 0x2a
+	if m.LastTransitionTime != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.LastTransitionTime.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -2836,9 +2768,9 @@ func (m *OverriddenModule) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.UID)))
 	i--
 	dAtA[i] = 0x12
-	i -= len(m.Module)
-	copy(dAtA[i:], m.Module)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Module)))
+	i -= len(m.Name)
+	copy(dAtA[i:], m.Name)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -3041,9 +2973,9 @@ func (m *SequenceStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	if m.Since != nil {
+	if m.ChangedAt != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.ChangedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -3350,16 +3282,6 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i--
-	if m.Parameter {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x1
-	i--
-	dAtA[i] = 0xa0
 	i -= len(m.OnDifference)
 	copy(dAtA[i:], m.OnDifference)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.OnDifference)))
@@ -3438,14 +3360,11 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Channel)))
 	i--
 	dAtA[i] = 0x62
+	i -= len(m.Role)
+	copy(dAtA[i:], m.Role)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Role)))
 	i--
-	if m.Watchdog {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
-	}
-	i--
-	dAtA[i] = 0x58
+	dAtA[i] = 0x5a
 	if m.Range != nil {
 		{
 			size, err := m.Range.MarshalToSizedBuffer(dAtA[:i])
@@ -3465,9 +3384,9 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x4a
 	}
-	i -= len(m.Unit)
-	copy(dAtA[i:], m.Unit)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Unit)))
+	i -= len(m.EngineeringUnit)
+	copy(dAtA[i:], m.EngineeringUnit)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.EngineeringUnit)))
 	i--
 	dAtA[i] = 0x42
 	if m.Scaling != nil {
@@ -3701,7 +3620,7 @@ func (m *TagInterval) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i--
 	dAtA[i] = 0x11
 	{
-		size, err := m.Time.MarshalToSizedBuffer(dAtA[:i])
+		size, err := m.StartedAt.MarshalToSizedBuffer(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -3786,14 +3705,9 @@ func (m *TagReference) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i -= len(m.Name)
-	copy(dAtA[i:], m.Name)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.ControlModule)
-	copy(dAtA[i:], m.ControlModule)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ControlModule)))
+	i -= len(m.Tag)
+	copy(dAtA[i:], m.Tag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Tag)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -3931,9 +3845,9 @@ func (m *TagValue) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.IOModule)))
 	i--
 	dAtA[i] = 0x4a
-	if m.SourceTime != nil {
+	if m.SourceTimestamp != nil {
 		{
-			size, err := m.SourceTime.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.SourceTimestamp.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -3943,9 +3857,9 @@ func (m *TagValue) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x42
 	}
-	i -= len(m.Unit)
-	copy(dAtA[i:], m.Unit)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Unit)))
+	i -= len(m.EngineeringUnit)
+	copy(dAtA[i:], m.EngineeringUnit)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.EngineeringUnit)))
 	i--
 	dAtA[i] = 0x3a
 	i = encodeVarintGenerated(dAtA, i, uint64(m.StatusCode))
@@ -3968,14 +3882,9 @@ func (m *TagValue) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x1a
 	}
-	i -= len(m.Name)
-	copy(dAtA[i:], m.Name)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.ControlModule)
-	copy(dAtA[i:], m.ControlModule)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ControlModule)))
+	i -= len(m.Tag)
+	copy(dAtA[i:], m.Tag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Tag)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -4006,14 +3915,9 @@ func (m *TagWrite) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Value)))
 	i--
 	dAtA[i] = 0x1a
-	i -= len(m.Name)
-	copy(dAtA[i:], m.Name)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.ControlModule)
-	copy(dAtA[i:], m.ControlModule)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ControlModule)))
+	i -= len(m.Tag)
+	copy(dAtA[i:], m.Tag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Tag)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -4054,9 +3958,9 @@ func (m *TagWriteRecord) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Outcome)))
 	i--
 	dAtA[i] = 0x32
-	if m.Time != nil {
+	if m.RequestedAt != nil {
 		{
-			size, err := m.Time.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.RequestedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -4076,14 +3980,9 @@ func (m *TagWriteRecord) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Value)))
 	i--
 	dAtA[i] = 0x1a
-	i -= len(m.Name)
-	copy(dAtA[i:], m.Name)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.ControlModule)
-	copy(dAtA[i:], m.ControlModule)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ControlModule)))
+	i -= len(m.Tag)
+	copy(dAtA[i:], m.Tag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Tag)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -4109,9 +4008,9 @@ func (m *TrippedInterlock) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	if m.Since != nil {
+	if m.TrippedAt != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.TrippedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -4212,9 +4111,9 @@ func (m *UnitAlarm) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Reason)))
 	i--
 	dAtA[i] = 0x3a
-	if m.Since != nil {
+	if m.RaisedAt != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.RaisedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -4239,14 +4138,9 @@ func (m *UnitAlarm) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Message)))
 	i--
 	dAtA[i] = 0x1a
-	i -= len(m.Name)
-	copy(dAtA[i:], m.Name)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.ControlModule)
-	copy(dAtA[i:], m.ControlModule)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ControlModule)))
+	i -= len(m.Tag)
+	copy(dAtA[i:], m.Tag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Tag)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -4420,9 +4314,9 @@ func (m *UnitCommandRecord) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Outcome)))
 	i--
 	dAtA[i] = 0x32
-	if m.Time != nil {
+	if m.RequestedAt != nil {
 		{
-			size, err := m.Time.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.RequestedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -4599,9 +4493,9 @@ func (m *UnitHold) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.PreviousState)))
 	i--
 	dAtA[i] = 0x22
-	if m.Since != nil {
+	if m.StartedAt != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.StartedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -4611,20 +4505,6 @@ func (m *UnitHold) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x1a
 	}
-	if len(m.Modules) > 0 {
-		for iNdEx := len(m.Modules) - 1; iNdEx >= 0; iNdEx-- {
-			i -= len(m.Modules[iNdEx])
-			copy(dAtA[i:], m.Modules[iNdEx])
-			i = encodeVarintGenerated(dAtA, i, uint64(len(m.Modules[iNdEx])))
-			i--
-			dAtA[i] = 0x12
-		}
-	}
-	i -= len(m.Cause)
-	copy(dAtA[i:], m.Cause)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Cause)))
-	i--
-	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
 }
 
@@ -4653,9 +4533,9 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Message)))
 	i--
 	dAtA[i] = 0x2a
-	if m.At != nil {
+	if m.DetectedAt != nil {
 		{
-			size, err := m.At.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.DetectedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -5499,7 +5379,7 @@ func (m *Channel) Size() (n int) {
 		l = m.Scaling.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.Unit)
+	l = len(m.EngineeringUnit)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.Range != nil {
 		l = m.Range.Size()
@@ -5959,7 +5839,9 @@ func (m *EtherNetIPConnection) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Path)
 	n += 1 + l + sovGenerated(uint64(l))
-	n += 2
+	if m.IdentityOnly != nil {
+		n += 2
+	}
 	if m.MaxConnections != nil {
 		n += 1 + sovGenerated(uint64(*m.MaxConnections))
 	}
@@ -5972,7 +5854,9 @@ func (m *EtherNetIPProfile) Size() (n int) {
 	}
 	var l int
 	_ = l
-	n += 2
+	if m.IdentityOnly != nil {
+		n += 2
+	}
 	if m.MaxConnections != nil {
 		n += 1 + sovGenerated(uint64(*m.MaxConnections))
 	}
@@ -6247,48 +6131,14 @@ func (m *ModbusConnection) Size() (n int) {
 	if m.UnitID != nil {
 		n += 1 + sovGenerated(uint64(*m.UnitID))
 	}
-	l = len(m.WordOrder)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Addressing)
-	n += 1 + l + sovGenerated(uint64(l))
-	n += 2
-	if m.MaxConnections != nil {
-		n += 1 + sovGenerated(uint64(*m.MaxConnections))
-	}
 	l = len(m.Framing)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.ConnectDelay != nil {
 		l = m.ConnectDelay.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	if m.RequestDelay != nil {
-		l = m.RequestDelay.Size()
-		n += 1 + l + sovGenerated(uint64(l))
-	}
-	if m.MaxReadRegisters != nil {
-		n += 1 + sovGenerated(uint64(*m.MaxReadRegisters))
-	}
-	if m.MaxReadBits != nil {
-		n += 1 + sovGenerated(uint64(*m.MaxReadBits))
-	}
-	if m.MaxReadGap != nil {
-		n += 1 + sovGenerated(uint64(*m.MaxReadGap))
-	}
-	if m.CoilWriteFunction != nil {
-		n += 1 + sovGenerated(uint64(*m.CoilWriteFunction))
-	}
-	if m.RegisterWriteFunction != nil {
-		n += 1 + sovGenerated(uint64(*m.RegisterWriteFunction))
-	}
-	l = len(m.BitWrite)
+	l = m.ModbusSettings.Size()
 	n += 1 + l + sovGenerated(uint64(l))
-	if len(m.WriteBlocks) > 0 {
-		for _, e := range m.WriteBlocks {
-			l = e.Size()
-			n += 2 + l + sovGenerated(uint64(l))
-		}
-	}
-	n += 3
 	return n
 }
 
@@ -6306,7 +6156,7 @@ func (m *ModbusConstant) Size() (n int) {
 	return n
 }
 
-func (m *ModbusProfile) Size() (n int) {
+func (m *ModbusSettings) Size() (n int) {
 	if m == nil {
 		return 0
 	}
@@ -6316,7 +6166,9 @@ func (m *ModbusProfile) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Addressing)
 	n += 1 + l + sovGenerated(uint64(l))
-	n += 2
+	if m.CloseAfterPoll != nil {
+		n += 2
+	}
 	if m.MaxConnections != nil {
 		n += 1 + sovGenerated(uint64(*m.MaxConnections))
 	}
@@ -6347,7 +6199,9 @@ func (m *ModbusProfile) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	n += 2
+	if m.ReadBitsFromZero != nil {
+		n += 2
+	}
 	return n
 }
 
@@ -6386,7 +6240,7 @@ func (m *ModuleChannel) Size() (n int) {
 	n += 1 + sovGenerated(uint64(m.Count))
 	l = len(m.Access)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Unit)
+	l = len(m.EngineeringUnit)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.Range != nil {
 		l = m.Range.Size()
@@ -6453,22 +6307,24 @@ func (m *OutOfService) Size() (n int) {
 	return n
 }
 
-func (m *OverriddenModule) Size() (n int) {
+func (m *OverriddenObject) Size() (n int) {
 	if m == nil {
 		return 0
 	}
 	var l int
 	_ = l
-	l = len(m.Module)
+	l = len(m.Name)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.UID)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.State)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.LastTransitionTime != nil {
+		l = m.LastTransitionTime.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	l = len(m.Kind)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -6557,8 +6413,8 @@ func (m *SequenceStatus) Size() (n int) {
 	n += 1 + sovGenerated(uint64(m.Steps))
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.ChangedAt != nil {
+		l = m.ChangedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	return n
@@ -6689,7 +6545,7 @@ func (m *Tag) Size() (n int) {
 		l = m.Scaling.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.Unit)
+	l = len(m.EngineeringUnit)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.HoldValue != nil {
 		l = len(*m.HoldValue)
@@ -6699,7 +6555,8 @@ func (m *Tag) Size() (n int) {
 		l = m.Range.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	n += 2
+	l = len(m.Role)
+	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Channel)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.Count != nil {
@@ -6729,7 +6586,6 @@ func (m *Tag) Size() (n int) {
 	}
 	l = len(m.OnDifference)
 	n += 2 + l + sovGenerated(uint64(l))
-	n += 3
 	return n
 }
 
@@ -6798,7 +6654,7 @@ func (m *TagInterval) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = m.Time.Size()
+	l = m.StartedAt.Size()
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 9
 	n += 9
@@ -6833,9 +6689,7 @@ func (m *TagReference) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.ControlModule)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Name)
+	l = len(m.Tag)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -6869,9 +6723,7 @@ func (m *TagValue) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.ControlModule)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Name)
+	l = len(m.Tag)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.Value != nil {
 		l = len(*m.Value)
@@ -6882,10 +6734,10 @@ func (m *TagValue) Size() (n int) {
 	l = len(m.Status)
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 1 + sovGenerated(uint64(m.StatusCode))
-	l = len(m.Unit)
+	l = len(m.EngineeringUnit)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.SourceTime != nil {
-		l = m.SourceTime.Size()
+	if m.SourceTimestamp != nil {
+		l = m.SourceTimestamp.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.IOModule)
@@ -6919,9 +6771,7 @@ func (m *TagWrite) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.ControlModule)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Name)
+	l = len(m.Tag)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Value)
 	n += 1 + l + sovGenerated(uint64(l))
@@ -6934,16 +6784,14 @@ func (m *TagWriteRecord) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.ControlModule)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Name)
+	l = len(m.Tag)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Value)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Actor)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Time != nil {
-		l = m.Time.Size()
+	if m.RequestedAt != nil {
+		l = m.RequestedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.Outcome)
@@ -6965,8 +6813,8 @@ func (m *TrippedInterlock) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.TrippedAt != nil {
+		l = m.TrippedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	return n
@@ -6993,9 +6841,7 @@ func (m *UnitAlarm) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.ControlModule)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Name)
+	l = len(m.Tag)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
@@ -7003,8 +6849,8 @@ func (m *UnitAlarm) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Response)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.RaisedAt != nil {
+		l = m.RaisedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.Reason)
@@ -7057,8 +6903,8 @@ func (m *UnitCommandRecord) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Reason)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Time != nil {
-		l = m.Time.Size()
+	if m.RequestedAt != nil {
+		l = m.RequestedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.Outcome)
@@ -7125,16 +6971,8 @@ func (m *UnitHold) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = len(m.Cause)
-	n += 1 + l + sovGenerated(uint64(l))
-	if len(m.Modules) > 0 {
-		for _, s := range m.Modules {
-			l = len(s)
-			n += 1 + l + sovGenerated(uint64(l))
-		}
-	}
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.StartedAt != nil {
+		l = m.StartedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.PreviousState)
@@ -7160,8 +6998,8 @@ func (m *UnitHoldCause) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Object)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.At != nil {
-		l = m.At.Size()
+	if m.DetectedAt != nil {
+		l = m.DetectedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	l = len(m.Message)
@@ -7502,7 +7340,7 @@ func (this *Channel) String() string {
 		`WordOrder:` + fmt.Sprintf("%v", this.WordOrder) + `,`,
 		`Access:` + fmt.Sprintf("%v", this.Access) + `,`,
 		`Scaling:` + strings.Replace(this.Scaling.String(), "Scaling", "Scaling", 1) + `,`,
-		`Unit:` + fmt.Sprintf("%v", this.Unit) + `,`,
+		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
 		`Range:` + strings.Replace(this.Range.String(), "ValueRange", "ValueRange", 1) + `,`,
 		`NoValue:` + fmt.Sprintf("%v", this.NoValue) + `,`,
 		`ScaleFrom:` + fmt.Sprintf("%v", this.ScaleFrom) + `,`,
@@ -7762,7 +7600,7 @@ func (this *DeviceProfileSpec) String() string {
 	s := strings.Join([]string{`&DeviceProfileSpec{`,
 		`Protocol:` + fmt.Sprintf("%v", this.Protocol) + `,`,
 		`Devices:` + repeatedStringForDevices + `,`,
-		`Modbus:` + strings.Replace(this.Modbus.String(), "ModbusProfile", "ModbusProfile", 1) + `,`,
+		`Modbus:` + strings.Replace(this.Modbus.String(), "ModbusSettings", "ModbusSettings", 1) + `,`,
 		`Ethernetip:` + strings.Replace(this.Ethernetip.String(), "EtherNetIPProfile", "EtherNetIPProfile", 1) + `,`,
 		`Channels:` + repeatedStringForChannels + `,`,
 		`}`,
@@ -7870,7 +7708,7 @@ func (this *EtherNetIPConnection) String() string {
 	s := strings.Join([]string{`&EtherNetIPConnection{`,
 		`Endpoint:` + fmt.Sprintf("%v", this.Endpoint) + `,`,
 		`Path:` + fmt.Sprintf("%v", this.Path) + `,`,
-		`IdentityOnly:` + fmt.Sprintf("%v", this.IdentityOnly) + `,`,
+		`IdentityOnly:` + valueToStringGenerated(this.IdentityOnly) + `,`,
 		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
 		`}`,
 	}, "")
@@ -7881,7 +7719,7 @@ func (this *EtherNetIPProfile) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&EtherNetIPProfile{`,
-		`IdentityOnly:` + fmt.Sprintf("%v", this.IdentityOnly) + `,`,
+		`IdentityOnly:` + valueToStringGenerated(this.IdentityOnly) + `,`,
 		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
 		`}`,
 	}, "")
@@ -8062,29 +7900,12 @@ func (this *ModbusConnection) String() string {
 	if this == nil {
 		return "nil"
 	}
-	repeatedStringForWriteBlocks := "[]ModbusWriteBlock{"
-	for _, f := range this.WriteBlocks {
-		repeatedStringForWriteBlocks += strings.Replace(strings.Replace(f.String(), "ModbusWriteBlock", "ModbusWriteBlock", 1), `&`, ``, 1) + ","
-	}
-	repeatedStringForWriteBlocks += "}"
 	s := strings.Join([]string{`&ModbusConnection{`,
 		`Endpoint:` + fmt.Sprintf("%v", this.Endpoint) + `,`,
 		`UnitID:` + valueToStringGenerated(this.UnitID) + `,`,
-		`WordOrder:` + fmt.Sprintf("%v", this.WordOrder) + `,`,
-		`Addressing:` + fmt.Sprintf("%v", this.Addressing) + `,`,
-		`CloseAfterPoll:` + fmt.Sprintf("%v", this.CloseAfterPoll) + `,`,
-		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
 		`Framing:` + fmt.Sprintf("%v", this.Framing) + `,`,
 		`ConnectDelay:` + strings.Replace(fmt.Sprintf("%v", this.ConnectDelay), "Duration", "v1.Duration", 1) + `,`,
-		`RequestDelay:` + strings.Replace(fmt.Sprintf("%v", this.RequestDelay), "Duration", "v1.Duration", 1) + `,`,
-		`MaxReadRegisters:` + valueToStringGenerated(this.MaxReadRegisters) + `,`,
-		`MaxReadBits:` + valueToStringGenerated(this.MaxReadBits) + `,`,
-		`MaxReadGap:` + valueToStringGenerated(this.MaxReadGap) + `,`,
-		`CoilWriteFunction:` + valueToStringGenerated(this.CoilWriteFunction) + `,`,
-		`RegisterWriteFunction:` + valueToStringGenerated(this.RegisterWriteFunction) + `,`,
-		`BitWrite:` + fmt.Sprintf("%v", this.BitWrite) + `,`,
-		`WriteBlocks:` + repeatedStringForWriteBlocks + `,`,
-		`ReadBitsFromZero:` + fmt.Sprintf("%v", this.ReadBitsFromZero) + `,`,
+		`ModbusSettings:` + strings.Replace(strings.Replace(this.ModbusSettings.String(), "ModbusSettings", "ModbusSettings", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8100,7 +7921,7 @@ func (this *ModbusConstant) String() string {
 	}, "")
 	return s
 }
-func (this *ModbusProfile) String() string {
+func (this *ModbusSettings) String() string {
 	if this == nil {
 		return "nil"
 	}
@@ -8109,10 +7930,10 @@ func (this *ModbusProfile) String() string {
 		repeatedStringForWriteBlocks += strings.Replace(strings.Replace(f.String(), "ModbusWriteBlock", "ModbusWriteBlock", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForWriteBlocks += "}"
-	s := strings.Join([]string{`&ModbusProfile{`,
+	s := strings.Join([]string{`&ModbusSettings{`,
 		`WordOrder:` + fmt.Sprintf("%v", this.WordOrder) + `,`,
 		`Addressing:` + fmt.Sprintf("%v", this.Addressing) + `,`,
-		`CloseAfterPoll:` + fmt.Sprintf("%v", this.CloseAfterPoll) + `,`,
+		`CloseAfterPoll:` + valueToStringGenerated(this.CloseAfterPoll) + `,`,
 		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
 		`RequestDelay:` + strings.Replace(fmt.Sprintf("%v", this.RequestDelay), "Duration", "v1.Duration", 1) + `,`,
 		`MaxReadRegisters:` + valueToStringGenerated(this.MaxReadRegisters) + `,`,
@@ -8122,7 +7943,7 @@ func (this *ModbusProfile) String() string {
 		`RegisterWriteFunction:` + valueToStringGenerated(this.RegisterWriteFunction) + `,`,
 		`BitWrite:` + fmt.Sprintf("%v", this.BitWrite) + `,`,
 		`WriteBlocks:` + repeatedStringForWriteBlocks + `,`,
-		`ReadBitsFromZero:` + fmt.Sprintf("%v", this.ReadBitsFromZero) + `,`,
+		`ReadBitsFromZero:` + valueToStringGenerated(this.ReadBitsFromZero) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8155,7 +7976,7 @@ func (this *ModuleChannel) String() string {
 		`DeviceType:` + fmt.Sprintf("%v", this.DeviceType) + `,`,
 		`Count:` + fmt.Sprintf("%v", this.Count) + `,`,
 		`Access:` + fmt.Sprintf("%v", this.Access) + `,`,
-		`Unit:` + fmt.Sprintf("%v", this.Unit) + `,`,
+		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
 		`Range:` + strings.Replace(this.Range.String(), "ValueRange", "ValueRange", 1) + `,`,
 		`Problem:` + fmt.Sprintf("%v", this.Problem) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
@@ -8198,15 +8019,16 @@ func (this *OutOfService) String() string {
 	}, "")
 	return s
 }
-func (this *OverriddenModule) String() string {
+func (this *OverriddenObject) String() string {
 	if this == nil {
 		return "nil"
 	}
-	s := strings.Join([]string{`&OverriddenModule{`,
-		`Module:` + fmt.Sprintf("%v", this.Module) + `,`,
+	s := strings.Join([]string{`&OverriddenObject{`,
+		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
 		`UID:` + fmt.Sprintf("%v", this.UID) + `,`,
 		`State:` + fmt.Sprintf("%v", this.State) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`LastTransitionTime:` + strings.Replace(fmt.Sprintf("%v", this.LastTransitionTime), "Time", "v1.Time", 1) + `,`,
+		`Kind:` + fmt.Sprintf("%v", this.Kind) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8277,7 +8099,7 @@ func (this *SequenceStatus) String() string {
 		`Step:` + fmt.Sprintf("%v", this.Step) + `,`,
 		`Steps:` + fmt.Sprintf("%v", this.Steps) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`ChangedAt:` + strings.Replace(fmt.Sprintf("%v", this.ChangedAt), "Time", "v1.Time", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8389,10 +8211,10 @@ func (this *Tag) String() string {
 		`Access:` + fmt.Sprintf("%v", this.Access) + `,`,
 		`Period:` + strings.Replace(fmt.Sprintf("%v", this.Period), "Duration", "v1.Duration", 1) + `,`,
 		`Scaling:` + strings.Replace(this.Scaling.String(), "Scaling", "Scaling", 1) + `,`,
-		`Unit:` + fmt.Sprintf("%v", this.Unit) + `,`,
+		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
 		`HoldValue:` + valueToStringGenerated(this.HoldValue) + `,`,
 		`Range:` + strings.Replace(this.Range.String(), "ValueRange", "ValueRange", 1) + `,`,
-		`Watchdog:` + fmt.Sprintf("%v", this.Watchdog) + `,`,
+		`Role:` + fmt.Sprintf("%v", this.Role) + `,`,
 		`Channel:` + fmt.Sprintf("%v", this.Channel) + `,`,
 		`Count:` + valueToStringGenerated(this.Count) + `,`,
 		`WordOrder:` + fmt.Sprintf("%v", this.WordOrder) + `,`,
@@ -8401,7 +8223,6 @@ func (this *Tag) String() string {
 		`Texts:` + mapStringForTexts + `,`,
 		`Alarm:` + strings.Replace(this.Alarm.String(), "TagAlarm", "TagAlarm", 1) + `,`,
 		`OnDifference:` + fmt.Sprintf("%v", this.OnDifference) + `,`,
-		`Parameter:` + fmt.Sprintf("%v", this.Parameter) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8442,7 +8263,7 @@ func (this *TagInterval) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&TagInterval{`,
-		`Time:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Time), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
+		`StartedAt:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.StartedAt), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
 		`Min:` + fmt.Sprintf("%v", this.Min) + `,`,
 		`Max:` + fmt.Sprintf("%v", this.Max) + `,`,
 		`Last:` + fmt.Sprintf("%v", this.Last) + `,`,
@@ -8469,8 +8290,7 @@ func (this *TagReference) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&TagReference{`,
-		`ControlModule:` + fmt.Sprintf("%v", this.ControlModule) + `,`,
-		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
+		`Tag:` + fmt.Sprintf("%v", this.Tag) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8498,14 +8318,13 @@ func (this *TagValue) String() string {
 	}
 	repeatedStringForTrend += "}"
 	s := strings.Join([]string{`&TagValue{`,
-		`ControlModule:` + fmt.Sprintf("%v", this.ControlModule) + `,`,
-		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
+		`Tag:` + fmt.Sprintf("%v", this.Tag) + `,`,
 		`Value:` + valueToStringGenerated(this.Value) + `,`,
 		`Quality:` + fmt.Sprintf("%v", this.Quality) + `,`,
 		`Status:` + fmt.Sprintf("%v", this.Status) + `,`,
 		`StatusCode:` + fmt.Sprintf("%v", this.StatusCode) + `,`,
-		`Unit:` + fmt.Sprintf("%v", this.Unit) + `,`,
-		`SourceTime:` + strings.Replace(fmt.Sprintf("%v", this.SourceTime), "MicroTime", "v1.MicroTime", 1) + `,`,
+		`EngineeringUnit:` + fmt.Sprintf("%v", this.EngineeringUnit) + `,`,
+		`SourceTimestamp:` + strings.Replace(fmt.Sprintf("%v", this.SourceTimestamp), "MicroTime", "v1.MicroTime", 1) + `,`,
 		`IOModule:` + fmt.Sprintf("%v", this.IOModule) + `,`,
 		`Address:` + fmt.Sprintf("%v", this.Address) + `,`,
 		`Access:` + fmt.Sprintf("%v", this.Access) + `,`,
@@ -8523,8 +8342,7 @@ func (this *TagWrite) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&TagWrite{`,
-		`ControlModule:` + fmt.Sprintf("%v", this.ControlModule) + `,`,
-		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
+		`Tag:` + fmt.Sprintf("%v", this.Tag) + `,`,
 		`Value:` + fmt.Sprintf("%v", this.Value) + `,`,
 		`}`,
 	}, "")
@@ -8535,11 +8353,10 @@ func (this *TagWriteRecord) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&TagWriteRecord{`,
-		`ControlModule:` + fmt.Sprintf("%v", this.ControlModule) + `,`,
-		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
+		`Tag:` + fmt.Sprintf("%v", this.Tag) + `,`,
 		`Value:` + fmt.Sprintf("%v", this.Value) + `,`,
 		`Actor:` + fmt.Sprintf("%v", this.Actor) + `,`,
-		`Time:` + strings.Replace(fmt.Sprintf("%v", this.Time), "MicroTime", "v1.MicroTime", 1) + `,`,
+		`RequestedAt:` + strings.Replace(fmt.Sprintf("%v", this.RequestedAt), "MicroTime", "v1.MicroTime", 1) + `,`,
 		`Outcome:` + fmt.Sprintf("%v", this.Outcome) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
@@ -8554,7 +8371,7 @@ func (this *TrippedInterlock) String() string {
 	s := strings.Join([]string{`&TrippedInterlock{`,
 		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`TrippedAt:` + strings.Replace(fmt.Sprintf("%v", this.TrippedAt), "Time", "v1.Time", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -8576,12 +8393,11 @@ func (this *UnitAlarm) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&UnitAlarm{`,
-		`ControlModule:` + fmt.Sprintf("%v", this.ControlModule) + `,`,
-		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
+		`Tag:` + fmt.Sprintf("%v", this.Tag) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
 		`Response:` + fmt.Sprintf("%v", this.Response) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`RaisedAt:` + strings.Replace(fmt.Sprintf("%v", this.RaisedAt), "Time", "v1.Time", 1) + `,`,
 		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
 		`}`,
 	}, "")
@@ -8631,7 +8447,7 @@ func (this *UnitCommandRecord) String() string {
 		`Command:` + fmt.Sprintf("%v", this.Command) + `,`,
 		`Actor:` + fmt.Sprintf("%v", this.Actor) + `,`,
 		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
-		`Time:` + strings.Replace(fmt.Sprintf("%v", this.Time), "Time", "v1.Time", 1) + `,`,
+		`RequestedAt:` + strings.Replace(fmt.Sprintf("%v", this.RequestedAt), "Time", "v1.Time", 1) + `,`,
 		`Outcome:` + fmt.Sprintf("%v", this.Outcome) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`Override:` + fmt.Sprintf("%v", this.Override) + `,`,
@@ -8682,9 +8498,7 @@ func (this *UnitHold) String() string {
 	}
 	repeatedStringForCauses += "}"
 	s := strings.Join([]string{`&UnitHold{`,
-		`Cause:` + fmt.Sprintf("%v", this.Cause) + `,`,
-		`Modules:` + fmt.Sprintf("%v", this.Modules) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`StartedAt:` + strings.Replace(fmt.Sprintf("%v", this.StartedAt), "Time", "v1.Time", 1) + `,`,
 		`PreviousState:` + fmt.Sprintf("%v", this.PreviousState) + `,`,
 		`Episode:` + fmt.Sprintf("%v", this.Episode) + `,`,
 		`Causes:` + repeatedStringForCauses + `,`,
@@ -8699,7 +8513,7 @@ func (this *UnitHoldCause) String() string {
 	s := strings.Join([]string{`&UnitHoldCause{`,
 		`Cause:` + fmt.Sprintf("%v", this.Cause) + `,`,
 		`Object:` + fmt.Sprintf("%v", this.Object) + `,`,
-		`At:` + strings.Replace(fmt.Sprintf("%v", this.At), "Time", "v1.Time", 1) + `,`,
+		`DetectedAt:` + strings.Replace(fmt.Sprintf("%v", this.DetectedAt), "Time", "v1.Time", 1) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`}`,
 	}, "")
@@ -8823,9 +8637,9 @@ func (this *UnitStatus) String() string {
 		repeatedStringForWrites += strings.Replace(strings.Replace(f.String(), "TagWriteRecord", "TagWriteRecord", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForWrites += "}"
-	repeatedStringForOverridden := "[]OverriddenModule{"
+	repeatedStringForOverridden := "[]OverriddenObject{"
 	for _, f := range this.Overridden {
-		repeatedStringForOverridden += strings.Replace(strings.Replace(f.String(), "OverriddenModule", "OverriddenModule", 1), `&`, ``, 1) + ","
+		repeatedStringForOverridden += strings.Replace(strings.Replace(f.String(), "OverriddenObject", "OverriddenObject", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForOverridden += "}"
 	repeatedStringForAlarms := "[]UnitAlarm{"
@@ -9187,7 +9001,7 @@ func (m *Channel) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 8:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Unit", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field EngineeringUnit", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -9215,7 +9029,7 @@ func (m *Channel) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Unit = string(dAtA[iNdEx:postIndex])
+			m.EngineeringUnit = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 9:
 			if wireType != 2 {
@@ -11842,7 +11656,7 @@ func (m *DeviceProfileSpec) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			if m.Modbus == nil {
-				m.Modbus = &ModbusProfile{}
+				m.Modbus = &ModbusSettings{}
 			}
 			if err := m.Modbus.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
@@ -12999,7 +12813,8 @@ func (m *EtherNetIPConnection) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.IdentityOnly = bool(v != 0)
+			b := bool(v != 0)
+			m.IdentityOnly = &b
 		case 4:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field MaxConnections", wireType)
@@ -13089,7 +12904,8 @@ func (m *EtherNetIPProfile) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.IdentityOnly = bool(v != 0)
+			b := bool(v != 0)
+			m.IdentityOnly = &b
 		case 2:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field MaxConnections", wireType)
@@ -15428,110 +15244,6 @@ func (m *ModbusConnection) Unmarshal(dAtA []byte) error {
 			m.UnitID = &v
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field WordOrder", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.WordOrder = WordOrder(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 4:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Addressing", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Addressing = ModbusAddressing(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 5:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CloseAfterPoll", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.CloseAfterPoll = bool(v != 0)
-		case 6:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field MaxConnections", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.MaxConnections = &v
-		case 7:
-			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Framing", wireType)
 			}
 			var stringLen uint64
@@ -15562,7 +15274,7 @@ func (m *ModbusConnection) Unmarshal(dAtA []byte) error {
 			}
 			m.Framing = ModbusFraming(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 8:
+		case 4:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ConnectDelay", wireType)
 			}
@@ -15598,9 +15310,9 @@ func (m *ModbusConnection) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 9:
+		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RequestDelay", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field ModbusSettings", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -15627,199 +15339,10 @@ func (m *ModbusConnection) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.RequestDelay == nil {
-				m.RequestDelay = &v1.Duration{}
-			}
-			if err := m.RequestDelay.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ModbusSettings.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
-		case 10:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field MaxReadRegisters", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.MaxReadRegisters = &v
-		case 11:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field MaxReadBits", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.MaxReadBits = &v
-		case 12:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field MaxReadGap", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.MaxReadGap = &v
-		case 13:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CoilWriteFunction", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.CoilWriteFunction = &v
-		case 14:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RegisterWriteFunction", wireType)
-			}
-			var v int32
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int32(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.RegisterWriteFunction = &v
-		case 15:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field BitWrite", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.BitWrite = ModbusBitWrite(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 16:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field WriteBlocks", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.WriteBlocks = append(m.WriteBlocks, ModbusWriteBlock{})
-			if err := m.WriteBlocks[len(m.WriteBlocks)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
-		case 17:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ReadBitsFromZero", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.ReadBitsFromZero = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -15943,7 +15466,7 @@ func (m *ModbusConstant) Unmarshal(dAtA []byte) error {
 	}
 	return nil
 }
-func (m *ModbusProfile) Unmarshal(dAtA []byte) error {
+func (m *ModbusSettings) Unmarshal(dAtA []byte) error {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15966,10 +15489,10 @@ func (m *ModbusProfile) Unmarshal(dAtA []byte) error {
 		fieldNum := int32(wire >> 3)
 		wireType := int(wire & 0x7)
 		if wireType == 4 {
-			return fmt.Errorf("proto: ModbusProfile: wiretype end group for non-group")
+			return fmt.Errorf("proto: ModbusSettings: wiretype end group for non-group")
 		}
 		if fieldNum <= 0 {
-			return fmt.Errorf("proto: ModbusProfile: illegal tag %d (wire type %d)", fieldNum, wire)
+			return fmt.Errorf("proto: ModbusSettings: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
 		case 1:
@@ -16055,7 +15578,8 @@ func (m *ModbusProfile) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.CloseAfterPoll = bool(v != 0)
+			b := bool(v != 0)
+			m.CloseAfterPoll = &b
 		case 4:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field MaxConnections", wireType)
@@ -16297,7 +15821,8 @@ func (m *ModbusProfile) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.ReadBitsFromZero = bool(v != 0)
+			b := bool(v != 0)
+			m.ReadBitsFromZero = &b
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -16664,7 +16189,7 @@ func (m *ModuleChannel) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 7:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Unit", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field EngineeringUnit", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -16692,7 +16217,7 @@ func (m *ModuleChannel) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Unit = string(dAtA[iNdEx:postIndex])
+			m.EngineeringUnit = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 8:
 			if wireType != 2 {
@@ -17437,7 +16962,7 @@ func (m *OutOfService) Unmarshal(dAtA []byte) error {
 	}
 	return nil
 }
-func (m *OverriddenModule) Unmarshal(dAtA []byte) error {
+func (m *OverriddenObject) Unmarshal(dAtA []byte) error {
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -17460,15 +16985,15 @@ func (m *OverriddenModule) Unmarshal(dAtA []byte) error {
 		fieldNum := int32(wire >> 3)
 		wireType := int(wire & 0x7)
 		if wireType == 4 {
-			return fmt.Errorf("proto: OverriddenModule: wiretype end group for non-group")
+			return fmt.Errorf("proto: OverriddenObject: wiretype end group for non-group")
 		}
 		if fieldNum <= 0 {
-			return fmt.Errorf("proto: OverriddenModule: illegal tag %d (wire type %d)", fieldNum, wire)
+			return fmt.Errorf("proto: OverriddenObject: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Module", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -17496,7 +17021,7 @@ func (m *OverriddenModule) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Module = string(dAtA[iNdEx:postIndex])
+			m.Name = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
@@ -17564,7 +17089,7 @@ func (m *OverriddenModule) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 4:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field LastTransitionTime", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -17591,12 +17116,44 @@ func (m *OverriddenModule) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.LastTransitionTime == nil {
+				m.LastTransitionTime = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.LastTransitionTime.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 5:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Kind", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Kind = OverriddenKind(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -18331,7 +17888,7 @@ func (m *SequenceStatus) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field ChangedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -18358,10 +17915,10 @@ func (m *SequenceStatus) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.ChangedAt == nil {
+				m.ChangedAt = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ChangedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19316,7 +18873,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 8:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Unit", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field EngineeringUnit", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -19344,7 +18901,7 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Unit = string(dAtA[iNdEx:postIndex])
+			m.EngineeringUnit = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 9:
 			if wireType != 2 {
@@ -19416,10 +18973,10 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 			}
 			iNdEx = postIndex
 		case 11:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Watchdog", wireType)
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Role", wireType)
 			}
-			var v int
+			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return ErrIntOverflowGenerated
@@ -19429,12 +18986,24 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= int(b&0x7F) << shift
+				stringLen |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			m.Watchdog = bool(v != 0)
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Role = TagRole(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		case 12:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Channel", wireType)
@@ -19778,26 +19347,6 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 			}
 			m.OnDifference = DifferencePolicy(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 20:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Parameter", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.Parameter = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -20278,7 +19827,7 @@ func (m *TagInterval) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Time", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field StartedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -20305,7 +19854,7 @@ func (m *TagInterval) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if err := m.Time.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.StartedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20579,7 +20128,7 @@ func (m *TagReference) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ControlModule", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Tag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -20607,39 +20156,7 @@ func (m *TagReference) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.ControlModule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Name = string(dAtA[iNdEx:postIndex])
+			m.Tag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -20876,7 +20393,7 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ControlModule", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Tag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -20904,39 +20421,7 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.ControlModule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Name = string(dAtA[iNdEx:postIndex])
+			m.Tag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
@@ -21056,7 +20541,7 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 			}
 		case 7:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Unit", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field EngineeringUnit", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -21084,11 +20569,11 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Unit = string(dAtA[iNdEx:postIndex])
+			m.EngineeringUnit = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 8:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field SourceTime", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field SourceTimestamp", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -21115,10 +20600,10 @@ func (m *TagValue) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.SourceTime == nil {
-				m.SourceTime = &v1.MicroTime{}
+			if m.SourceTimestamp == nil {
+				m.SourceTimestamp = &v1.MicroTime{}
 			}
-			if err := m.SourceTime.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.SourceTimestamp.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21433,7 +20918,7 @@ func (m *TagWrite) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ControlModule", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Tag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -21461,39 +20946,7 @@ func (m *TagWrite) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.ControlModule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Name = string(dAtA[iNdEx:postIndex])
+			m.Tag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
@@ -21579,7 +21032,7 @@ func (m *TagWriteRecord) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ControlModule", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Tag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -21607,39 +21060,7 @@ func (m *TagWriteRecord) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.ControlModule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Name = string(dAtA[iNdEx:postIndex])
+			m.Tag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
@@ -21707,7 +21128,7 @@ func (m *TagWriteRecord) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Time", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field RequestedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -21734,10 +21155,10 @@ func (m *TagWriteRecord) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Time == nil {
-				m.Time = &v1.MicroTime{}
+			if m.RequestedAt == nil {
+				m.RequestedAt = &v1.MicroTime{}
 			}
-			if err := m.Time.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.RequestedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21953,7 +21374,7 @@ func (m *TrippedInterlock) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field TrippedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -21980,10 +21401,10 @@ func (m *TrippedInterlock) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.TrippedAt == nil {
+				m.TrippedAt = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.TrippedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22188,7 +21609,7 @@ func (m *UnitAlarm) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field ControlModule", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Tag", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -22216,39 +21637,7 @@ func (m *UnitAlarm) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.ControlModule = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Name = string(dAtA[iNdEx:postIndex])
+			m.Tag = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
@@ -22348,7 +21737,7 @@ func (m *UnitAlarm) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field RaisedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -22375,10 +21764,10 @@ func (m *UnitAlarm) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.RaisedAt == nil {
+				m.RaisedAt = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.RaisedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22909,7 +22298,7 @@ func (m *UnitCommandRecord) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Time", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field RequestedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -22936,10 +22325,10 @@ func (m *UnitCommandRecord) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Time == nil {
-				m.Time = &v1.Time{}
+			if m.RequestedAt == nil {
+				m.RequestedAt = &v1.Time{}
 			}
-			if err := m.Time.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.RequestedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23482,73 +22871,9 @@ func (m *UnitHold) Unmarshal(dAtA []byte) error {
 			return fmt.Errorf("proto: UnitHold: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
-		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Cause", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Cause = HoldCause(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Modules", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Modules = append(m.Modules, string(dAtA[iNdEx:postIndex]))
-			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field StartedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -23575,10 +22900,10 @@ func (m *UnitHold) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.StartedAt == nil {
+				m.StartedAt = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.StartedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23796,7 +23121,7 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field At", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field DetectedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -23823,10 +23148,10 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.At == nil {
-				m.At = &v1.Time{}
+			if m.DetectedAt == nil {
+				m.DetectedAt = &v1.Time{}
 			}
-			if err := m.At.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.DetectedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -25384,7 +24709,7 @@ func (m *UnitStatus) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Overridden = append(m.Overridden, OverriddenModule{})
+			m.Overridden = append(m.Overridden, OverriddenObject{})
 			if err := m.Overridden[len(m.Overridden)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}

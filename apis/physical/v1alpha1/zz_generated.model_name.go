@@ -196,8 +196,8 @@ func (in ModbusConstant) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ModbusProfile) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusProfile"
+func (in ModbusSettings) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusSettings"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -221,8 +221,8 @@ func (in OutOfService) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in OverriddenModule) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenModule"
+func (in OverriddenObject) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

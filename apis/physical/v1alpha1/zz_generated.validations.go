@@ -448,7 +448,7 @@ func Validate_Channel(
 		errs = append(errs, fn(fldPath.Child("scaling"), obj.Scaling, oldVal, oldObj != nil)...)
 	}
 
-	{ // field Channel.Unit
+	{ // field Channel.EngineeringUnit
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -474,9 +474,9 @@ func Validate_Channel(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *Channel) *string {
-				return &oldObj.Unit
+				return &oldObj.EngineeringUnit
 			})
-		errs = append(errs, fn(fldPath.Child("unit"), &obj.Unit, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("engineeringUnit"), &obj.EngineeringUnit, oldVal, oldObj != nil)...)
 	}
 
 	{ // field Channel.Range
@@ -1960,7 +1960,7 @@ func Validate_DeviceProfileSpec(
 	{ // field DeviceProfileSpec.Modbus
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *ModbusProfile,
+			obj, oldObj *ModbusSettings,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -1977,11 +1977,11 @@ func Validate_DeviceProfileSpec(
 				return // do not proceed
 			}
 			// call the type's validation function
-			errs = append(errs, Validate_ModbusProfile(ctx, op, fldPath, obj, oldObj)...)
+			errs = append(errs, Validate_ModbusSettings(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *DeviceProfileSpec) *ModbusProfile {
+			func(oldObj *DeviceProfileSpec) *ModbusSettings {
 				return oldObj.Modbus
 			})
 		errs = append(errs, fn(fldPath.Child("modbus"), obj.Modbus, oldVal, oldObj != nil)...)
@@ -2642,7 +2642,7 @@ func Validate_EtherNetIPConnection(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
@@ -2652,9 +2652,9 @@ func Validate_EtherNetIPConnection(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *EtherNetIPConnection) *bool {
-				return &oldObj.IdentityOnly
+				return oldObj.IdentityOnly
 			})
-		errs = append(errs, fn(fldPath.Child("identityOnly"), &obj.IdentityOnly, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("identityOnly"), obj.IdentityOnly, oldVal, oldObj != nil)...)
 	}
 
 	{ // field EtherNetIPConnection.MaxConnections
@@ -2713,7 +2713,7 @@ func Validate_EtherNetIPProfile(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
@@ -2723,9 +2723,9 @@ func Validate_EtherNetIPProfile(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *EtherNetIPProfile) *bool {
-				return &oldObj.IdentityOnly
+				return oldObj.IdentityOnly
 			})
-		errs = append(errs, fn(fldPath.Child("identityOnly"), &obj.IdentityOnly, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("identityOnly"), obj.IdentityOnly, oldVal, oldObj != nil)...)
 	}
 
 	{ // field EtherNetIPProfile.MaxConnections
@@ -4250,128 +4250,6 @@ func Validate_ModbusConnection(
 		errs = append(errs, fn(fldPath.Child("unitID"), obj.UnitID, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusConnection.WordOrder
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *WordOrder,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_WordOrder(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *WordOrder {
-				return &oldObj.WordOrder
-			})
-		errs = append(errs, fn(fldPath.Child("wordOrder"), &obj.WordOrder, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.Addressing
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *ModbusAddressing,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_ModbusAddressing(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *ModbusAddressing {
-				return &oldObj.Addressing
-			})
-		errs = append(errs, fn(fldPath.Child("addressing"), &obj.Addressing, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.CloseAfterPoll
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *bool {
-				return &oldObj.CloseAfterPoll
-			})
-		errs = append(errs, fn(fldPath.Child("closeAfterPoll"), &obj.CloseAfterPoll, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.MaxConnections
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 64); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 1); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.MaxConnections
-			})
-		errs = append(errs, fn(fldPath.Child("maxConnections"), obj.MaxConnections, oldVal, oldObj != nil)...)
-	}
-
 	{ // field ModbusConnection.Framing
 		fn := func(
 			fldPath *field.Path,
@@ -4430,226 +4308,10 @@ func Validate_ModbusConnection(
 		errs = append(errs, fn(fldPath.Child("connectDelay"), obj.ConnectDelay, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusConnection.RequestDelay
+	{ // field ModbusConnection.ModbusSettings
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *v1.Duration {
-				return oldObj.RequestDelay
-			})
-		errs = append(errs, fn(fldPath.Child("requestDelay"), obj.RequestDelay, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.MaxReadRegisters
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 125); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 1); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.MaxReadRegisters
-			})
-		errs = append(errs, fn(fldPath.Child("maxReadRegisters"), obj.MaxReadRegisters, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.MaxReadBits
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 2000); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 1); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.MaxReadBits
-			})
-		errs = append(errs, fn(fldPath.Child("maxReadBits"), obj.MaxReadBits, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.MaxReadGap
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Maximum(ctx, op, fldPath, obj, oldObj, 125); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 0); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.MaxReadGap
-			})
-		errs = append(errs, fn(fldPath.Child("maxReadGap"), obj.MaxReadGap, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.CoilWriteFunction
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.CoilWriteFunction
-			})
-		errs = append(errs, fn(fldPath.Child("coilWriteFunction"), obj.CoilWriteFunction, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.RegisterWriteFunction
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *int32 {
-				return oldObj.RegisterWriteFunction
-			})
-		errs = append(errs, fn(fldPath.Child("registerWriteFunction"), obj.RegisterWriteFunction, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.BitWrite
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *ModbusBitWrite,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_ModbusBitWrite(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *ModbusBitWrite {
-				return &oldObj.BitWrite
-			})
-		errs = append(errs, fn(fldPath.Child("bitWrite"), &obj.BitWrite, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.WriteBlocks
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj []ModbusWriteBlock,
+			obj, oldObj *ModbusSettings,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -4657,57 +4319,15 @@ func Validate_ModbusConnection(
 					return nil
 				}
 			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 64).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// iterate the list and call the type's validation function
-			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ModbusWriteBlock); len(e) != 0 {
-				errs = append(errs, e...)
-			}
+			// call the type's validation function
+			errs = append(errs, Validate_ModbusSettings(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) []ModbusWriteBlock {
-				return oldObj.WriteBlocks
+			func(oldObj *ModbusConnection) *ModbusSettings {
+				return &oldObj.ModbusSettings
 			})
-		errs = append(errs, fn(fldPath.Child("writeBlocks"), obj.WriteBlocks, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ModbusConnection.ReadBitsFromZero
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusConnection) *bool {
-				return &oldObj.ReadBitsFromZero
-			})
-		errs = append(errs, fn(fldPath.Child("readBitsFromZero"), &obj.ReadBitsFromZero, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("ModbusSettings") }), &obj.ModbusSettings, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -4804,13 +4424,13 @@ func Validate_ModbusFraming(
 	return errs
 }
 
-// Validate_ModbusProfile validates an instance of ModbusProfile according
+// Validate_ModbusSettings validates an instance of ModbusSettings according
 // to declarative validation rules in the API schema.
-func Validate_ModbusProfile(
+func Validate_ModbusSettings(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *ModbusProfile) (errs field.ErrorList) {
+	obj, oldObj *ModbusSettings) (errs field.ErrorList) {
 
-	{ // field ModbusProfile.WordOrder
+	{ // field ModbusSettings.WordOrder
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *WordOrder,
@@ -4834,13 +4454,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *WordOrder {
+			func(oldObj *ModbusSettings) *WordOrder {
 				return &oldObj.WordOrder
 			})
 		errs = append(errs, fn(fldPath.Child("wordOrder"), &obj.WordOrder, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.Addressing
+	{ // field ModbusSettings.Addressing
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *ModbusAddressing,
@@ -4864,13 +4484,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *ModbusAddressing {
+			func(oldObj *ModbusSettings) *ModbusAddressing {
 				return &oldObj.Addressing
 			})
 		errs = append(errs, fn(fldPath.Child("addressing"), &obj.Addressing, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.CloseAfterPoll
+	{ // field ModbusSettings.CloseAfterPoll
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *bool,
@@ -4883,7 +4503,7 @@ func Validate_ModbusProfile(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
@@ -4892,13 +4512,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *bool {
-				return &oldObj.CloseAfterPoll
+			func(oldObj *ModbusSettings) *bool {
+				return oldObj.CloseAfterPoll
 			})
-		errs = append(errs, fn(fldPath.Child("closeAfterPoll"), &obj.CloseAfterPoll, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("closeAfterPoll"), obj.CloseAfterPoll, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.MaxConnections
+	{ // field ModbusSettings.MaxConnections
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -4926,13 +4546,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.MaxConnections
 			})
 		errs = append(errs, fn(fldPath.Child("maxConnections"), obj.MaxConnections, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.RequestDelay
+	{ // field ModbusSettings.RequestDelay
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Duration,
@@ -4954,13 +4574,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *v1.Duration {
+			func(oldObj *ModbusSettings) *v1.Duration {
 				return oldObj.RequestDelay
 			})
 		errs = append(errs, fn(fldPath.Child("requestDelay"), obj.RequestDelay, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.MaxReadRegisters
+	{ // field ModbusSettings.MaxReadRegisters
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -4988,13 +4608,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.MaxReadRegisters
 			})
 		errs = append(errs, fn(fldPath.Child("maxReadRegisters"), obj.MaxReadRegisters, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.MaxReadBits
+	{ // field ModbusSettings.MaxReadBits
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -5022,13 +4642,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.MaxReadBits
 			})
 		errs = append(errs, fn(fldPath.Child("maxReadBits"), obj.MaxReadBits, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.MaxReadGap
+	{ // field ModbusSettings.MaxReadGap
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -5056,13 +4676,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.MaxReadGap
 			})
 		errs = append(errs, fn(fldPath.Child("maxReadGap"), obj.MaxReadGap, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.CoilWriteFunction
+	{ // field ModbusSettings.CoilWriteFunction
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -5084,13 +4704,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.CoilWriteFunction
 			})
 		errs = append(errs, fn(fldPath.Child("coilWriteFunction"), obj.CoilWriteFunction, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.RegisterWriteFunction
+	{ // field ModbusSettings.RegisterWriteFunction
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *int32,
@@ -5112,13 +4732,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *int32 {
+			func(oldObj *ModbusSettings) *int32 {
 				return oldObj.RegisterWriteFunction
 			})
 		errs = append(errs, fn(fldPath.Child("registerWriteFunction"), obj.RegisterWriteFunction, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.BitWrite
+	{ // field ModbusSettings.BitWrite
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *ModbusBitWrite,
@@ -5142,13 +4762,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *ModbusBitWrite {
+			func(oldObj *ModbusSettings) *ModbusBitWrite {
 				return &oldObj.BitWrite
 			})
 		errs = append(errs, fn(fldPath.Child("bitWrite"), &obj.BitWrite, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.WriteBlocks
+	{ // field ModbusSettings.WriteBlocks
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj []ModbusWriteBlock,
@@ -5178,13 +4798,13 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) []ModbusWriteBlock {
+			func(oldObj *ModbusSettings) []ModbusWriteBlock {
 				return oldObj.WriteBlocks
 			})
 		errs = append(errs, fn(fldPath.Child("writeBlocks"), obj.WriteBlocks, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ModbusProfile.ReadBitsFromZero
+	{ // field ModbusSettings.ReadBitsFromZero
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *bool,
@@ -5197,7 +4817,7 @@ func Validate_ModbusProfile(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
@@ -5206,10 +4826,10 @@ func Validate_ModbusProfile(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *ModbusProfile) *bool {
-				return &oldObj.ReadBitsFromZero
+			func(oldObj *ModbusSettings) *bool {
+				return oldObj.ReadBitsFromZero
 			})
-		errs = append(errs, fn(fldPath.Child("readBitsFromZero"), &obj.ReadBitsFromZero, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("readBitsFromZero"), obj.ReadBitsFromZero, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5761,13 +5381,59 @@ func Validate_OutOfService(
 	return errs
 }
 
-// Validate_OverriddenModule validates an instance of OverriddenModule according
-// to declarative validation rules in the API schema.
-func Validate_OverriddenModule(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *OverriddenModule) (errs field.ErrorList) {
+var symbolsForOverriddenKind = sets.New(OverriddenIOModule, OverriddenPod)
 
-	{ // field OverriddenModule.Module
+// Validate_OverriddenKind validates an instance of OverriddenKind according
+// to declarative validation rules in the API schema.
+func Validate_OverriddenKind(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *OverriddenKind) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForOverriddenKind, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_OverriddenObject validates an instance of OverriddenObject according
+// to declarative validation rules in the API schema.
+func Validate_OverriddenObject(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *OverriddenObject) (errs field.ErrorList) {
+
+	{ // field OverriddenObject.Kind
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *OverriddenKind,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_OverriddenKind(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *OverriddenObject) *OverriddenKind {
+				return &oldObj.Kind
+			})
+		errs = append(errs, fn(fldPath.Child("kind"), &obj.Kind, oldVal, oldObj != nil)...)
+	}
+
+	{ // field OverriddenObject.Name
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -5790,13 +5456,13 @@ func Validate_OverriddenModule(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *OverriddenModule) *string {
-				return &oldObj.Module
+			func(oldObj *OverriddenObject) *string {
+				return &oldObj.Name
 			})
-		errs = append(errs, fn(fldPath.Child("module"), &obj.Module, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
 	}
 
-	{ // field OverriddenModule.UID
+	{ // field OverriddenObject.UID
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *types.UID,
@@ -5818,13 +5484,13 @@ func Validate_OverriddenModule(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *OverriddenModule) *types.UID {
+			func(oldObj *OverriddenObject) *types.UID {
 				return &oldObj.UID
 			})
 		errs = append(errs, fn(fldPath.Child("uid"), &obj.UID, oldVal, oldObj != nil)...)
 	}
 
-	{ // field OverriddenModule.State
+	{ // field OverriddenObject.State
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *ModuleState,
@@ -5848,13 +5514,13 @@ func Validate_OverriddenModule(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *OverriddenModule) *ModuleState {
+			func(oldObj *OverriddenObject) *ModuleState {
 				return &oldObj.State
 			})
 		errs = append(errs, fn(fldPath.Child("state"), &obj.State, oldVal, oldObj != nil)...)
 	}
 
-	{ // field OverriddenModule.Since
+	{ // field OverriddenObject.LastTransitionTime
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -5876,10 +5542,10 @@ func Validate_OverriddenModule(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *OverriddenModule) *v1.Time {
-				return oldObj.Since
+			func(oldObj *OverriddenObject) *v1.Time {
+				return oldObj.LastTransitionTime
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("lastTransitionTime"), obj.LastTransitionTime, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -6452,7 +6118,7 @@ func Validate_SequenceStatus(
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
 	}
 
-	{ // field SequenceStatus.Since
+	{ // field SequenceStatus.ChangedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -6475,9 +6141,9 @@ func Validate_SequenceStatus(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *SequenceStatus) *v1.Time {
-				return oldObj.Since
+				return oldObj.ChangedAt
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("changedAt"), obj.ChangedAt, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -7181,7 +6847,7 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("scaling"), obj.Scaling, oldVal, oldObj != nil)...)
 	}
 
-	{ // field Tag.Unit
+	{ // field Tag.EngineeringUnit
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -7207,9 +6873,9 @@ func Validate_Tag(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *Tag) *string {
-				return &oldObj.Unit
+				return &oldObj.EngineeringUnit
 			})
-		errs = append(errs, fn(fldPath.Child("unit"), &obj.Unit, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("engineeringUnit"), &obj.EngineeringUnit, oldVal, oldObj != nil)...)
 	}
 
 	{ // field Tag.HoldValue
@@ -7273,10 +6939,10 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("range"), obj.Range, oldVal, oldObj != nil)...)
 	}
 
-	{ // field Tag.Watchdog
+	{ // field Tag.Role
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *bool,
+			obj, oldObj *TagRole,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -7292,13 +6958,15 @@ func Validate_Tag(
 			if earlyReturn {
 				return // do not proceed
 			}
+			// call the type's validation function
+			errs = append(errs, Validate_TagRole(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *Tag) *bool {
-				return &oldObj.Watchdog
+			func(oldObj *Tag) *TagRole {
+				return &oldObj.Role
 			})
-		errs = append(errs, fn(fldPath.Child("watchdog"), &obj.Watchdog, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("role"), &obj.Role, oldVal, oldObj != nil)...)
 	}
 
 	{ // field Tag.Channel
@@ -7545,34 +7213,6 @@ func Validate_Tag(
 				return &oldObj.OnDifference
 			})
 		errs = append(errs, fn(fldPath.Child("onDifference"), &obj.OnDifference, oldVal, oldObj != nil)...)
-	}
-
-	{ // field Tag.Parameter
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *Tag) *bool {
-				return &oldObj.Parameter
-			})
-		errs = append(errs, fn(fldPath.Child("parameter"), &obj.Parameter, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -8139,6 +7779,21 @@ func Validate_TagQuality(
 	return errs
 }
 
+var symbolsForTagRole = sets.New(TagRoleParameter, TagRoleWatchdog)
+
+// Validate_TagRole validates an instance of TagRole according
+// to declarative validation rules in the API schema.
+func Validate_TagRole(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *TagRole) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForTagRole, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_TagSource validates an instance of TagSource according
 // to declarative validation rules in the API schema.
 func Validate_TagSource(
@@ -8272,8 +7927,7 @@ func Validate_TagValue(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *TagValue) (errs field.ErrorList) {
 
-	// field TagValue.ControlModule has no validation
-	// field TagValue.Name has no validation
+	// field TagValue.Tag has no validation
 
 	{ // field TagValue.Value
 		fn := func(
@@ -8364,7 +8018,7 @@ func Validate_TagValue(
 
 	// field TagValue.StatusCode has no validation
 
-	{ // field TagValue.Unit
+	{ // field TagValue.EngineeringUnit
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -8387,12 +8041,12 @@ func Validate_TagValue(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TagValue) *string {
-				return &oldObj.Unit
+				return &oldObj.EngineeringUnit
 			})
-		errs = append(errs, fn(fldPath.Child("unit"), &obj.Unit, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("engineeringUnit"), &obj.EngineeringUnit, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TagValue.SourceTime
+	{ // field TagValue.SourceTimestamp
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.MicroTime,
@@ -8415,9 +8069,9 @@ func Validate_TagValue(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TagValue) *v1.MicroTime {
-				return oldObj.SourceTime
+				return oldObj.SourceTimestamp
 			})
-		errs = append(errs, fn(fldPath.Child("sourceTime"), obj.SourceTime, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("sourceTimestamp"), obj.SourceTimestamp, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TagValue.IOModule
@@ -8655,8 +8309,7 @@ func Validate_TagWrite(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *TagWrite) (errs field.ErrorList) {
 
-	// field TagWrite.ControlModule has no validation
-	// field TagWrite.Name has no validation
+	// field TagWrite.Tag has no validation
 
 	{ // field TagWrite.Value
 		fn := func(
@@ -8698,8 +8351,7 @@ func Validate_TagWriteRecord(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *TagWriteRecord) (errs field.ErrorList) {
 
-	// field TagWriteRecord.ControlModule has no validation
-	// field TagWriteRecord.Name has no validation
+	// field TagWriteRecord.Tag has no validation
 	// field TagWriteRecord.Value has no validation
 
 	{ // field TagWriteRecord.Actor
@@ -8730,7 +8382,7 @@ func Validate_TagWriteRecord(
 		errs = append(errs, fn(fldPath.Child("actor"), &obj.Actor, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TagWriteRecord.Time
+	{ // field TagWriteRecord.RequestedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.MicroTime,
@@ -8753,9 +8405,9 @@ func Validate_TagWriteRecord(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TagWriteRecord) *v1.MicroTime {
-				return oldObj.Time
+				return oldObj.RequestedAt
 			})
-		errs = append(errs, fn(fldPath.Child("time"), obj.Time, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TagWriteRecord.Outcome
@@ -8910,7 +8562,7 @@ func Validate_TrippedInterlock(
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TrippedInterlock.Since
+	{ // field TrippedInterlock.TrippedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -8933,9 +8585,9 @@ func Validate_TrippedInterlock(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TrippedInterlock) *v1.Time {
-				return oldObj.Since
+				return oldObj.TrippedAt
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("trippedAt"), obj.TrippedAt, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -9024,7 +8676,7 @@ func Validate_UnitAlarm(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *UnitAlarm) (errs field.ErrorList) {
 
-	{ // field UnitAlarm.ControlModule
+	{ // field UnitAlarm.Tag
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -9048,38 +8700,9 @@ func Validate_UnitAlarm(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitAlarm) *string {
-				return &oldObj.ControlModule
+				return &oldObj.Tag
 			})
-		errs = append(errs, fn(fldPath.Child("controlModule"), &obj.ControlModule, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitAlarm.Name
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitAlarm) *string {
-				return &oldObj.Name
-			})
-		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitAlarm.Message
@@ -9168,7 +8791,7 @@ func Validate_UnitAlarm(
 		errs = append(errs, fn(fldPath.Child("response"), &obj.Response, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitAlarm.Since
+	{ // field UnitAlarm.RaisedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -9191,9 +8814,9 @@ func Validate_UnitAlarm(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitAlarm) *v1.Time {
-				return oldObj.Since
+				return oldObj.RaisedAt
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("raisedAt"), obj.RaisedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitAlarm.Reason
@@ -9561,7 +9184,7 @@ func Validate_UnitCommandRecord(
 		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitCommandRecord.Time
+	{ // field UnitCommandRecord.RequestedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -9584,9 +9207,9 @@ func Validate_UnitCommandRecord(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitCommandRecord) *v1.Time {
-				return oldObj.Time
+				return oldObj.RequestedAt
 			})
-		errs = append(errs, fn(fldPath.Child("time"), obj.Time, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitCommandRecord.Outcome
@@ -10015,65 +9638,7 @@ func Validate_UnitHold(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *UnitHold) (errs field.ErrorList) {
 
-	{ // field UnitHold.Cause
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *HoldCause,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_HoldCause(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitHold) *HoldCause {
-				return &oldObj.Cause
-			})
-		errs = append(errs, fn(fldPath.Child("cause"), &obj.Cause, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitHold.Modules
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj []string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitHold) []string {
-				return oldObj.Modules
-			})
-		errs = append(errs, fn(fldPath.Child("modules"), obj.Modules, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitHold.Since
+	{ // field UnitHold.StartedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -10096,9 +9661,9 @@ func Validate_UnitHold(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitHold) *v1.Time {
-				return oldObj.Since
+				return oldObj.StartedAt
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("startedAt"), obj.StartedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitHold.PreviousState
@@ -10263,7 +9828,7 @@ func Validate_UnitHoldCause(
 		errs = append(errs, fn(fldPath.Child("object"), &obj.Object, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitHoldCause.At
+	{ // field UnitHoldCause.DetectedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -10286,9 +9851,9 @@ func Validate_UnitHoldCause(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitHoldCause) *v1.Time {
-				return oldObj.At
+				return oldObj.DetectedAt
 			})
-		errs = append(errs, fn(fldPath.Child("at"), obj.At, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("detectedAt"), obj.DetectedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitHoldCause.Message
@@ -11378,7 +10943,7 @@ func Validate_UnitStatus(
 	{ // field UnitStatus.Overridden
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj []OverriddenModule,
+			obj, oldObj []OverriddenObject,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -11394,20 +10959,14 @@ func Validate_UnitStatus(
 			if earlyReturn {
 				return // do not proceed
 			}
-			// lists with map semantics require unique keys
-			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj,
-				func(a *OverriddenModule, b *OverriddenModule) bool { return a.Module == b.Module }); len(e) != 0 {
-				errs = append(errs, e...)
-			}
 			// iterate the list and call the type's validation function
-			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj,
-				func(a *OverriddenModule, b *OverriddenModule) bool { return a.Module == b.Module }, validate.SemanticDeepEqual, Validate_OverriddenModule); len(e) != 0 {
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_OverriddenObject); len(e) != 0 {
 				errs = append(errs, e...)
 			}
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitStatus) []OverriddenModule {
+			func(oldObj *UnitStatus) []OverriddenObject {
 				return oldObj.Overridden
 			})
 		errs = append(errs, fn(fldPath.Child("overridden"), obj.Overridden, oldVal, oldObj != nil)...)

@@ -94,6 +94,8 @@ func (m *MachineRejection) Reset() { *m = MachineRejection{} }
 
 func (m *MachineReview) Reset() { *m = MachineReview{} }
 
+func (m *MachineTrust) Reset() { *m = MachineTrust{} }
+
 func (m *MachineUpdate) Reset() { *m = MachineUpdate{} }
 
 func (m *MachineUpgrade) Reset() { *m = MachineUpgrade{} }
@@ -715,7 +717,7 @@ func (m *ClusterUpgrade) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		}
 	}
 	i--
-	if m.Paused {
+	if m.PauseBeforeNextMachine {
 		dAtA[i] = 1
 	} else {
 		dAtA[i] = 0
@@ -977,14 +979,9 @@ func (m *ConsentRequestSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x12
-	{
-		size, err := m.OperationCreatedAt.MarshalToSizedBuffer(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = encodeVarintGenerated(dAtA, i, uint64(size))
-	}
+	i -= len(m.OperationID)
+	copy(dAtA[i:], m.OperationID)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.OperationID)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -1476,19 +1473,18 @@ func (m *MachineApproval) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Role)))
 	i--
 	dAtA[i] = 0x32
-	i--
-	if m.UnverifiedFingerprint {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.Trust != nil {
+		{
+			size, err := m.Trust.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x22
 	}
-	i--
-	dAtA[i] = 0x28
-	i -= len(m.Fingerprint)
-	copy(dAtA[i:], m.Fingerprint)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Fingerprint)))
-	i--
-	dAtA[i] = 0x22
 	{
 		size, err := m.Identity.MarshalToSizedBuffer(dAtA[:i])
 		if err != nil {
@@ -1500,7 +1496,7 @@ func (m *MachineApproval) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i--
 	dAtA[i] = 0x1a
 	{
-		size, err := m.Time.MarshalToSizedBuffer(dAtA[:i])
+		size, err := m.ApprovedAt.MarshalToSizedBuffer(dAtA[:i])
 		if err != nil {
 			return 0, err
 		}
@@ -2015,6 +2011,11 @@ func (m *MachineOperation) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.ID)
+	copy(dAtA[i:], m.ID)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ID)))
+	i--
+	dAtA[i] = 0x62
 	{
 		size, err := m.Assessment.MarshalToSizedBuffer(dAtA[:i])
 		if err != nil {
@@ -2316,6 +2317,39 @@ func (m *MachineReview) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *MachineTrust) Marshal() (dAtA []byte, err error) {
+	size := m.Size()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBuffer(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *MachineTrust) MarshalTo(dAtA []byte) (int, error) {
+	size := m.Size()
+	return m.MarshalToSizedBuffer(dAtA[:size])
+}
+
+func (m *MachineTrust) MarshalToSizedBuffer(dAtA []byte) (int, error) {
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	i -= len(m.Fingerprint)
+	copy(dAtA[i:], m.Fingerprint)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Fingerprint)))
+	i--
+	dAtA[i] = 0x12
+	i -= len(m.Mode)
+	copy(dAtA[i:], m.Mode)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Mode)))
+	i--
+	dAtA[i] = 0xa
+	return len(dAtA) - i, nil
+}
+
 func (m *MachineUpdate) Marshal() (dAtA []byte, err error) {
 	size := m.Size()
 	dAtA = make([]byte, size)
@@ -2368,9 +2402,9 @@ func (m *MachineUpdate) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x18
-	if m.Since != nil {
+	if m.DetectedAt != nil {
 		{
-			size, err := m.Since.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.DetectedAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -3226,9 +3260,9 @@ func (m *TalosClusterSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.KubernetesVersion)))
 	i--
 	dAtA[i] = 0x22
-	i -= len(m.TalosVersion)
-	copy(dAtA[i:], m.TalosVersion)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.TalosVersion)))
+	i -= len(m.VersionContract)
+	copy(dAtA[i:], m.VersionContract)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.VersionContract)))
 	i--
 	dAtA[i] = 0x1a
 	{
@@ -3528,19 +3562,18 @@ func (m *TalosMachineSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	}
 	i--
 	dAtA[i] = 0x78
-	i--
-	if m.AcceptUnverifiedFingerprint {
-		dAtA[i] = 1
-	} else {
-		dAtA[i] = 0
+	if m.Trust != nil {
+		{
+			size, err := m.Trust.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x6a
 	}
-	i--
-	dAtA[i] = 0x70
-	i -= len(m.AcceptedFingerprint)
-	copy(dAtA[i:], m.AcceptedFingerprint)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.AcceptedFingerprint)))
-	i--
-	dAtA[i] = 0x6a
 	if len(m.ConfigPatches) > 0 {
 		for iNdEx := len(m.ConfigPatches) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -4545,7 +4578,7 @@ func (m *ConsentRequestSpec) Size() (n int) {
 	}
 	var l int
 	_ = l
-	l = m.OperationCreatedAt.Size()
+	l = len(m.OperationID)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = m.Consent.Size()
 	n += 1 + l + sovGenerated(uint64(l))
@@ -4730,13 +4763,14 @@ func (m *MachineApproval) Size() (n int) {
 	_ = l
 	l = len(m.User)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = m.Time.Size()
+	l = m.ApprovedAt.Size()
 	n += 1 + l + sovGenerated(uint64(l))
 	l = m.Identity.Size()
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Fingerprint)
-	n += 1 + l + sovGenerated(uint64(l))
-	n += 2
+	if m.Trust != nil {
+		l = m.Trust.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
 	l = len(m.Role)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.InstallDisk != nil {
@@ -4970,6 +5004,8 @@ func (m *MachineOperation) Size() (n int) {
 	}
 	l = m.Assessment.Size()
 	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.ID)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -5053,6 +5089,19 @@ func (m *MachineReview) Size() (n int) {
 	return n
 }
 
+func (m *MachineTrust) Size() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = len(m.Mode)
+	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.Fingerprint)
+	n += 1 + l + sovGenerated(uint64(l))
+	return n
+}
+
 func (m *MachineUpdate) Size() (n int) {
 	if m == nil {
 		return 0
@@ -5061,8 +5110,8 @@ func (m *MachineUpdate) Size() (n int) {
 	_ = l
 	l = len(m.Hash)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Since != nil {
-		l = m.Since.Size()
+	if m.DetectedAt != nil {
+		l = m.DetectedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	n += 2
@@ -5359,7 +5408,7 @@ func (m *TalosClusterSpec) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = m.SecretsRef.Size()
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.TalosVersion)
+	l = len(m.VersionContract)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.KubernetesVersion)
 	n += 1 + l + sovGenerated(uint64(l))
@@ -5527,9 +5576,10 @@ func (m *TalosMachineSpec) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	l = len(m.AcceptedFingerprint)
-	n += 1 + l + sovGenerated(uint64(l))
-	n += 2
+	if m.Trust != nil {
+		l = m.Trust.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
 	n += 2
 	l = len(m.AcceptedDrift)
 	n += 2 + l + sovGenerated(uint64(l))
@@ -5895,7 +5945,7 @@ func (this *ClusterUpgrade) String() string {
 	repeatedStringForWindows += "}"
 	s := strings.Join([]string{`&ClusterUpgrade{`,
 		`TalosVersion:` + fmt.Sprintf("%v", this.TalosVersion) + `,`,
-		`Paused:` + fmt.Sprintf("%v", this.Paused) + `,`,
+		`PauseBeforeNextMachine:` + fmt.Sprintf("%v", this.PauseBeforeNextMachine) + `,`,
 		`Windows:` + repeatedStringForWindows + `,`,
 		`Attempt:` + fmt.Sprintf("%v", this.Attempt) + `,`,
 		`}`,
@@ -5957,7 +6007,7 @@ func (this *ConsentRequestSpec) String() string {
 		return "nil"
 	}
 	s := strings.Join([]string{`&ConsentRequestSpec{`,
-		`OperationCreatedAt:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.OperationCreatedAt), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
+		`OperationID:` + fmt.Sprintf("%v", this.OperationID) + `,`,
 		`Consent:` + strings.Replace(strings.Replace(this.Consent.String(), "Consent", "Consent", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
@@ -6087,10 +6137,9 @@ func (this *MachineApproval) String() string {
 	}
 	s := strings.Join([]string{`&MachineApproval{`,
 		`User:` + fmt.Sprintf("%v", this.User) + `,`,
-		`Time:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Time), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
+		`ApprovedAt:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.ApprovedAt), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
 		`Identity:` + strings.Replace(strings.Replace(this.Identity.String(), "MachineIdentity", "MachineIdentity", 1), `&`, ``, 1) + `,`,
-		`Fingerprint:` + fmt.Sprintf("%v", this.Fingerprint) + `,`,
-		`UnverifiedFingerprint:` + fmt.Sprintf("%v", this.UnverifiedFingerprint) + `,`,
+		`Trust:` + strings.Replace(this.Trust.String(), "MachineTrust", "MachineTrust", 1) + `,`,
 		`Role:` + fmt.Sprintf("%v", this.Role) + `,`,
 		`InstallDisk:` + strings.Replace(this.InstallDisk.String(), "MachineDisk", "MachineDisk", 1) + `,`,
 		`SharedHardware:` + fmt.Sprintf("%v", this.SharedHardware) + `,`,
@@ -6251,6 +6300,7 @@ func (this *MachineOperation) String() string {
 		`BootID:` + fmt.Sprintf("%v", this.BootID) + `,`,
 		`Consent:` + strings.Replace(this.Consent.String(), "Consent", "Consent", 1) + `,`,
 		`Assessment:` + strings.Replace(strings.Replace(this.Assessment.String(), "Assessment", "Assessment", 1), `&`, ``, 1) + `,`,
+		`ID:` + fmt.Sprintf("%v", this.ID) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -6314,13 +6364,24 @@ func (this *MachineReview) String() string {
 	}, "")
 	return s
 }
+func (this *MachineTrust) String() string {
+	if this == nil {
+		return "nil"
+	}
+	s := strings.Join([]string{`&MachineTrust{`,
+		`Mode:` + fmt.Sprintf("%v", this.Mode) + `,`,
+		`Fingerprint:` + fmt.Sprintf("%v", this.Fingerprint) + `,`,
+		`}`,
+	}, "")
+	return s
+}
 func (this *MachineUpdate) String() string {
 	if this == nil {
 		return "nil"
 	}
 	s := strings.Join([]string{`&MachineUpdate{`,
 		`Hash:` + fmt.Sprintf("%v", this.Hash) + `,`,
-		`Since:` + strings.Replace(fmt.Sprintf("%v", this.Since), "Time", "v1.Time", 1) + `,`,
+		`DetectedAt:` + strings.Replace(fmt.Sprintf("%v", this.DetectedAt), "Time", "v1.Time", 1) + `,`,
 		`RebootRequired:` + fmt.Sprintf("%v", this.RebootRequired) + `,`,
 		`IntendedAt:` + strings.Replace(fmt.Sprintf("%v", this.IntendedAt), "Time", "v1.Time", 1) + `,`,
 		`AppliedAt:` + strings.Replace(fmt.Sprintf("%v", this.AppliedAt), "Time", "v1.Time", 1) + `,`,
@@ -6552,7 +6613,7 @@ func (this *TalosClusterSpec) String() string {
 	s := strings.Join([]string{`&TalosClusterSpec{`,
 		`ControlPlaneEndpoint:` + fmt.Sprintf("%v", this.ControlPlaneEndpoint) + `,`,
 		`SecretsRef:` + strings.Replace(strings.Replace(this.SecretsRef.String(), "SecretReference", "SecretReference", 1), `&`, ``, 1) + `,`,
-		`TalosVersion:` + fmt.Sprintf("%v", this.TalosVersion) + `,`,
+		`VersionContract:` + fmt.Sprintf("%v", this.VersionContract) + `,`,
 		`KubernetesVersion:` + fmt.Sprintf("%v", this.KubernetesVersion) + `,`,
 		`InstallImage:` + fmt.Sprintf("%v", this.InstallImage) + `,`,
 		`ConfigPatches:` + repeatedStringForConfigPatches + `,`,
@@ -6667,8 +6728,7 @@ func (this *TalosMachineSpec) String() string {
 		`DiskRoles:` + repeatedStringForDiskRoles + `,`,
 		`Network:` + strings.Replace(this.Network.String(), "MachineNetwork", "MachineNetwork", 1) + `,`,
 		`ConfigPatches:` + repeatedStringForConfigPatches + `,`,
-		`AcceptedFingerprint:` + fmt.Sprintf("%v", this.AcceptedFingerprint) + `,`,
-		`AcceptUnverifiedFingerprint:` + fmt.Sprintf("%v", this.AcceptUnverifiedFingerprint) + `,`,
+		`Trust:` + strings.Replace(this.Trust.String(), "MachineTrust", "MachineTrust", 1) + `,`,
 		`AcceptSharedHardware:` + fmt.Sprintf("%v", this.AcceptSharedHardware) + `,`,
 		`AcceptedDrift:` + fmt.Sprintf("%v", this.AcceptedDrift) + `,`,
 		`}`,
@@ -8519,7 +8579,7 @@ func (m *ClusterUpgrade) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Paused", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field PauseBeforeNextMachine", wireType)
 			}
 			var v int
 			for shift := uint(0); ; shift += 7 {
@@ -8536,7 +8596,7 @@ func (m *ClusterUpgrade) Unmarshal(dAtA []byte) error {
 					break
 				}
 			}
-			m.Paused = bool(v != 0)
+			m.PauseBeforeNextMachine = bool(v != 0)
 		case 3:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Windows", wireType)
@@ -9288,9 +9348,9 @@ func (m *ConsentRequestSpec) Unmarshal(dAtA []byte) error {
 		switch fieldNum {
 		case 1:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field OperationCreatedAt", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field OperationID", wireType)
 			}
-			var msglen int
+			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return ErrIntOverflowGenerated
@@ -9300,24 +9360,23 @@ func (m *ConsentRequestSpec) Unmarshal(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				msglen |= int(b&0x7F) << shift
+				stringLen |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			if msglen < 0 {
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
 				return ErrInvalidLengthGenerated
 			}
-			postIndex := iNdEx + msglen
+			postIndex := iNdEx + intStringLen
 			if postIndex < 0 {
 				return ErrInvalidLengthGenerated
 			}
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if err := m.OperationCreatedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
+			m.OperationID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
@@ -10964,7 +11023,7 @@ func (m *MachineApproval) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Time", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field ApprovedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -10991,7 +11050,7 @@ func (m *MachineApproval) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if err := m.Time.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ApprovedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11030,9 +11089,9 @@ func (m *MachineApproval) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 4:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Fingerprint", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Trust", wireType)
 			}
-			var stringLen uint64
+			var msglen int
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return ErrIntOverflowGenerated
@@ -11042,44 +11101,28 @@ func (m *MachineApproval) Unmarshal(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
+				msglen |= int(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
+			if msglen < 0 {
 				return ErrInvalidLengthGenerated
 			}
-			postIndex := iNdEx + intStringLen
+			postIndex := iNdEx + msglen
 			if postIndex < 0 {
 				return ErrInvalidLengthGenerated
 			}
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Fingerprint = string(dAtA[iNdEx:postIndex])
+			if m.Trust == nil {
+				m.Trust = &MachineTrust{}
+			}
+			if err := m.Trust.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
-		case 5:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field UnverifiedFingerprint", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.UnverifiedFingerprint = bool(v != 0)
 		case 6:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Role", wireType)
@@ -13238,6 +13281,38 @@ func (m *MachineOperation) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ID", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.ID = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -13964,6 +14039,120 @@ func (m *MachineReview) Unmarshal(dAtA []byte) error {
 	}
 	return nil
 }
+func (m *MachineTrust) Unmarshal(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return ErrIntOverflowGenerated
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: MachineTrust: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: MachineTrust: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Mode", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Mode = TrustMode(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 2:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Fingerprint", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Fingerprint = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := skipGenerated(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
 func (m *MachineUpdate) Unmarshal(dAtA []byte) error {
 	l := len(dAtA)
 	iNdEx := 0
@@ -14027,7 +14216,7 @@ func (m *MachineUpdate) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 2:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Since", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field DetectedAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -14054,10 +14243,10 @@ func (m *MachineUpdate) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.Since == nil {
-				m.Since = &v1.Time{}
+			if m.DetectedAt == nil {
+				m.DetectedAt = &v1.Time{}
 			}
-			if err := m.Since.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.DetectedAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -16677,7 +16866,7 @@ func (m *TalosClusterSpec) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field TalosVersion", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field VersionContract", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -16705,7 +16894,7 @@ func (m *TalosClusterSpec) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.TalosVersion = string(dAtA[iNdEx:postIndex])
+			m.VersionContract = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 4:
 			if wireType != 2 {
@@ -18159,9 +18348,9 @@ func (m *TalosMachineSpec) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 13:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field AcceptedFingerprint", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Trust", wireType)
 			}
-			var stringLen uint64
+			var msglen int
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return ErrIntOverflowGenerated
@@ -18171,44 +18360,28 @@ func (m *TalosMachineSpec) Unmarshal(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
+				msglen |= int(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
+			if msglen < 0 {
 				return ErrInvalidLengthGenerated
 			}
-			postIndex := iNdEx + intStringLen
+			postIndex := iNdEx + msglen
 			if postIndex < 0 {
 				return ErrInvalidLengthGenerated
 			}
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.AcceptedFingerprint = string(dAtA[iNdEx:postIndex])
+			if m.Trust == nil {
+				m.Trust = &MachineTrust{}
+			}
+			if err := m.Trust.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
-		case 14:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field AcceptUnverifiedFingerprint", wireType)
-			}
-			var v int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				v |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			m.AcceptUnverifiedFingerprint = bool(v != 0)
 		case 15:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field AcceptSharedHardware", wireType)

@@ -201,6 +201,11 @@ func (in MachineReview) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MachineTrust) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineTrust"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineUpdate) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate"
 }

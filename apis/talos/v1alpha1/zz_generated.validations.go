@@ -1286,7 +1286,7 @@ func Validate_ClusterUpgrade(
 		errs = append(errs, fn(fldPath.Child("talosVersion"), &obj.TalosVersion, oldVal, oldObj != nil)...)
 	}
 
-	{ // field ClusterUpgrade.Paused
+	{ // field ClusterUpgrade.PauseBeforeNextMachine
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *bool,
@@ -1309,9 +1309,9 @@ func Validate_ClusterUpgrade(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *ClusterUpgrade) *bool {
-				return &oldObj.Paused
+				return &oldObj.PauseBeforeNextMachine
 			})
-		errs = append(errs, fn(fldPath.Child("paused"), &obj.Paused, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("pauseBeforeNextMachine"), &obj.PauseBeforeNextMachine, oldVal, oldObj != nil)...)
 	}
 
 	{ // field ClusterUpgrade.Windows
@@ -1825,7 +1825,7 @@ func Validate_ConsentRequestSpec(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *ConsentRequestSpec) (errs field.ErrorList) {
 
-	// field ConsentRequestSpec.OperationCreatedAt has no validation
+	// field ConsentRequestSpec.OperationID has no validation
 
 	{ // field ConsentRequestSpec.Consent
 		fn := func(
@@ -2961,7 +2961,7 @@ func Validate_MachineApproval(
 	obj, oldObj *MachineApproval) (errs field.ErrorList) {
 
 	// field MachineApproval.User has no validation
-	// field MachineApproval.Time has no validation
+	// field MachineApproval.ApprovedAt has no validation
 
 	{ // field MachineApproval.Identity
 		fn := func(
@@ -2985,10 +2985,10 @@ func Validate_MachineApproval(
 		errs = append(errs, fn(fldPath.Child("identity"), &obj.Identity, oldVal, oldObj != nil)...)
 	}
 
-	{ // field MachineApproval.Fingerprint
+	{ // field MachineApproval.Trust
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *string,
+			obj, oldObj *MachineTrust,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -2998,47 +2998,21 @@ func Validate_MachineApproval(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
 				return // do not proceed
 			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineTrust(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineApproval) *string {
-				return &oldObj.Fingerprint
+			func(oldObj *MachineApproval) *MachineTrust {
+				return oldObj.Trust
 			})
-		errs = append(errs, fn(fldPath.Child("fingerprint"), &obj.Fingerprint, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineApproval.UnverifiedFingerprint
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineApproval) *bool {
-				return &oldObj.UnverifiedFingerprint
-			})
-		errs = append(errs, fn(fldPath.Child("unverifiedFingerprint"), &obj.UnverifiedFingerprint, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("trust"), obj.Trust, oldVal, oldObj != nil)...)
 	}
 
 	{ // field MachineApproval.Role
@@ -4460,6 +4434,8 @@ func Validate_MachineOperation(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *MachineOperation) (errs field.ErrorList) {
 
+	// field MachineOperation.ID has no validation
+
 	{ // field MachineOperation.Type
 		fn := func(
 			fldPath *field.Path,
@@ -5262,6 +5238,77 @@ func Validate_MachineRole(
 	return errs
 }
 
+// Validate_MachineTrust validates an instance of MachineTrust according
+// to declarative validation rules in the API schema.
+func Validate_MachineTrust(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *MachineTrust) (errs field.ErrorList) {
+
+	{ // field MachineTrust.Mode
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *TrustMode,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_TrustMode(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineTrust) *TrustMode {
+				return &oldObj.Mode
+			})
+		errs = append(errs, fn(fldPath.Child("mode"), &obj.Mode, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineTrust.Fingerprint
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 128); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineTrust) *string {
+				return &oldObj.Fingerprint
+			})
+		errs = append(errs, fn(fldPath.Child("fingerprint"), &obj.Fingerprint, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_MachineUpdate validates an instance of MachineUpdate according
 // to declarative validation rules in the API schema.
 func Validate_MachineUpdate(
@@ -5296,7 +5343,7 @@ func Validate_MachineUpdate(
 		errs = append(errs, fn(fldPath.Child("hash"), &obj.Hash, oldVal, oldObj != nil)...)
 	}
 
-	{ // field MachineUpdate.Since
+	{ // field MachineUpdate.DetectedAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -5319,9 +5366,9 @@ func Validate_MachineUpdate(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *MachineUpdate) *v1.Time {
-				return oldObj.Since
+				return oldObj.DetectedAt
 			})
-		errs = append(errs, fn(fldPath.Child("since"), obj.Since, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("detectedAt"), obj.DetectedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field MachineUpdate.RebootRequired
@@ -5788,7 +5835,7 @@ func Validate_OperationStep(
 	return errs
 }
 
-var symbolsForOperationType = sets.New(OperationReboot, OperationReplace, OperationReset, OperationRestart, OperationUpgrade)
+var symbolsForOperationType = sets.New(OperationReboot, OperationReplace, OperationReset, OperationRestartAPIServer, OperationUpgrade)
 
 // Validate_OperationType validates an instance of OperationType according
 // to declarative validation rules in the API schema.
@@ -6845,7 +6892,7 @@ func Validate_TalosClusterSpec(
 		errs = append(errs, fn(fldPath.Child("secretsRef"), &obj.SecretsRef, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TalosClusterSpec.TalosVersion
+	{ // field TalosClusterSpec.VersionContract
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -6876,9 +6923,9 @@ func Validate_TalosClusterSpec(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TalosClusterSpec) *string {
-				return &oldObj.TalosVersion
+				return &oldObj.VersionContract
 			})
-		errs = append(errs, fn(fldPath.Child("talosVersion"), &obj.TalosVersion, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("versionContract"), &obj.VersionContract, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TalosClusterSpec.KubernetesVersion
@@ -7861,10 +7908,10 @@ func Validate_TalosMachineSpec(
 		errs = append(errs, fn(fldPath.Child("configPatches"), obj.ConfigPatches, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TalosMachineSpec.AcceptedFingerprint
+	{ // field TalosMachineSpec.Trust
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *string,
+			obj, oldObj *MachineTrust,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -7874,50 +7921,21 @@ func Validate_TalosMachineSpec(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
 				return // do not proceed
 			}
-			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 128); len(e) != 0 {
-				errs = append(errs, e...)
-			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineTrust(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TalosMachineSpec) *string {
-				return &oldObj.AcceptedFingerprint
+			func(oldObj *TalosMachineSpec) *MachineTrust {
+				return oldObj.Trust
 			})
-		errs = append(errs, fn(fldPath.Child("acceptedFingerprint"), &obj.AcceptedFingerprint, oldVal, oldObj != nil)...)
-	}
-
-	{ // field TalosMachineSpec.AcceptUnverifiedFingerprint
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *TalosMachineSpec) *bool {
-				return &oldObj.AcceptUnverifiedFingerprint
-			})
-		errs = append(errs, fn(fldPath.Child("acceptUnverifiedFingerprint"), &obj.AcceptUnverifiedFingerprint, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("trust"), obj.Trust, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TalosMachineSpec.AcceptSharedHardware
@@ -8576,6 +8594,21 @@ func Validate_TalosMachineStatus(
 				return &oldObj.SourceHash
 			})
 		errs = append(errs, fn(fldPath.Child("sourceHash"), &obj.SourceHash, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+var symbolsForTrustMode = sets.New(TrustAdopt, TrustFingerprint, TrustUnverified)
+
+// Validate_TrustMode validates an instance of TrustMode according
+// to declarative validation rules in the API schema.
+func Validate_TrustMode(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *TrustMode) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForTrustMode, nil); len(e) != 0 {
+		errs = append(errs, e...)
 	}
 
 	return errs

@@ -39,6 +39,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: dataType
       type:
         scalar: string
+    - name: engineeringUnit
+      type:
+        scalar: string
     - name: name
       type:
         scalar: string
@@ -63,9 +66,6 @@ var schemaYAML = typed.YAMLObject(`types:
         map:
           elementType:
             scalar: string
-    - name: unit
-      type:
-        scalar: string
     - name: wordOrder
       type:
         scalar: string
@@ -286,7 +286,7 @@ var schemaYAML = typed.YAMLObject(`types:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.EtherNetIPProfile
     - name: modbus
       type:
-        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusProfile
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusSettings
     - name: protocol
       type:
         scalar: string
@@ -674,7 +674,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: value
       type:
         scalar: numeric
-- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusProfile
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusSettings
   map:
     fields:
     - name: addressing
@@ -780,16 +780,20 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: until
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenModule
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject
   map:
     fields:
-    - name: module
+    - name: kind
       type:
         scalar: string
       default: ""
-    - name: since
+    - name: lastTransitionTime
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: name
+      type:
+        scalar: string
+      default: ""
     - name: state
       type:
         scalar: string
@@ -844,6 +848,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.SequenceStatus
   map:
     fields:
+    - name: changedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: message
       type:
         scalar: string
@@ -855,9 +862,6 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: since
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: step
       type:
         scalar: numeric
@@ -961,6 +965,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: dataType
       type:
         scalar: string
+    - name: engineeringUnit
+      type:
+        scalar: string
     - name: holdValue
       type:
         scalar: string
@@ -981,15 +988,15 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: onDifference
       type:
         scalar: string
-    - name: parameter
-      type:
-        scalar: boolean
     - name: period
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: range
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
+    - name: role
+      type:
+        scalar: string
     - name: scaleFrom
       type:
         scalar: string
@@ -1001,12 +1008,6 @@ var schemaYAML = typed.YAMLObject(`types:
         map:
           elementType:
             scalar: string
-    - name: unit
-      type:
-        scalar: string
-    - name: watchdog
-      type:
-        scalar: boolean
     - name: wordOrder
       type:
         scalar: string
@@ -1085,26 +1086,22 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: actor
       type:
         scalar: string
-    - name: controlModule
-      type:
-        scalar: string
-      default: ""
     - name: message
       type:
         scalar: string
-    - name: name
-      type:
-        scalar: string
-      default: ""
     - name: outcome
       type:
         scalar: string
     - name: reason
       type:
         scalar: string
-    - name: time
+    - name: requestedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime
+    - name: tag
+      type:
+        scalar: string
+      default: ""
     - name: value
       type:
         scalar: string
@@ -1119,7 +1116,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: since
+    - name: trippedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Unit
@@ -1146,29 +1143,25 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm
   map:
     fields:
-    - name: controlModule
-      type:
-        scalar: string
-      default: ""
     - name: message
       type:
         scalar: string
-    - name: name
-      type:
-        scalar: string
-      default: ""
     - name: priority
       type:
         scalar: string
+    - name: raisedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: reason
       type:
         scalar: string
     - name: response
       type:
         scalar: string
-    - name: since
+    - name: tag
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
   map:
     fields:
@@ -1218,7 +1211,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: reason
       type:
         scalar: string
-    - name: time
+    - name: requestedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: warnings
@@ -1230,9 +1223,6 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHold
   map:
     fields:
-    - name: cause
-      type:
-        scalar: string
     - name: causes
       type:
         list:
@@ -1242,28 +1232,22 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: episode
       type:
         scalar: string
-    - name: modules
-      type:
-        list:
-          elementType:
-            scalar: string
-          elementRelationship: atomic
     - name: previousState
       type:
         scalar: string
-    - name: since
+    - name: startedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHoldCause
   map:
     fields:
-    - name: at
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: cause
       type:
         scalar: string
       default: ""
+    - name: detectedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: message
       type:
         scalar: string
@@ -1426,10 +1410,8 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         list:
           elementType:
-            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenModule
-          elementRelationship: associative
-          keys:
-          - module
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject
+          elementRelationship: atomic
     - name: recentCommands
       type:
         list:
@@ -1614,7 +1596,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: attempt
       type:
         scalar: numeric
-    - name: paused
+    - name: pauseBeforeNextMachine
       type:
         scalar: boolean
     - name: talosVersion
@@ -1792,9 +1774,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineApproval
   map:
     fields:
-    - name: fingerprint
+    - name: approvedAt
       type:
-        scalar: string
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: identity
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineIdentity
@@ -1808,12 +1790,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: sharedHardware
       type:
         scalar: boolean
-    - name: time
+    - name: trust
       type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: unverifiedFingerprint
-      type:
-        scalar: boolean
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineTrust
     - name: user
       type:
         scalar: string
@@ -2013,6 +1992,10 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: createdAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: id
+      type:
+        scalar: string
+      default: ""
     - name: message
       type:
         scalar: string
@@ -2113,10 +2096,23 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
           elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineTrust
+  map:
+    fields:
+    - name: fingerprint
+      type:
+        scalar: string
+    - name: mode
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate
   map:
     fields:
     - name: appliedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: detectedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: hash
@@ -2128,9 +2124,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: rebootRequired
       type:
         scalar: boolean
-    - name: since
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
   map:
     fields:
@@ -2298,14 +2291,14 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.SecretReference
       default: {}
-    - name: talosVersion
-      type:
-        scalar: string
-      default: ""
     - name: upgrade
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgrade
       default: {}
+    - name: versionContract
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosClusterStatus
   map:
     fields:
@@ -2381,13 +2374,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: acceptSharedHardware
       type:
         scalar: boolean
-    - name: acceptUnverifiedFingerprint
-      type:
-        scalar: boolean
     - name: acceptedDrift
-      type:
-        scalar: string
-    - name: acceptedFingerprint
       type:
         scalar: string
     - name: approved
@@ -2441,6 +2428,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: role
       type:
         scalar: string
+    - name: trust
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineTrust
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosMachineStatus
   map:
     fields:

@@ -14,7 +14,7 @@ type ChannelApplyConfiguration struct {
 	// Name of the channel, unique in the module.
 	Name *string `json:"name,omitempty"`
 	// Address in the protocol's own notation. Modbus: "coil:0", "discrete:0",
-	// "input:0" or "holding:0" (with addressing reference: "40001"), or
+	// "input:0" or "holding:0" (with addressing Reference: "40001"), or
 	// "sunspec:103:14". OPC UA: a NodeId. EtherNet/IP: a tag name. Append "[3]" for the
 	// fourth element of an array, ".5" for bit 5 of an integer, or ".low" or
 	// ".high" for one byte of a Modbus register. ".4-6" is a bit field: bits 4 to 6 of
@@ -34,7 +34,7 @@ type ChannelApplyConfiguration struct {
 	// Converts the raw value to engineering units.
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar" or "°C".
-	Unit *string `json:"unit,omitempty"`
+	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
 	// Values that users may write, in engineering units. Hold values must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Raw values that mean "no value", for example because no sensor is connected. The
@@ -110,11 +110,11 @@ func (b *ChannelApplyConfiguration) WithScaling(value *ScalingApplyConfiguration
 	return b
 }
 
-// WithUnit sets the Unit field in the declarative configuration to the given value
+// WithEngineeringUnit sets the EngineeringUnit field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Unit field is set to the value of the last call.
-func (b *ChannelApplyConfiguration) WithUnit(value string) *ChannelApplyConfiguration {
-	b.Unit = &value
+// If called multiple times, the EngineeringUnit field is set to the value of the last call.
+func (b *ChannelApplyConfiguration) WithEngineeringUnit(value string) *ChannelApplyConfiguration {
+	b.EngineeringUnit = &value
 	return b
 }
 

@@ -9,14 +9,16 @@ import (
 // ControllerSpecApplyConfiguration represents a declarative configuration of the ControllerSpec type for use
 // with apply.
 //
-// ControllerSpec selects the node of the Controller.
+// ControllerSpec selects the node of the Controller. Set at most one of nodeName,
+// machineRef and simulation.
 type ControllerSpecApplyConfiguration struct {
-	// Name of the Node. Set at most one of nodeName, machineRef and simulation.
+	// Name of the Node. Not together with machineRef or simulation.
 	NodeName *string `json:"nodeName,omitempty"`
 	// TalosMachine whose Node this Controller is. The server finds the Node by the
-	// machine's SMBIOS UUID.
+	// machine's SMBIOS UUID. Not together with nodeName or simulation.
 	MachineRef *MachineReferenceApplyConfiguration `json:"machineRef,omitempty"`
 	// Marks a Controller without a node. Its heartbeat shows whether it is alive.
+	// Not together with nodeName or machineRef.
 	Simulation *bool `json:"simulation,omitempty"`
 	// Source of a simulation Controller's heartbeat: Managed (default; the server),
 	// External (a simulator patches status.lastAlive) or Suspended (none, for drills).

@@ -22,7 +22,7 @@ type ControllerStatusApplyConfiguration struct {
 	LastAlive *v1.Time `json:"lastAlive,omitempty"`
 	// Name of the Controller's Node.
 	NodeName *string `json:"nodeName,omitempty"`
-	// Conditions: Ready.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 }
 

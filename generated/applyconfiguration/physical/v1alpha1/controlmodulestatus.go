@@ -13,7 +13,7 @@ import (
 type ControlModuleStatusApplyConfiguration struct {
 	// Generation of the spec that this status describes.
 	ObservedGeneration *int64 `json:"observedGeneration,omitempty"`
-	// Conditions: Ready, ReferencesResolved, OutputTaken.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// Number of tags, including those of tagsFrom.
 	TagCount *int32 `json:"tagCount,omitempty"`

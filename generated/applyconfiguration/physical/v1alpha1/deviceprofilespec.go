@@ -18,7 +18,7 @@ type DeviceProfileSpecApplyConfiguration struct {
 	// Without any, a profile with only SunSpec addresses fits devices with its models.
 	Devices []DeviceIdentityApplyConfiguration `json:"devices,omitempty"`
 	// Settings of Modbus devices. Only for protocol modbus.
-	Modbus *ModbusProfileApplyConfiguration `json:"modbus,omitempty"`
+	Modbus *ModbusSettingsApplyConfiguration `json:"modbus,omitempty"`
 	// Settings of EtherNet/IP devices. Only for protocol ethernetip.
 	Ethernetip *EtherNetIPProfileApplyConfiguration `json:"ethernetip,omitempty"`
 	// Channels of the device, at most 4096.
@@ -55,7 +55,7 @@ func (b *DeviceProfileSpecApplyConfiguration) WithDevices(values ...*DeviceIdent
 // WithModbus sets the Modbus field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Modbus field is set to the value of the last call.
-func (b *DeviceProfileSpecApplyConfiguration) WithModbus(value *ModbusProfileApplyConfiguration) *DeviceProfileSpecApplyConfiguration {
+func (b *DeviceProfileSpecApplyConfiguration) WithModbus(value *ModbusSettingsApplyConfiguration) *DeviceProfileSpecApplyConfiguration {
 	b.Modbus = value
 	return b
 }

@@ -25,7 +25,7 @@ type DeviceScanStatusApplyConfiguration struct {
 	Tried *int32 `json:"tried,omitempty"`
 	// Devices that answered, by address. At most 1024.
 	Devices []FoundDeviceApplyConfiguration `json:"devices,omitempty"`
-	// Conditions: Ready.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 }
 

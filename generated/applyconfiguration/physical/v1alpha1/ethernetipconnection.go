@@ -14,6 +14,7 @@ type EtherNetIPConnectionApplyConfiguration struct {
 	// empty for devices without a backplane (Micro800, drives, I/O).
 	Path *string `json:"path,omitempty"`
 	// Read only the device's identity. For devices that refuse a Forward Open.
+	// Default: the profile's, else false.
 	IdentityOnly *bool `json:"identityOnly,omitempty"`
 	// Number of CIP connections that the device accepts (1 to 256). If there are more
 	// clients, only the probe connects to the device, and the other clients use the probe.

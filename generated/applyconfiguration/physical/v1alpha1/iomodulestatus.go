@@ -32,7 +32,7 @@ type IOModuleStatusApplyConfiguration struct {
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
 	// Pod that monitors this module.
 	ProbePodName *string `json:"probePodName,omitempty"`
-	// Conditions: Ready, ControllerFound, OutOfService.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// Longest time until a silent device becomes Fault. It depends on spec.probe and
 	// on the other devices on the same line.

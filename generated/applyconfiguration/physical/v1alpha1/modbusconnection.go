@@ -17,52 +17,14 @@ type ModbusConnectionApplyConfiguration struct {
 	// Unit id (0 to 255) behind the endpoint. Default 1. Several modules can have the
 	// same endpoint; they then share one TCP connection.
 	UnitID *int32 `json:"unitID,omitempty"`
-	// Order of registers and bytes: ABCD, CDAB, BADC or DCBA. Default: the profile's, else ABCD.
-	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
-	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
-	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
-	// A wrong order gives wrong values without an error. Compare a value with a known reading.
-	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
-	// Notation of channel addresses: zeroBased (default; "holding:100") or reference
-	// ("40101" too).
-	Addressing *physicalv1alpha1.ModbusAddressing `json:"addressing,omitempty"`
-	// Close the connection after each poll. Use it with a long poll period, for
-	// devices that serve only one client at a time.
-	CloseAfterPoll *bool `json:"closeAfterPoll,omitempty"`
-	// Number of TCP connections that the device accepts (1 to 64). If there are more
-	// clients, only the probe connects to the device, and the other clients use the probe.
-	MaxConnections *int32 `json:"maxConnections,omitempty"`
-	// Frame format of requests: tcp (default), or rtu for serial gateways that forward
+	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
 	// Modbus RTU frames.
 	Framing *physicalv1alpha1.ModbusFraming `json:"framing,omitempty"`
 	// Time to wait between connecting and the first request, for devices that are not
 	// ready earlier. At most 10s. Default 0s.
 	ConnectDelay *v1.Duration `json:"connectDelay,omitempty"`
-	// Pause between a response and the next request, for devices that lose requests
-	// without it. At most 1s. Default 0s.
-	RequestDelay *v1.Duration `json:"requestDelay,omitempty"`
-	// Largest number of registers in one read request (1 to 125). Default 125.
-	MaxReadRegisters *int32 `json:"maxReadRegisters,omitempty"`
-	// Largest number of coils or discrete inputs in one read request (1 to 2000). Default 2000.
-	MaxReadBits *int32 `json:"maxReadBits,omitempty"`
-	// Largest number of unused registers or bits between two values of one read request
-	// (0 to 125). Default 16. With 0, no unused address is read.
-	MaxReadGap *int32 `json:"maxReadGap,omitempty"`
-	// Function code that writes one coil: 5 (default) or 15.
-	CoilWriteFunction *int32 `json:"coilWriteFunction,omitempty"`
-	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device
-	// answers "illegal function". Wider values and writeBlocks always use 16.
-	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty"`
-	// How a bit, bit field or byte of a register is written: mask (default; function 22)
-	// or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit,
-	// and a change by the device between the read and the write is lost.
-	BitWrite *physicalv1alpha1.ModbusBitWrite `json:"bitWrite,omitempty"`
-	// Registers or coils that the device accepts only together, at most 64 blocks. A
-	// module's list replaces that of its profile.
-	WriteBlocks []ModbusWriteBlockApplyConfiguration `json:"writeBlocks,omitempty"`
-	// Start each read of coils or discrete inputs at address 0, for devices that return
-	// wrong bits from other addresses. Only the first maxReadBits can then be read.
-	ReadBitsFromZero *bool `json:"readBitsFromZero,omitempty"`
+	// Settings of the device's model. Each replaces that of the module's profile.
+	ModbusSettingsApplyConfiguration `json:""`
 }
 
 // ModbusConnectionApplyConfiguration constructs a declarative configuration of the ModbusConnection type for use with
@@ -87,38 +49,6 @@ func (b *ModbusConnectionApplyConfiguration) WithUnitID(value int32) *ModbusConn
 	return b
 }
 
-// WithWordOrder sets the WordOrder field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the WordOrder field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithWordOrder(value physicalv1alpha1.WordOrder) *ModbusConnectionApplyConfiguration {
-	b.WordOrder = &value
-	return b
-}
-
-// WithAddressing sets the Addressing field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Addressing field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithAddressing(value physicalv1alpha1.ModbusAddressing) *ModbusConnectionApplyConfiguration {
-	b.Addressing = &value
-	return b
-}
-
-// WithCloseAfterPoll sets the CloseAfterPoll field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the CloseAfterPoll field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithCloseAfterPoll(value bool) *ModbusConnectionApplyConfiguration {
-	b.CloseAfterPoll = &value
-	return b
-}
-
-// WithMaxConnections sets the MaxConnections field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the MaxConnections field is set to the value of the last call.
-func (b *ModbusConnectionApplyConfiguration) WithMaxConnections(value int32) *ModbusConnectionApplyConfiguration {
-	b.MaxConnections = &value
-	return b
-}
-
 // WithFraming sets the Framing field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Framing field is set to the value of the last call.
@@ -135,11 +65,43 @@ func (b *ModbusConnectionApplyConfiguration) WithConnectDelay(value v1.Duration)
 	return b
 }
 
+// WithWordOrder sets the WordOrder field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the WordOrder field is set to the value of the last call.
+func (b *ModbusConnectionApplyConfiguration) WithWordOrder(value physicalv1alpha1.WordOrder) *ModbusConnectionApplyConfiguration {
+	b.ModbusSettingsApplyConfiguration.WordOrder = &value
+	return b
+}
+
+// WithAddressing sets the Addressing field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Addressing field is set to the value of the last call.
+func (b *ModbusConnectionApplyConfiguration) WithAddressing(value physicalv1alpha1.ModbusAddressing) *ModbusConnectionApplyConfiguration {
+	b.ModbusSettingsApplyConfiguration.Addressing = &value
+	return b
+}
+
+// WithCloseAfterPoll sets the CloseAfterPoll field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the CloseAfterPoll field is set to the value of the last call.
+func (b *ModbusConnectionApplyConfiguration) WithCloseAfterPoll(value bool) *ModbusConnectionApplyConfiguration {
+	b.ModbusSettingsApplyConfiguration.CloseAfterPoll = &value
+	return b
+}
+
+// WithMaxConnections sets the MaxConnections field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the MaxConnections field is set to the value of the last call.
+func (b *ModbusConnectionApplyConfiguration) WithMaxConnections(value int32) *ModbusConnectionApplyConfiguration {
+	b.ModbusSettingsApplyConfiguration.MaxConnections = &value
+	return b
+}
+
 // WithRequestDelay sets the RequestDelay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RequestDelay field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithRequestDelay(value v1.Duration) *ModbusConnectionApplyConfiguration {
-	b.RequestDelay = &value
+	b.ModbusSettingsApplyConfiguration.RequestDelay = &value
 	return b
 }
 
@@ -147,7 +109,7 @@ func (b *ModbusConnectionApplyConfiguration) WithRequestDelay(value v1.Duration)
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadRegisters field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithMaxReadRegisters(value int32) *ModbusConnectionApplyConfiguration {
-	b.MaxReadRegisters = &value
+	b.ModbusSettingsApplyConfiguration.MaxReadRegisters = &value
 	return b
 }
 
@@ -155,7 +117,7 @@ func (b *ModbusConnectionApplyConfiguration) WithMaxReadRegisters(value int32) *
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadBits field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithMaxReadBits(value int32) *ModbusConnectionApplyConfiguration {
-	b.MaxReadBits = &value
+	b.ModbusSettingsApplyConfiguration.MaxReadBits = &value
 	return b
 }
 
@@ -163,7 +125,7 @@ func (b *ModbusConnectionApplyConfiguration) WithMaxReadBits(value int32) *Modbu
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadGap field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithMaxReadGap(value int32) *ModbusConnectionApplyConfiguration {
-	b.MaxReadGap = &value
+	b.ModbusSettingsApplyConfiguration.MaxReadGap = &value
 	return b
 }
 
@@ -171,7 +133,7 @@ func (b *ModbusConnectionApplyConfiguration) WithMaxReadGap(value int32) *Modbus
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the CoilWriteFunction field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithCoilWriteFunction(value int32) *ModbusConnectionApplyConfiguration {
-	b.CoilWriteFunction = &value
+	b.ModbusSettingsApplyConfiguration.CoilWriteFunction = &value
 	return b
 }
 
@@ -179,7 +141,7 @@ func (b *ModbusConnectionApplyConfiguration) WithCoilWriteFunction(value int32) 
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RegisterWriteFunction field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithRegisterWriteFunction(value int32) *ModbusConnectionApplyConfiguration {
-	b.RegisterWriteFunction = &value
+	b.ModbusSettingsApplyConfiguration.RegisterWriteFunction = &value
 	return b
 }
 
@@ -187,7 +149,7 @@ func (b *ModbusConnectionApplyConfiguration) WithRegisterWriteFunction(value int
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the BitWrite field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithBitWrite(value physicalv1alpha1.ModbusBitWrite) *ModbusConnectionApplyConfiguration {
-	b.BitWrite = &value
+	b.ModbusSettingsApplyConfiguration.BitWrite = &value
 	return b
 }
 
@@ -199,7 +161,7 @@ func (b *ModbusConnectionApplyConfiguration) WithWriteBlocks(values ...*ModbusWr
 		if values[i] == nil {
 			panic("nil value passed to WithWriteBlocks")
 		}
-		b.WriteBlocks = append(b.WriteBlocks, *values[i])
+		b.ModbusSettingsApplyConfiguration.WriteBlocks = append(b.ModbusSettingsApplyConfiguration.WriteBlocks, *values[i])
 	}
 	return b
 }
@@ -208,6 +170,6 @@ func (b *ModbusConnectionApplyConfiguration) WithWriteBlocks(values ...*ModbusWr
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the ReadBitsFromZero field is set to the value of the last call.
 func (b *ModbusConnectionApplyConfiguration) WithReadBitsFromZero(value bool) *ModbusConnectionApplyConfiguration {
-	b.ReadBitsFromZero = &value
+	b.ModbusSettingsApplyConfiguration.ReadBitsFromZero = &value
 	return b
 }

@@ -23,7 +23,7 @@ type SequenceStatusApplyConfiguration struct {
 	// What the step does or waits for, or why the sequence failed.
 	Message *string `json:"message,omitempty"`
 	// When the step began or the sequence ended, by the runtime's clock.
-	Since *v1.Time `json:"since,omitempty"`
+	ChangedAt *v1.Time `json:"changedAt,omitempty"`
 }
 
 // SequenceStatusApplyConfiguration constructs a declarative configuration of the SequenceStatus type for use with
@@ -72,10 +72,10 @@ func (b *SequenceStatusApplyConfiguration) WithMessage(value string) *SequenceSt
 	return b
 }
 
-// WithSince sets the Since field in the declarative configuration to the given value
+// WithChangedAt sets the ChangedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Since field is set to the value of the last call.
-func (b *SequenceStatusApplyConfiguration) WithSince(value v1.Time) *SequenceStatusApplyConfiguration {
-	b.Since = &value
+// If called multiple times, the ChangedAt field is set to the value of the last call.
+func (b *SequenceStatusApplyConfiguration) WithChangedAt(value v1.Time) *SequenceStatusApplyConfiguration {
+	b.ChangedAt = &value
 	return b
 }

@@ -28,18 +28,21 @@ type TagApplyConfiguration struct {
 	// Converts the raw value to engineering units.
 	Scaling *ScalingApplyConfiguration `json:"scaling,omitempty"`
 	// Engineering unit, for example "bar".
-	Unit *string `json:"unit,omitempty"`
+	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
 	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
 	HoldValue *string `json:"holdValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the module's channel, but not widen it.
 	// The hold value must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
-	// Makes the tag a watchdog: while the runtime supervises the device, it writes a
-	// changing value to the tag each period. When the value stops changing, the device
-	// can go to its own safe state. Users cannot write the tag. A watchdog needs access
-	// Write or ReadWrite, dataType bool or an integer, no scaling and no holdValue.
-	Watchdog *bool `json:"watchdog,omitempty"`
+	// Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite,
+	// cannot have a holdValue, and cannot be written by a step.
+	// Watchdog: while the runtime supervises the device, it writes a changing value to the
+	// tag each period. When the value stops changing, the device can go to its own safe
+	// state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling.
+	// Parameter: users may also write the tag while the Unit is Idle or Held, for example
+	// the size of the next batch.
+	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
 	// Name of a channel of the module, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	Channel *string `json:"channel,omitempty"`
@@ -61,9 +64,6 @@ type TagApplyConfiguration struct {
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
 	// Report or Accept. The runtime never writes a user's value again.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
-	// Users may also write the tag while the Unit is Idle or Held, for example the size of the next batch. A parameter needs access Write
-	// or ReadWrite. It cannot have a holdValue or be a watchdog, and no step can write it.
-	Parameter *bool `json:"parameter,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -128,11 +128,11 @@ func (b *TagApplyConfiguration) WithScaling(value *ScalingApplyConfiguration) *T
 	return b
 }
 
-// WithUnit sets the Unit field in the declarative configuration to the given value
+// WithEngineeringUnit sets the EngineeringUnit field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Unit field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithUnit(value string) *TagApplyConfiguration {
-	b.Unit = &value
+// If called multiple times, the EngineeringUnit field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithEngineeringUnit(value string) *TagApplyConfiguration {
+	b.EngineeringUnit = &value
 	return b
 }
 
@@ -152,11 +152,11 @@ func (b *TagApplyConfiguration) WithRange(value *ValueRangeApplyConfiguration) *
 	return b
 }
 
-// WithWatchdog sets the Watchdog field in the declarative configuration to the given value
+// WithRole sets the Role field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Watchdog field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithWatchdog(value bool) *TagApplyConfiguration {
-	b.Watchdog = &value
+// If called multiple times, the Role field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithRole(value physicalv1alpha1.TagRole) *TagApplyConfiguration {
+	b.Role = &value
 	return b
 }
 
@@ -229,13 +229,5 @@ func (b *TagApplyConfiguration) WithAlarm(value *TagAlarmApplyConfiguration) *Ta
 // If called multiple times, the OnDifference field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.DifferencePolicy) *TagApplyConfiguration {
 	b.OnDifference = &value
-	return b
-}
-
-// WithParameter sets the Parameter field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Parameter field is set to the value of the last call.
-func (b *TagApplyConfiguration) WithParameter(value bool) *TagApplyConfiguration {
-	b.Parameter = &value
 	return b
 }

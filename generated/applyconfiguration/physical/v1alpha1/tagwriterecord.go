@@ -12,16 +12,14 @@ import (
 //
 // TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.
 type TagWriteRecordApplyConfiguration struct {
-	// ControlModule that has the tag.
-	ControlModule *string `json:"controlModule,omitempty"`
-	// Name of the tag.
-	Name *string `json:"name,omitempty"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag *string `json:"tag,omitempty"`
 	// Value in engineering units, as text.
 	Value *string `json:"value,omitempty"`
 	// Authenticated user who wrote the value.
 	Actor *string `json:"actor,omitempty"`
 	// When the write was recorded.
-	Time *v1.MicroTime `json:"time,omitempty"`
+	RequestedAt *v1.MicroTime `json:"requestedAt,omitempty"`
 	// Pending, Done, Refused or Uncertain.
 	Outcome *physicalv1alpha1.WriteOutcome `json:"outcome,omitempty"`
 	// Why the write was refused.
@@ -36,19 +34,11 @@ func TagWriteRecord() *TagWriteRecordApplyConfiguration {
 	return &TagWriteRecordApplyConfiguration{}
 }
 
-// WithControlModule sets the ControlModule field in the declarative configuration to the given value
+// WithTag sets the Tag field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ControlModule field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithControlModule(value string) *TagWriteRecordApplyConfiguration {
-	b.ControlModule = &value
-	return b
-}
-
-// WithName sets the Name field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Name field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithName(value string) *TagWriteRecordApplyConfiguration {
-	b.Name = &value
+// If called multiple times, the Tag field is set to the value of the last call.
+func (b *TagWriteRecordApplyConfiguration) WithTag(value string) *TagWriteRecordApplyConfiguration {
+	b.Tag = &value
 	return b
 }
 
@@ -68,11 +58,11 @@ func (b *TagWriteRecordApplyConfiguration) WithActor(value string) *TagWriteReco
 	return b
 }
 
-// WithTime sets the Time field in the declarative configuration to the given value
+// WithRequestedAt sets the RequestedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Time field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithTime(value v1.MicroTime) *TagWriteRecordApplyConfiguration {
-	b.Time = &value
+// If called multiple times, the RequestedAt field is set to the value of the last call.
+func (b *TagWriteRecordApplyConfiguration) WithRequestedAt(value v1.MicroTime) *TagWriteRecordApplyConfiguration {
+	b.RequestedAt = &value
 	return b
 }
 

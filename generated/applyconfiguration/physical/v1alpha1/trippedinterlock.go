@@ -16,7 +16,7 @@ type TrippedInterlockApplyConfiguration struct {
 	// Condition and the value that tripped it, for example "tank/level is 93 %, above 90 for 2s".
 	Message *string `json:"message,omitempty"`
 	// When it tripped.
-	Since *v1.Time `json:"since,omitempty"`
+	TrippedAt *v1.Time `json:"trippedAt,omitempty"`
 }
 
 // TrippedInterlockApplyConfiguration constructs a declarative configuration of the TrippedInterlock type for use with
@@ -41,10 +41,10 @@ func (b *TrippedInterlockApplyConfiguration) WithMessage(value string) *TrippedI
 	return b
 }
 
-// WithSince sets the Since field in the declarative configuration to the given value
+// WithTrippedAt sets the TrippedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Since field is set to the value of the last call.
-func (b *TrippedInterlockApplyConfiguration) WithSince(value v1.Time) *TrippedInterlockApplyConfiguration {
-	b.Since = &value
+// If called multiple times, the TrippedAt field is set to the value of the last call.
+func (b *TrippedInterlockApplyConfiguration) WithTrippedAt(value v1.Time) *TrippedInterlockApplyConfiguration {
+	b.TrippedAt = &value
 	return b
 }

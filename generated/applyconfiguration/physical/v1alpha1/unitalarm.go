@@ -12,18 +12,16 @@ import (
 //
 // UnitAlarm is an active alarm of a tag.
 type UnitAlarmApplyConfiguration struct {
-	// ControlModule that has the tag.
-	ControlModule *string `json:"controlModule,omitempty"`
-	// Name of the tag.
-	Name *string `json:"name,omitempty"`
+	// The tag, as CONTROLMODULE/TAG.
+	Tag *string `json:"tag,omitempty"`
 	// Which limit the value exceeds, for example "above 80 bar", or "true" for a bool.
 	Message *string `json:"message,omitempty"`
 	// High, Medium or Low.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
 	// What the operator does.
 	Response *string `json:"response,omitempty"`
-	// Since when the value is outside the limit.
-	Since *v1.Time `json:"since,omitempty"`
+	// When the alarm began.
+	RaisedAt *v1.Time `json:"raisedAt,omitempty"`
 	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
 	Reason *string `json:"reason,omitempty"`
 }
@@ -34,19 +32,11 @@ func UnitAlarm() *UnitAlarmApplyConfiguration {
 	return &UnitAlarmApplyConfiguration{}
 }
 
-// WithControlModule sets the ControlModule field in the declarative configuration to the given value
+// WithTag sets the Tag field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the ControlModule field is set to the value of the last call.
-func (b *UnitAlarmApplyConfiguration) WithControlModule(value string) *UnitAlarmApplyConfiguration {
-	b.ControlModule = &value
-	return b
-}
-
-// WithName sets the Name field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Name field is set to the value of the last call.
-func (b *UnitAlarmApplyConfiguration) WithName(value string) *UnitAlarmApplyConfiguration {
-	b.Name = &value
+// If called multiple times, the Tag field is set to the value of the last call.
+func (b *UnitAlarmApplyConfiguration) WithTag(value string) *UnitAlarmApplyConfiguration {
+	b.Tag = &value
 	return b
 }
 
@@ -74,11 +64,11 @@ func (b *UnitAlarmApplyConfiguration) WithResponse(value string) *UnitAlarmApply
 	return b
 }
 
-// WithSince sets the Since field in the declarative configuration to the given value
+// WithRaisedAt sets the RaisedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Since field is set to the value of the last call.
-func (b *UnitAlarmApplyConfiguration) WithSince(value v1.Time) *UnitAlarmApplyConfiguration {
-	b.Since = &value
+// If called multiple times, the RaisedAt field is set to the value of the last call.
+func (b *UnitAlarmApplyConfiguration) WithRaisedAt(value v1.Time) *UnitAlarmApplyConfiguration {
+	b.RaisedAt = &value
 	return b
 }
 

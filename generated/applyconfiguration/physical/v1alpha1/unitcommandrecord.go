@@ -21,7 +21,7 @@ type UnitCommandRecordApplyConfiguration struct {
 	// Reason that the sender gave.
 	Reason *string `json:"reason,omitempty"`
 	// When the server accepted the command.
-	Time *v1.Time `json:"time,omitempty"`
+	RequestedAt *v1.Time `json:"requestedAt,omitempty"`
 	// Accepted, Done, Refused, Superseded or Expired.
 	Outcome *physicalv1alpha1.CommandOutcome `json:"outcome,omitempty"`
 	// What the command changed, or why it was refused.
@@ -75,11 +75,11 @@ func (b *UnitCommandRecordApplyConfiguration) WithReason(value string) *UnitComm
 	return b
 }
 
-// WithTime sets the Time field in the declarative configuration to the given value
+// WithRequestedAt sets the RequestedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Time field is set to the value of the last call.
-func (b *UnitCommandRecordApplyConfiguration) WithTime(value v1.Time) *UnitCommandRecordApplyConfiguration {
-	b.Time = &value
+// If called multiple times, the RequestedAt field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithRequestedAt(value v1.Time) *UnitCommandRecordApplyConfiguration {
+	b.RequestedAt = &value
 	return b
 }
 

@@ -12,17 +12,13 @@ import (
 //
 // UnitHold shows why a Unit is held. It stays until the Unit is Running or Idle again, or a reset sequence begins.
 type UnitHoldApplyConfiguration struct {
-	// First cause of the hold.
-	Cause *physicalv1alpha1.HoldCause `json:"cause,omitempty"`
-	// IOModules that are causes of the hold.
-	Modules []string `json:"modules,omitempty"`
 	// When the hold began.
-	Since *v1.Time `json:"since,omitempty"`
+	StartedAt *v1.Time `json:"startedAt,omitempty"`
 	// State of the Unit before the hold.
 	PreviousState *physicalv1alpha1.UnitState `json:"previousState,omitempty"`
 	// Unique name of this hold. Its Events have the same name.
 	Episode *string `json:"episode,omitempty"`
-	// All causes of this hold, oldest first, at most 64.
+	// Causes of this hold, oldest first. The first one began the hold. At most 64: later ones are not listed.
 	Causes []UnitHoldCauseApplyConfiguration `json:"causes,omitempty"`
 }
 
@@ -32,29 +28,11 @@ func UnitHold() *UnitHoldApplyConfiguration {
 	return &UnitHoldApplyConfiguration{}
 }
 
-// WithCause sets the Cause field in the declarative configuration to the given value
+// WithStartedAt sets the StartedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Cause field is set to the value of the last call.
-func (b *UnitHoldApplyConfiguration) WithCause(value physicalv1alpha1.HoldCause) *UnitHoldApplyConfiguration {
-	b.Cause = &value
-	return b
-}
-
-// WithModules adds the given value to the Modules field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the Modules field.
-func (b *UnitHoldApplyConfiguration) WithModules(values ...string) *UnitHoldApplyConfiguration {
-	for i := range values {
-		b.Modules = append(b.Modules, values[i])
-	}
-	return b
-}
-
-// WithSince sets the Since field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Since field is set to the value of the last call.
-func (b *UnitHoldApplyConfiguration) WithSince(value v1.Time) *UnitHoldApplyConfiguration {
-	b.Since = &value
+// If called multiple times, the StartedAt field is set to the value of the last call.
+func (b *UnitHoldApplyConfiguration) WithStartedAt(value v1.Time) *UnitHoldApplyConfiguration {
+	b.StartedAt = &value
 	return b
 }
 

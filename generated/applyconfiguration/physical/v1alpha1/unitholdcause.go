@@ -17,7 +17,7 @@ type UnitHoldCauseApplyConfiguration struct {
 	// User, interlock, IOModule, sequence or part of the system that caused the hold.
 	Object *string `json:"object,omitempty"`
 	// When the server detected it.
-	At *v1.Time `json:"at,omitempty"`
+	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
 	// Cause in a sentence.
 	Message *string `json:"message,omitempty"`
 }
@@ -44,11 +44,11 @@ func (b *UnitHoldCauseApplyConfiguration) WithObject(value string) *UnitHoldCaus
 	return b
 }
 
-// WithAt sets the At field in the declarative configuration to the given value
+// WithDetectedAt sets the DetectedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the At field is set to the value of the last call.
-func (b *UnitHoldCauseApplyConfiguration) WithAt(value v1.Time) *UnitHoldCauseApplyConfiguration {
-	b.At = &value
+// If called multiple times, the DetectedAt field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithDetectedAt(value v1.Time) *UnitHoldCauseApplyConfiguration {
+	b.DetectedAt = &value
 	return b
 }
 

@@ -24,8 +24,7 @@ type UnitStatusApplyConfiguration struct {
 	LastCommand *UnitCommandRecordApplyConfiguration `json:"lastCommand,omitempty"`
 	// Pod that runs the Unit. Only this runtime may write values for users.
 	RuntimePodName *string `json:"runtimePodName,omitempty"`
-	// Conditions: Ready, EquipmentHealthy, SafeState, RuntimeReady, RuntimeDeployed, ReferencesResolved, InterlockBypassed,
-	// WatchdogFailed, Publishing, TransientStateTimeout, Restored.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// When the state last changed.
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
@@ -33,9 +32,9 @@ type UnitStatusApplyConfiguration struct {
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
 	// Values that users wrote to the Unit's tags, newest first, at most 32.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
-	// Modules that the last START or RESTART ignored by override. Such a module does not hold the Unit until
-	// its state changes. The list is cleared when the Unit is held or Idle.
-	Overridden []OverriddenModuleApplyConfiguration `json:"overridden,omitempty"`
+	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
+	// until its state changes. The list is cleared when the Unit is held or Idle.
+	Overridden []OverriddenObjectApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.
 	RuntimePodUID *types.UID `json:"runtimePodUID,omitempty"`
 	// Alarms of the Unit's tags that are active now, the most urgent first, at most 32.
@@ -151,7 +150,7 @@ func (b *UnitStatusApplyConfiguration) WithWrites(values ...*TagWriteRecordApply
 // WithOverridden adds the given value to the Overridden field in the declarative configuration
 // and returns the receiver, so that objects can be build by chaining "With" function invocations.
 // If called multiple times, values provided by each call will be appended to the Overridden field.
-func (b *UnitStatusApplyConfiguration) WithOverridden(values ...*OverriddenModuleApplyConfiguration) *UnitStatusApplyConfiguration {
+func (b *UnitStatusApplyConfiguration) WithOverridden(values ...*OverriddenObjectApplyConfiguration) *UnitStatusApplyConfiguration {
 	for i := range values {
 		if values[i] == nil {
 			panic("nil value passed to WithOverridden")

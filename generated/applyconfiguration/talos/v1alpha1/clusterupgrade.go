@@ -11,8 +11,9 @@ type ClusterUpgradeApplyConfiguration struct {
 	// that run another version, and new machines install it. Each machine keeps its
 	// schematic. Default: the server does not upgrade Talos.
 	TalosVersion *string `json:"talosVersion,omitempty"`
-	// Stops upgrades before the next machine. A machine that has begun finishes.
-	Paused *bool `json:"paused,omitempty"`
+	// Stops upgrades before the next machine. A machine that has begun finishes, and
+	// all other work goes on. spec.paused stops all work at once.
+	PauseBeforeNextMachine *bool `json:"pauseBeforeNextMachine,omitempty"`
 	// Times at which a machine may begin, at most 16. Default: at any time.
 	Windows []MaintenanceWindowApplyConfiguration `json:"windows,omitempty"`
 	// Increase this number to repeat a step that has failed.
@@ -33,11 +34,11 @@ func (b *ClusterUpgradeApplyConfiguration) WithTalosVersion(value string) *Clust
 	return b
 }
 
-// WithPaused sets the Paused field in the declarative configuration to the given value
+// WithPauseBeforeNextMachine sets the PauseBeforeNextMachine field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Paused field is set to the value of the last call.
-func (b *ClusterUpgradeApplyConfiguration) WithPaused(value bool) *ClusterUpgradeApplyConfiguration {
-	b.Paused = &value
+// If called multiple times, the PauseBeforeNextMachine field is set to the value of the last call.
+func (b *ClusterUpgradeApplyConfiguration) WithPauseBeforeNextMachine(value bool) *ClusterUpgradeApplyConfiguration {
+	b.PauseBeforeNextMachine = &value
 	return b
 }
 

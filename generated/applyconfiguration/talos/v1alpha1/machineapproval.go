@@ -15,13 +15,11 @@ type MachineApprovalApplyConfiguration struct {
 	// Authenticated user who approved the machine.
 	User *string `json:"user,omitempty"`
 	// When the machine was approved.
-	Time *v1.Time `json:"time,omitempty"`
+	ApprovedAt *v1.Time `json:"approvedAt,omitempty"`
 	// Identity that was approved.
 	Identity *MachineIdentityApplyConfiguration `json:"identity,omitempty"`
-	// Fingerprint that was accepted, if any.
-	Fingerprint *string `json:"fingerprint,omitempty"`
-	// Whether the user accepted a transfer without a verified fingerprint.
-	UnverifiedFingerprint *bool `json:"unverifiedFingerprint,omitempty"`
+	// Value of spec.trust that was approved.
+	Trust *MachineTrustApplyConfiguration `json:"trust,omitempty"`
 	// Role that was approved.
 	Role *talosv1alpha1.MachineRole `json:"role,omitempty"`
 	// Disk that spec.install selected at the approval. Talos is installed only on this
@@ -46,11 +44,11 @@ func (b *MachineApprovalApplyConfiguration) WithUser(value string) *MachineAppro
 	return b
 }
 
-// WithTime sets the Time field in the declarative configuration to the given value
+// WithApprovedAt sets the ApprovedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Time field is set to the value of the last call.
-func (b *MachineApprovalApplyConfiguration) WithTime(value v1.Time) *MachineApprovalApplyConfiguration {
-	b.Time = &value
+// If called multiple times, the ApprovedAt field is set to the value of the last call.
+func (b *MachineApprovalApplyConfiguration) WithApprovedAt(value v1.Time) *MachineApprovalApplyConfiguration {
+	b.ApprovedAt = &value
 	return b
 }
 
@@ -62,19 +60,11 @@ func (b *MachineApprovalApplyConfiguration) WithIdentity(value *MachineIdentityA
 	return b
 }
 
-// WithFingerprint sets the Fingerprint field in the declarative configuration to the given value
+// WithTrust sets the Trust field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Fingerprint field is set to the value of the last call.
-func (b *MachineApprovalApplyConfiguration) WithFingerprint(value string) *MachineApprovalApplyConfiguration {
-	b.Fingerprint = &value
-	return b
-}
-
-// WithUnverifiedFingerprint sets the UnverifiedFingerprint field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the UnverifiedFingerprint field is set to the value of the last call.
-func (b *MachineApprovalApplyConfiguration) WithUnverifiedFingerprint(value bool) *MachineApprovalApplyConfiguration {
-	b.UnverifiedFingerprint = &value
+// If called multiple times, the Trust field is set to the value of the last call.
+func (b *MachineApprovalApplyConfiguration) WithTrust(value *MachineTrustApplyConfiguration) *MachineApprovalApplyConfiguration {
+	b.Trust = value
 	return b
 }
 

@@ -12,13 +12,15 @@ import (
 //
 // MachineOperation is work that takes a running machine out of service.
 type MachineOperationApplyConfiguration struct {
-	// Upgrade, Reboot, Restart, Reset or Replace.
+	// Unique id of the operation. A ConsentRequest names it.
+	ID *string `json:"id,omitempty"`
+	// Upgrade, Reboot, RestartAPIServer, Reset or Replace.
 	Type *talosv1alpha1.OperationType `json:"type,omitempty"`
 	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.
 	Step *talosv1alpha1.OperationStep `json:"step,omitempty"`
 	// What the operation does or waits for. After a failure: what to do.
 	Message *string `json:"message,omitempty"`
-	// When the operation was requested or planned. It identifies the operation in a ConsentRequest.
+	// When the operation was requested or planned.
 	CreatedAt *v1.Time `json:"createdAt,omitempty"`
 	// When the current step began.
 	StepStartedAt *v1.Time `json:"stepStartedAt,omitempty"`
@@ -38,6 +40,14 @@ type MachineOperationApplyConfiguration struct {
 // apply.
 func MachineOperation() *MachineOperationApplyConfiguration {
 	return &MachineOperationApplyConfiguration{}
+}
+
+// WithID sets the ID field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ID field is set to the value of the last call.
+func (b *MachineOperationApplyConfiguration) WithID(value string) *MachineOperationApplyConfiguration {
+	b.ID = &value
+	return b
 }
 
 // WithType sets the Type field in the declarative configuration to the given value

@@ -7,7 +7,7 @@ package v1alpha1
 //
 // MachineReview shows all that a machine gets if it is approved. It contains no values from Secrets.
 type MachineReviewApplyConfiguration struct {
-	// Identifies this review. If a write to talosmachines/approval has it, the write fails
+	// Identifies this review. If an approval has it, the write fails
 	// with 409 after a change of the machine, its cluster or their Secrets.
 	Hash *string `json:"hash,omitempty"`
 	// Identity that the machine must report.

@@ -13,8 +13,8 @@ import (
 type MachineUpdateApplyConfiguration struct {
 	// SHA-256 of the new configuration.
 	Hash *string `json:"hash,omitempty"`
-	// Since when the machine should have the new configuration.
-	Since *v1.Time `json:"since,omitempty"`
+	// When the server found that the machine needs the new configuration.
+	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
 	// Whether the change needs a reboot, according to a dry run. It then waits for a
 	// request to talosmachines/reboot.
 	RebootRequired *bool `json:"rebootRequired,omitempty"`
@@ -38,11 +38,11 @@ func (b *MachineUpdateApplyConfiguration) WithHash(value string) *MachineUpdateA
 	return b
 }
 
-// WithSince sets the Since field in the declarative configuration to the given value
+// WithDetectedAt sets the DetectedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Since field is set to the value of the last call.
-func (b *MachineUpdateApplyConfiguration) WithSince(value v1.Time) *MachineUpdateApplyConfiguration {
-	b.Since = &value
+// If called multiple times, the DetectedAt field is set to the value of the last call.
+func (b *MachineUpdateApplyConfiguration) WithDetectedAt(value v1.Time) *MachineUpdateApplyConfiguration {
+	b.DetectedAt = &value
 	return b
 }
 

@@ -14,10 +14,10 @@ type TalosClusterSpecApplyConfiguration struct {
 	// fieldplane server, not in this object's namespace. It must have the label
 	// talos.fieldplane.dev/cluster: <namespace>.<name> of this TalosCluster. Immutable.
 	SecretsRef *SecretReferenceApplyConfiguration `json:"secretsRef,omitempty"`
-	// Talos version of the generated configuration, for example v1.13. It fixes the
-	// configuration's defaults (the version contract). Therefore it does not change
-	// when the machines are upgraded. Immutable.
-	TalosVersion *string `json:"talosVersion,omitempty"`
+	// Talos version whose format and defaults the generated configuration has, for
+	// example v1.13. It does not change when the machines are upgraded: see
+	// upgrade.talosVersion. Immutable.
+	VersionContract *string `json:"versionContract,omitempty"`
 	// Kubernetes version of the cluster, for example v1.36.2.
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
 	// Installer image. Default: the image of the Talos version.
@@ -57,11 +57,11 @@ func (b *TalosClusterSpecApplyConfiguration) WithSecretsRef(value *SecretReferen
 	return b
 }
 
-// WithTalosVersion sets the TalosVersion field in the declarative configuration to the given value
+// WithVersionContract sets the VersionContract field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the TalosVersion field is set to the value of the last call.
-func (b *TalosClusterSpecApplyConfiguration) WithTalosVersion(value string) *TalosClusterSpecApplyConfiguration {
-	b.TalosVersion = &value
+// If called multiple times, the VersionContract field is set to the value of the last call.
+func (b *TalosClusterSpecApplyConfiguration) WithVersionContract(value string) *TalosClusterSpecApplyConfiguration {
+	b.VersionContract = &value
 	return b
 }
 

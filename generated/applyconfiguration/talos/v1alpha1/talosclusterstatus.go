@@ -17,7 +17,7 @@ type TalosClusterStatusApplyConfiguration struct {
 	Discovery *DiscoveryStatusApplyConfiguration `json:"discovery,omitempty"`
 	// Number of machines of the cluster, by phase.
 	Machines *MachineCountsApplyConfiguration `json:"machines,omitempty"`
-	// Conditions: Ready, BundleReady, DiscoveryReady, Bootstrapped.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// The bootstrap of the cluster's etcd. It happens once and is recorded in advance.
 	Bootstrap *ClusterBootstrapApplyConfiguration `json:"bootstrap,omitempty"`

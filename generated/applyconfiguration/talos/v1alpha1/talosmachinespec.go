@@ -41,12 +41,9 @@ type TalosMachineSpecApplyConfiguration struct {
 	// Talos configuration patches for this machine, at most 32. They apply after those of
 	// the cluster.
 	ConfigPatches []ConfigPatchApplyConfiguration `json:"configPatches,omitempty"`
-	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
-	// Configuration is sent only to a machine with this fingerprint.
-	AcceptedFingerprint *string `json:"acceptedFingerprint,omitempty"`
-	// Accepts that a control plane machine is configured without comparing the
-	// fingerprint on its console. Recorded in status.approval.
-	AcceptUnverifiedFingerprint *bool `json:"acceptUnverifiedFingerprint,omitempty"`
+	// How the server knows that the right machine gets the configuration. The approval of a
+	// control plane needs it. Without it, a worker's certificate is not checked.
+	Trust *MachineTrustApplyConfiguration `json:"trust,omitempty"`
 	// Accepts that this machine has the same serial number or MAC address as another TalosMachine.
 	AcceptSharedHardware *bool `json:"acceptSharedHardware,omitempty"`
 	// Accepts that the server overwrites a configuration that it did not send. It is the
@@ -177,19 +174,11 @@ func (b *TalosMachineSpecApplyConfiguration) WithConfigPatches(values ...*Config
 	return b
 }
 
-// WithAcceptedFingerprint sets the AcceptedFingerprint field in the declarative configuration to the given value
+// WithTrust sets the Trust field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the AcceptedFingerprint field is set to the value of the last call.
-func (b *TalosMachineSpecApplyConfiguration) WithAcceptedFingerprint(value string) *TalosMachineSpecApplyConfiguration {
-	b.AcceptedFingerprint = &value
-	return b
-}
-
-// WithAcceptUnverifiedFingerprint sets the AcceptUnverifiedFingerprint field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the AcceptUnverifiedFingerprint field is set to the value of the last call.
-func (b *TalosMachineSpecApplyConfiguration) WithAcceptUnverifiedFingerprint(value bool) *TalosMachineSpecApplyConfiguration {
-	b.AcceptUnverifiedFingerprint = &value
+// If called multiple times, the Trust field is set to the value of the last call.
+func (b *TalosMachineSpecApplyConfiguration) WithTrust(value *MachineTrustApplyConfiguration) *TalosMachineSpecApplyConfiguration {
+	b.Trust = value
 	return b
 }
 

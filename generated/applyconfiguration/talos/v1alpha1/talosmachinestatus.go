@@ -35,8 +35,7 @@ type TalosMachineStatusApplyConfiguration struct {
 	TalosVersion *string `json:"talosVersion,omitempty"`
 	// Name of the machine's Node.
 	NodeName *string `json:"nodeName,omitempty"`
-	// Conditions: Rendered, Configured, Ready, UpToDate, Drifted, RebootRequired,
-	// BackInMaintenance, Paused, SharesHardware, and one for each problem.
+	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
 	// A change of the running machine's configuration that is in progress or waits.
 	Update *MachineUpdateApplyConfiguration `json:"update,omitempty"`

@@ -473,7 +473,7 @@ export interface ModuleChannel {
   deviceType?: string
   count?: number /* int32 */
   access?: Access
-  unit?: string
+  engineeringUnit?: string
   range?: ValueRange
   source?: ChannelSource
   problem?: string

@@ -7,23 +7,26 @@ import (
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// ModbusProfileApplyConfiguration represents a declarative configuration of the ModbusProfile type for use
+// ModbusSettingsApplyConfiguration represents a declarative configuration of the ModbusSettings type for use
 // with apply.
 //
-// ModbusProfile has the settings that all Modbus devices of a model share. They have
-// the same meaning as in spec.modbus of an IOModule.
-type ModbusProfileApplyConfiguration struct {
+// ModbusSettings are the settings that all Modbus devices of a model share. A module's
+// setting replaces that of its DeviceProfile.
+type ModbusSettingsApplyConfiguration struct {
 	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
 	// CDAB and DCBA reverse the registers of a wider number, but not of a text. BADC and
 	// DCBA swap the two bytes of every register: also of 16-bit values, of texts, and
 	// before bits and bytes are selected. A channel's or tag's wordOrder overrides it.
+	// A wrong order gives wrong values without an error. Compare a value with a known reading.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
-	// Notation of addresses in the profile's channels: zeroBased (default;
-	// "holding:100") or reference ("40101" too).
+	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
+	// ("40101" too). If a profile has Reference, its modules have it too.
 	Addressing *physicalv1alpha1.ModbusAddressing `json:"addressing,omitempty"`
-	// Close the connection after each poll.
+	// Close the connection after each poll. Use it with a long poll period, for
+	// devices that serve only one client at a time.
 	CloseAfterPoll *bool `json:"closeAfterPoll,omitempty"`
-	// Number of TCP connections that the device accepts (1 to 64).
+	// Number of TCP connections that the device accepts (1 to 64). If there are more
+	// clients, only the probe connects to the device, and the other clients use the probe.
 	MaxConnections *int32 `json:"maxConnections,omitempty"`
 	// Pause between a response and the next request, for devices that lose requests
 	// without it. At most 1s. Default 0s.
@@ -40,8 +43,8 @@ type ModbusProfileApplyConfiguration struct {
 	// Function code that writes one register: 6 or 16. Default: 6, and 16 if the device
 	// answers "illegal function". Wider values and writeBlocks always use 16.
 	RegisterWriteFunction *int32 `json:"registerWriteFunction,omitempty"`
-	// How a bit, bit field or byte of a register is written: mask (default; function 22)
-	// or readModifyWrite. With readModifyWrite, the whole register belongs to one Unit,
+	// How a bit, bit field or byte of a register is written: Mask (default; function 22)
+	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,
 	// and a change by the device between the read and the write is lost.
 	BitWrite *physicalv1alpha1.ModbusBitWrite `json:"bitWrite,omitempty"`
 	// Registers or coils that the device accepts only together, at most 64 blocks. A
@@ -52,16 +55,16 @@ type ModbusProfileApplyConfiguration struct {
 	ReadBitsFromZero *bool `json:"readBitsFromZero,omitempty"`
 }
 
-// ModbusProfileApplyConfiguration constructs a declarative configuration of the ModbusProfile type for use with
+// ModbusSettingsApplyConfiguration constructs a declarative configuration of the ModbusSettings type for use with
 // apply.
-func ModbusProfile() *ModbusProfileApplyConfiguration {
-	return &ModbusProfileApplyConfiguration{}
+func ModbusSettings() *ModbusSettingsApplyConfiguration {
+	return &ModbusSettingsApplyConfiguration{}
 }
 
 // WithWordOrder sets the WordOrder field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the WordOrder field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithWordOrder(value physicalv1alpha1.WordOrder) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithWordOrder(value physicalv1alpha1.WordOrder) *ModbusSettingsApplyConfiguration {
 	b.WordOrder = &value
 	return b
 }
@@ -69,7 +72,7 @@ func (b *ModbusProfileApplyConfiguration) WithWordOrder(value physicalv1alpha1.W
 // WithAddressing sets the Addressing field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the Addressing field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithAddressing(value physicalv1alpha1.ModbusAddressing) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithAddressing(value physicalv1alpha1.ModbusAddressing) *ModbusSettingsApplyConfiguration {
 	b.Addressing = &value
 	return b
 }
@@ -77,7 +80,7 @@ func (b *ModbusProfileApplyConfiguration) WithAddressing(value physicalv1alpha1.
 // WithCloseAfterPoll sets the CloseAfterPoll field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the CloseAfterPoll field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithCloseAfterPoll(value bool) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithCloseAfterPoll(value bool) *ModbusSettingsApplyConfiguration {
 	b.CloseAfterPoll = &value
 	return b
 }
@@ -85,7 +88,7 @@ func (b *ModbusProfileApplyConfiguration) WithCloseAfterPoll(value bool) *Modbus
 // WithMaxConnections sets the MaxConnections field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxConnections field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithMaxConnections(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithMaxConnections(value int32) *ModbusSettingsApplyConfiguration {
 	b.MaxConnections = &value
 	return b
 }
@@ -93,7 +96,7 @@ func (b *ModbusProfileApplyConfiguration) WithMaxConnections(value int32) *Modbu
 // WithRequestDelay sets the RequestDelay field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RequestDelay field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithRequestDelay(value v1.Duration) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithRequestDelay(value v1.Duration) *ModbusSettingsApplyConfiguration {
 	b.RequestDelay = &value
 	return b
 }
@@ -101,7 +104,7 @@ func (b *ModbusProfileApplyConfiguration) WithRequestDelay(value v1.Duration) *M
 // WithMaxReadRegisters sets the MaxReadRegisters field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadRegisters field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithMaxReadRegisters(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithMaxReadRegisters(value int32) *ModbusSettingsApplyConfiguration {
 	b.MaxReadRegisters = &value
 	return b
 }
@@ -109,7 +112,7 @@ func (b *ModbusProfileApplyConfiguration) WithMaxReadRegisters(value int32) *Mod
 // WithMaxReadBits sets the MaxReadBits field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadBits field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithMaxReadBits(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithMaxReadBits(value int32) *ModbusSettingsApplyConfiguration {
 	b.MaxReadBits = &value
 	return b
 }
@@ -117,7 +120,7 @@ func (b *ModbusProfileApplyConfiguration) WithMaxReadBits(value int32) *ModbusPr
 // WithMaxReadGap sets the MaxReadGap field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the MaxReadGap field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithMaxReadGap(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithMaxReadGap(value int32) *ModbusSettingsApplyConfiguration {
 	b.MaxReadGap = &value
 	return b
 }
@@ -125,7 +128,7 @@ func (b *ModbusProfileApplyConfiguration) WithMaxReadGap(value int32) *ModbusPro
 // WithCoilWriteFunction sets the CoilWriteFunction field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the CoilWriteFunction field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithCoilWriteFunction(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithCoilWriteFunction(value int32) *ModbusSettingsApplyConfiguration {
 	b.CoilWriteFunction = &value
 	return b
 }
@@ -133,7 +136,7 @@ func (b *ModbusProfileApplyConfiguration) WithCoilWriteFunction(value int32) *Mo
 // WithRegisterWriteFunction sets the RegisterWriteFunction field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RegisterWriteFunction field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithRegisterWriteFunction(value int32) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithRegisterWriteFunction(value int32) *ModbusSettingsApplyConfiguration {
 	b.RegisterWriteFunction = &value
 	return b
 }
@@ -141,7 +144,7 @@ func (b *ModbusProfileApplyConfiguration) WithRegisterWriteFunction(value int32)
 // WithBitWrite sets the BitWrite field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the BitWrite field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithBitWrite(value physicalv1alpha1.ModbusBitWrite) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithBitWrite(value physicalv1alpha1.ModbusBitWrite) *ModbusSettingsApplyConfiguration {
 	b.BitWrite = &value
 	return b
 }
@@ -149,7 +152,7 @@ func (b *ModbusProfileApplyConfiguration) WithBitWrite(value physicalv1alpha1.Mo
 // WithWriteBlocks adds the given value to the WriteBlocks field in the declarative configuration
 // and returns the receiver, so that objects can be build by chaining "With" function invocations.
 // If called multiple times, values provided by each call will be appended to the WriteBlocks field.
-func (b *ModbusProfileApplyConfiguration) WithWriteBlocks(values ...*ModbusWriteBlockApplyConfiguration) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithWriteBlocks(values ...*ModbusWriteBlockApplyConfiguration) *ModbusSettingsApplyConfiguration {
 	for i := range values {
 		if values[i] == nil {
 			panic("nil value passed to WithWriteBlocks")
@@ -162,7 +165,7 @@ func (b *ModbusProfileApplyConfiguration) WithWriteBlocks(values ...*ModbusWrite
 // WithReadBitsFromZero sets the ReadBitsFromZero field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the ReadBitsFromZero field is set to the value of the last call.
-func (b *ModbusProfileApplyConfiguration) WithReadBitsFromZero(value bool) *ModbusProfileApplyConfiguration {
+func (b *ModbusSettingsApplyConfiguration) WithReadBitsFromZero(value bool) *ModbusSettingsApplyConfiguration {
 	b.ReadBitsFromZero = &value
 	return b
 }

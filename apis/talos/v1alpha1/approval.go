@@ -44,3 +44,8 @@ func (m *TalosMachine) AwaitsApproval() bool {
 func IsApproved(machine *TalosMachine) bool {
 	return machine.Spec.Approved != nil && *machine.Spec.Approved
 }
+
+// IsConfigured reports whether a machine has taken its first configuration.
+func IsConfigured(machine *TalosMachine) bool {
+	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
+}

@@ -202,11 +202,11 @@ func (a specChange) String() string {
 func classify(stored, machine *talos.TalosMachine, subresource string, labels []string) specChange {
 	wasApproved := talos.IsApproved(stored)
 	isApproved := talos.IsApproved(machine)
-	fields := guardedChanges(stored, machine, openInPendingMachine)
+	allowed := openInPendingMachine
 	if wasApproved {
-		fields = harmfulChanges(stored, machine)
+		allowed = harmless
 	}
-	fields = append(fields, labels...)
+	fields := append(guardedChanges(stored, machine, allowed), labels...)
 
 	switch {
 	case isApproved && !wasApproved:
@@ -214,7 +214,7 @@ func classify(stored, machine *talos.TalosMachine, subresource string, labels []
 	case wasApproved && !isApproved:
 		return specChange{kind: unapproving}
 	// A false machine can report the right identity. So before the transfer, the endpoint decides which machine gets the configuration.
-	case configured(stored) && slices.Equal(fields, []string{"spec.endpoint"}) && subresource != Subresource:
+	case talos.IsConfigured(stored) && slices.Equal(fields, []string{"spec.endpoint"}) && subresource != Subresource:
 		return specChange{kind: moving}
 	case len(fields) > 0 && wasApproved:
 		return specChange{kind: altering, fields: fields}
@@ -225,8 +225,4 @@ func classify(stored, machine *talos.TalosMachine, subresource string, labels []
 		return specChange{kind: writing}
 	}
 	return specChange{}
-}
-
-func configured(machine *talos.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }

@@ -19,15 +19,16 @@ var keptFields = []string{
 // claim is a record that a manifest or a field manager has set a field of the spec.
 type claim struct{ manager, field string }
 
-// newClaims returns the fields of the spec that managedFields or the annotation of kubectl apply newly claim. With a false claim, an
-// approver's next apply of an unchanged manifest would remove the field, or keep one that the manifest no longer has.
-func newClaims(stored, object metav1.Object) []string {
+// newClaims returns the fields of the spec that managedFields or the annotation of kubectl apply newly claim, except for the given paths.
+// With a false claim, an approver's next apply of an unchanged manifest would remove the field, or keep one that it no longer has.
+func newClaims(stored, object metav1.Object, except []string) []string {
 	before := claimsOf(stored)
 	var fields []string
 	for c, value := range claimsOf(object) {
 		former, existed := before[c]
 		known := existed && reflect.DeepEqual(former, value)
-		if !known && !slices.Contains(keptFields, c.field) {
+		excepted := slices.ContainsFunc(except, func(path string) bool { return strings.HasPrefix(path+".", "spec."+c.field+".") })
+		if !known && !excepted && !slices.Contains(keptFields, c.field) {
 			fields = append(fields, "the field manager of spec."+c.field)
 		}
 	}

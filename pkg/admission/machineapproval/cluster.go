@@ -28,7 +28,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		if stored, ok = a.GetOldObject().(*talos.TalosCluster); !ok {
 			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", PluginName, a.GetOldObject()))
 		}
-		fields := harmfulChanges(stored, cluster)
+		fields := guardedChanges(stored, cluster, harmless)
 		// The server pauses upgrades after a restore of its store.
 		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})
 		pausesUpgrades := changesOnlyPause && cluster.Spec.Upgrade.PauseBeforeNextMachine

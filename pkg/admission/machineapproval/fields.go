@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -39,22 +40,28 @@ var (
 	notEdited = []string{"apiVersion", "kind", "metadata.resourceVersion", "metadata.generation", "metadata.managedFields", "status"}
 )
 
-// guardedChanges returns the changed fields of an object that are not in a list.
+// guardedChanges returns the changed fields of an object that are not in a list, and its new claims to such fields.
 func guardedChanges(stored, object metav1.Object, allowed []string) []string {
 	ignored := slices.Concat(allowed, notEdited)
 	if stored.GetDeletionTimestamp() != nil {
 		// Other controllers remove them to complete the deletion.
 		ignored = append(ignored, "metadata.finalizers", "metadata.ownerReferences")
 	}
-	return difference.Fields(stored, object, ignored...)
+	if !addsOwner(stored, object) {
+		// The garbage collector removes an owner that is deleted without its dependents.
+		ignored = append(ignored, "metadata.ownerReferences")
+	}
+	fields := difference.Fields(stored, object, ignored...)
+	return append(fields, newClaims(stored, object, slices.Concat(allowed, fields))...)
 }
 
-// harmfulChanges returns the changes of an approved machine or its cluster that need the verb.
-func harmfulChanges(stored, object metav1.Object) []string {
-	if fields := guardedChanges(stored, object, harmless); len(fields) > 0 {
-		return fields
-	}
-	return newClaims(stored, object)
+// addsOwner reports whether an object has a new or changed owner reference.
+func addsOwner(stored, object metav1.Object) bool {
+	return slices.ContainsFunc(object.GetOwnerReferences(), func(owner metav1.OwnerReference) bool {
+		return !slices.ContainsFunc(stored.GetOwnerReferences(), func(former metav1.OwnerReference) bool {
+			return reflect.DeepEqual(former, owner)
+		})
+	})
 }
 
 // selectingLabels returns the changed labels of a machine by which its cluster selects patches, for any role.

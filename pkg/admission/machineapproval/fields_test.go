@@ -56,7 +56,8 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		walk := func(name string, meta *metav1.ObjectMeta, spec any, open []string, write func() error) {
 			check := func(path string) {
 				want := int32(http.StatusForbidden)
-				if slices.ContainsFunc(open, func(entry string) bool { return strings.HasPrefix(path, entry+".") }) {
+				removesOwners := path == "OwnerReferences."
+				if removesOwners || slices.ContainsFunc(open, func(entry string) bool { return strings.HasPrefix(path, entry+".") }) {
 					want = http.StatusOK
 				}
 				assert.Equal(t, want, code(write()), "seed %d, %s, %s", seed, name, path)
@@ -183,4 +184,23 @@ func TestFinalizersCanBeRemovedDuringDeletion(t *testing.T) {
 	machine := stored.DeepCopy()
 	stored.Finalizers = []string{metav1.FinalizerDeleteDependents}
 	assert.NoError(t, validate(newPlugin(&recorder{}), stored, machine, "", false, "garbage-collector"))
+}
+
+// Req: I-13
+func TestEditorCannotAddRecordsOfGuardedFields(t *testing.T) {
+	const record = `{"spec":{"configPatches":[]}}`
+	withRecord := func(machine *talos.TalosMachine) *talos.TalosMachine {
+		machine.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: record}
+		return machine
+	}
+	moved := withRecord(approved())
+	moved.Spec.Endpoint = "192.0.2.99"
+	for name, write := range map[string][2]*talos.TalosMachine{
+		"added at creation":         {nil, withRecord(pending())},
+		"added before the approval": {pending(), withRecord(pending())},
+		"added with an endpoint":    {approved(), moved},
+	} {
+		err := validate(newPlugin(&recorder{}), write[0], write[1], "", false, "editor")
+		assert.ErrorContains(t, err, "the field manager of spec.configPatches", name)
+	}
 }

@@ -369,7 +369,7 @@ func (a approveCommand) renewalReason(shown *v1alpha1.TalosMachine) string {
 		return "The machine is back in maintenance mode. A renewed approval installs it again."
 	}
 	given := shown.Status.Approval
-	if !approved(shown) || configured(shown) || given == nil || given.InstallDisk == nil {
+	if !approved(shown) || v1alpha1.IsConfigured(shown) || given == nil || given.InstallDisk == nil {
 		return ""
 	}
 	install := a.values.applyTo(shown).Spec.Install

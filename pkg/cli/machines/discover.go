@@ -279,7 +279,7 @@ func (d discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[s
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
 		case machine.Status.ObservedEndpoint != "" &&
-			(!configured(machine) || condition(machine, v1alpha1.ConditionBackInMaintenance) != nil):
+			(!v1alpha1.IsConfigured(machine) || condition(machine, v1alpha1.ConditionBackInMaintenance) != nil):
 			old = append(old, sighting{machine, false})
 		}
 	}

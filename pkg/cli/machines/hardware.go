@@ -69,7 +69,7 @@ func describeApproval(machine *v1alpha1.TalosMachine, now time.Time) string {
 	switch given := machine.Status.Approval; {
 	case spec.Rejected != nil:
 		return "rejected: " + terminal.Clean(spec.Rejected.Reason)
-	case !approved(machine) && configured(machine):
+	case !approved(machine) && v1alpha1.IsConfigured(machine):
 		return "none: the machine keeps its configuration and gets no changes"
 	case !approved(machine):
 		return "none: the machine waits and is unchanged"

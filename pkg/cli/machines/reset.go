@@ -34,7 +34,7 @@ func NewResetCommand(env connection.Environment) *cobra.Command {
 		// The help lists the flags below.
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			return completeMachines(env, configured)(cmd, append([]string{"machine"}, args...), toComplete)
+			return completeMachines(env, v1alpha1.IsConfigured)(cmd, append([]string{"machine"}, args...), toComplete)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {

@@ -76,7 +76,7 @@ func (u unapproveCommand) run(ctx context.Context) error {
 func printConsequences(out io.Writer, machine *v1alpha1.TalosMachine) {
 	sent := machine.Status.Configuration
 	switch {
-	case configured(machine):
+	case v1alpha1.IsConfigured(machine):
 		fmt.Fprint(out, "\nThis stops configuration changes, a waiting reboot and the monitoring of the node.\n")
 		node := "It"
 		if machine.Status.NodeName != "" {

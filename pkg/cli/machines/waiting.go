@@ -21,11 +21,6 @@ func condition(machine *v1alpha1.TalosMachine, kind string) *metav1.Condition {
 	return nil
 }
 
-// configured reports whether the machine has accepted a configuration.
-func configured(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
-}
-
 // approvalReason returns why a machine needs an approver, or "".
 func approvalReason(machine *v1alpha1.TalosMachine) string {
 	var parts []string

@@ -144,7 +144,7 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 // lapse returns the message: what was approved, by whom, and what to do.
 func lapse(m *v1alpha1.TalosMachine, mark Mark) string {
 	what := "its configuration had not been sent"
-	if m.Status.Configuration != nil && m.Status.Configuration.AppliedAt != nil {
+	if v1alpha1.IsConfigured(m) {
 		what = "a change of its configuration had not been sent"
 	}
 	by := "the approval"

@@ -8,7 +8,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
@@ -165,13 +164,6 @@ func (s Main[T, Spec, Status]) checkSize(obj T, old *T) field.ErrorList {
 
 // sizeWithoutStatus returns the stored size of an object without its status, and the part of it that is managedFields.
 func (s Main[T, Spec, Status]) sizeWithoutStatus(obj T) (size, managed int) {
-	if s.Scheme == nil || len(s.Versions) == 0 {
-		return 0, 0
-	}
-	version, err := schema.ParseGroupVersion(s.Versions[0])
-	if err != nil {
-		return 0, 0
-	}
 	// A shallow copy is enough, because only its own fields change.
 	shallow := reflect.New(reflect.TypeOf(obj).Elem())
 	shallow.Elem().Set(reflect.ValueOf(obj).Elem())
@@ -180,11 +172,7 @@ func (s Main[T, Spec, Status]) sizeWithoutStatus(obj T) (size, managed int) {
 	*s.Parts.Status(bare) = none
 	// Users do not write the generation, and its size grows.
 	bare.SetGeneration(0)
-	versioned, err := s.Scheme.UnsafeConvertToVersion(runtime.Object(bare), version)
-	if err != nil {
-		return 0, 0
-	}
-	stored, ok := versioned.(interface {
+	stored, ok := any(bare).(interface {
 		metav1.Object
 		Size() int
 	})

@@ -97,7 +97,7 @@ func ValidateTalosUpgrade(to, kubernetesVersion string, machine *v1alpha1.TalosM
 	running := machine.Status.TalosVersion
 	current, err := version.ParseSemantic(running)
 	switch {
-	case err != nil || !configured(machine):
+	case err != nil || !v1alpha1.IsConfigured(machine):
 	case wanted.Minor() < current.Minor():
 		return fmt.Errorf("must not have a lower minor version than %s, which TalosMachine %s runs", running, machine.Name)
 	case wanted.Major() != current.Major() || wanted.Minor() > current.Minor()+1:

@@ -98,17 +98,13 @@ func ValidateVersions(talosVersion, installImage, kubernetesVersion string) erro
 // talosOf returns the Talos version that limits a machine's Kubernetes version: the running one, or the one that will be installed.
 // It does not use spec.versionContract, which does not change after the creation of the cluster.
 func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine) string {
-	if machine.Status.TalosVersion != "" && configured(machine) {
+	if machine.Status.TalosVersion != "" && v1alpha1.IsConfigured(machine) {
 		return machine.Status.TalosVersion
 	}
 	if installed := cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage)); installed != "" {
 		return installed
 	}
 	return cluster.VersionContract
-}
-
-func configured(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
 
 func checkPairing(talosVersion, kubernetesVersion string) error {
@@ -157,7 +153,7 @@ func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machin
 	running := cmp.Or(machine.Status.KubernetesVersion, from)
 	current, err := version.ParseSemantic(running)
 	switch {
-	case err != nil || !configured(machine):
+	case err != nil || !v1alpha1.IsConfigured(machine):
 	case wanted.Minor() < current.Minor():
 		return fmt.Errorf("must not have a lower minor version than %s, which TalosMachine %s runs: Kubernetes cannot be downgraded",
 			running, machine.Name)
@@ -171,7 +167,7 @@ func ValidateUpgrade(from, to string, cluster *v1alpha1.TalosClusterSpec, machin
 
 // validateSkew checks that no other component of a machine is left more than one minor version behind.
 func validateSkew(minor uint, machine *v1alpha1.TalosMachine) error {
-	if machine.Status.Components == nil || !configured(machine) {
+	if machine.Status.Components == nil || !v1alpha1.IsConfigured(machine) {
 		return nil
 	}
 	for _, component := range []Component{ControllerManager, Scheduler, Kubelet} {

@@ -103,7 +103,7 @@ func marksOf(patches []v1alpha1.ReviewedPatch) []string {
 // erasesDisk reports whether the approval leads to an installation.
 func erasesDisk(machine *v1alpha1.TalosMachine) bool {
 	adopted := machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
-	configured := machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
+	configured := v1alpha1.IsConfigured(machine)
 	installed := configured && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
 	return !adopted && !installed
 }

@@ -217,7 +217,7 @@ func startServer(t *testing.T, cluster *localcluster.Cluster, nodeName string) {
 	})
 }
 
-// wantSameAsKustomize checks that kustomize would change only the images of the installation.
+// wantSameAsKustomize checks that kustomize would change only the images of the installation, and their registry in its policy.
 func wantSameAsKustomize(t *testing.T, home string) {
 	base, err := filepath.Abs("../../../artifacts/deploy/base")
 	require.NoError(t, err)
@@ -226,6 +226,6 @@ func wantSameAsKustomize(t *testing.T, home string) {
 	require.ErrorAs(t, err, &differs)
 	require.Equal(t, 1, differs.ExitCode(), "%s", output)
 	for _, line := range regexp.MustCompile(`(?m)^[-+][^-+].*`).FindAllString(string(output), -1) {
-		assert.Regexp(t, `image[:=]|generation:`, line)
+		assert.Regexp(t, `image[:=]|generation:|expression: '''[\w./]+/'''$`, line)
 	}
 }

@@ -112,7 +112,7 @@ func (c *Controller) backUp(ctx context.Context, cluster *v1alpha1.TalosCluster,
 // controlPlanes returns the machines to ask. Each retry begins with another one, because a slow one can use all the time.
 func (c *Controller) controlPlanes(cluster *v1alpha1.TalosCluster) []*v1alpha1.TalosMachine {
 	found := slices.DeleteFunc(machines.Of(work.Key(cluster), c.Machines), func(m *v1alpha1.TalosMachine) bool {
-		return m.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(m) || !machines.Configured(m)
+		return m.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(m) || !v1alpha1.IsConfigured(m)
 	})
 	slices.SortFunc(found, func(a, b *v1alpha1.TalosMachine) int { return strings.Compare(a.Name, b.Name) })
 	first := c.queue.NumRequeues(work.Key(cluster)) % max(len(found), 1)

@@ -58,7 +58,7 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle}
 	for i := range list.Items {
 		switch m := &list.Items[i]; {
-		case m.Spec.ClusterRef.Name != cluster.Name || !machines.Configured(m):
+		case m.Spec.ClusterRef.Name != cluster.Name || !v1alpha1.IsConfigured(m):
 		case machines.Approved(m):
 			s.members = append(s.members, member{TalosMachine: m})
 		// Its API server keeps running, and no other component may be newer than an API server.

@@ -22,12 +22,12 @@ import (
 // configurable reports whether a machine is approved and has no configuration yet. The controller does not change any other machine, nor
 // its status.
 func configurable(machine *v1alpha1.TalosMachine) bool {
-	return machines.Approved(machine) && !machines.Configured(machine)
+	return machines.Approved(machine) && !v1alpha1.IsConfigured(machine)
 }
 
 // perhapsSent reports whether an attempt has no recorded result: the process or the connection ended.
 func perhapsSent(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.IntendedAt != nil && !machines.Configured(machine)
+	return machine.Status.Configuration != nil && machine.Status.Configuration.IntendedAt != nil && !v1alpha1.IsConfigured(machine)
 }
 
 // problem is a reason with its message, without secrets.

@@ -50,7 +50,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 		status.Configuration = res.configuration.DeepCopy()
 	}
 
-	if machines.Configured(&v1alpha1.TalosMachine{Status: *status}) {
+	if v1alpha1.IsConfigured(&v1alpha1.TalosMachine{Status: *status}) {
 		status.ConfigHash = status.Configuration.Hash
 	}
 	set := func(kind string, value metav1.ConditionStatus) {
@@ -78,7 +78,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 	case res.reason == v1alpha1.ReasonPaused:
 		// No controller acts on the machine, so clients have nothing to wait for.
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
-	case !machines.Configured(machine):
+	case !v1alpha1.IsConfigured(machine):
 		// The machine does not run yet. From its configuration on, package machinestate sets this condition.
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse)
 	}

@@ -204,7 +204,7 @@ func nextRetry(status *v1alpha1.TalosMachineStatus) retry {
 
 // isManaged reports whether a machine is approved and configured. The controller does not change any other machine, nor its status.
 func isManaged(m *v1alpha1.TalosMachine) bool {
-	return machines.Approved(m) && machines.Configured(m)
+	return machines.Approved(m) && v1alpha1.IsConfigured(m)
 }
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.

@@ -39,7 +39,7 @@ func bind(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) bindings {
 
 // bindable reports whether a machine gets a Node: it is approved and configured.
 func bindable(machine *v1alpha1.TalosMachine) bool {
-	return machines.Approved(machine) && machines.Configured(machine)
+	return machines.Approved(machine) && v1alpha1.IsConfigured(machine)
 }
 
 // mayHaveNode reports whether a machine may have a Node. After the approval is withdrawn, the Node still belongs to the machine, but its

@@ -25,7 +25,7 @@ import (
 
 // isWorker reports whether the controller may act on a machine.
 func isWorker(machine *v1alpha1.TalosMachine) bool {
-	return machine.Spec.Role == v1alpha1.RoleWorker && machines.Approved(machine) && machines.Configured(machine)
+	return machine.Spec.Role == v1alpha1.RoleWorker && machines.Approved(machine) && v1alpha1.IsConfigured(machine)
 }
 
 func hasTaints(machine *v1alpha1.TalosMachine) bool {
@@ -95,7 +95,7 @@ func (c *Controller) members(ctx context.Context, cluster types.NamespacedName) 
 	}
 	var members []*v1alpha1.TalosMachine
 	for i := range list.Items {
-		if machine := &list.Items[i]; machine.Spec.ClusterRef.Name == cluster.Name && machines.Configured(machine) {
+		if machine := &list.Items[i]; machine.Spec.ClusterRef.Name == cluster.Name && v1alpha1.IsConfigured(machine) {
 			members = append(members, machine)
 		}
 	}

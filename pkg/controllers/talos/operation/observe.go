@@ -80,7 +80,7 @@ type member struct {
 }
 
 func (m *member) managed() bool {
-	return machines.Approved(m.TalosMachine) && machines.Configured(m.TalosMachine)
+	return machines.Approved(m.TalosMachine) && v1alpha1.IsConfigured(m.TalosMachine)
 }
 
 func (m *member) controlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }

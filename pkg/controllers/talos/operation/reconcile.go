@@ -127,7 +127,7 @@ func (r run) tidy(ctx context.Context, m *member) error {
 func (r run) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	policy := r.cluster.Spec.Upgrade
 	switch {
-	case !machines.Configured(m.TalosMachine) || (op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)):
+	case !v1alpha1.IsConfigured(m.TalosMachine) || (op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)):
 		return true // The machine was installed again.
 	case leavesCluster(op):
 		// The server withdraws the approval last. Before that, a user does it to stop the removal.

@@ -44,16 +44,16 @@ func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stor
 	if newlyApproved || machine.Spec.Rejected != nil {
 		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
 	}
-	if isApproved && !wasApproved && meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
+	if newlyApproved && meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
 		resetConfiguration(&machine.Status)
 	}
 
 	// After the configuration was sent, the phase shows its progress.
-	if machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil {
+	if v1alpha1.IsConfigured(machine) {
 		return
 	}
 	switch {
-	case isApproved && !wasApproved:
+	case newlyApproved:
 		machine.Status.Phase = v1alpha1.MachineApproved
 	case !isApproved && machine.Spec.Rejected != nil:
 		machine.Status.Phase = v1alpha1.MachineRejected

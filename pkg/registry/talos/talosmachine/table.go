@@ -134,7 +134,7 @@ func mainProblem(m *talos.TalosMachine) string {
 			return problem.condition
 		}
 	}
-	if m.Status.Configuration != nil && m.Status.Configuration.AppliedAt != nil && !talos.IsApproved(m) {
+	if talos.IsConfigured(m) && !talos.IsApproved(m) {
 		return "NotApproved"
 	}
 	return ""

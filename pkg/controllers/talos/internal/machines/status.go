@@ -26,11 +26,6 @@ func Approved(machine *v1alpha1.TalosMachine) bool {
 	return ptr.Deref(machine.Spec.Approved, false) && machine.Spec.Rejected == nil && machine.DeletionTimestamp.IsZero()
 }
 
-// Configured reports whether a machine has taken its first configuration.
-func Configured(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
-}
-
 // Bootstrapped reports whether a cluster has an etcd.
 func Bootstrapped(cluster *v1alpha1.TalosCluster) bool {
 	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
@@ -39,7 +34,7 @@ func Bootstrapped(cluster *v1alpha1.TalosCluster) bool {
 // HoldsTurn reports whether a machine has the turn of its cluster: it has an operation underway, or it may have got a configuration and is
 // not healthy with it yet. The record survives a crash and a new leader.
 func HoldsTurn(machine *v1alpha1.TalosMachine) bool {
-	return Approved(machine) && Configured(machine) && (SendsUpdate(machine) || machine.Status.Operation.Underway())
+	return Approved(machine) && v1alpha1.IsConfigured(machine) && (SendsUpdate(machine) || machine.Status.Operation.Underway())
 }
 
 // SendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.

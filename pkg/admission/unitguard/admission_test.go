@@ -388,7 +388,7 @@ func (w write) in(state physical.UnitState) (write, []runtime.Object) {
 		Protocol: physical.ProtocolSimulation, ControllerRef: &physical.ControllerReference{Name: "sim"},
 	}}
 	return w, []runtime.Object{
-		storedIOModule(), servedUnit("mixer", physical.UnitState(state)), servedUnit("other", physical.UnitRunning),
+		storedIOModule(), servedUnit("mixer", state), servedUnit("other", physical.UnitRunning),
 		controlModule("drive", "mixer", "press", "press"),
 		controlModule("pump", "other", "tank"), valve, heated, controlModule("heating", "mixer", "heater"),
 	}

@@ -129,7 +129,7 @@ func (c *unitCommand) printAwaited(ctx context.Context, shown *terminal.Progress
 	for _, condition := range c.labeled(ctx, unit).Spec.SafeWhen {
 		conditions = append(conditions, condition.Describe())
 	}
-	text := fmt.Sprintf("The equipment has %s until %s", effective.LogicOf(&unit.Spec).TimeToStop(), strings.Join(conditions, ", and "))
+	text := fmt.Sprintf("Waiting at most %s until %s", effective.LogicOf(&unit.Spec).TimeToStop(), strings.Join(conditions, ", and "))
 	shown.End()
 	fmt.Fprintln(c.messages, terminal.Wrap(terminal.Clean(text)))
 }

@@ -71,7 +71,7 @@ func TestCommandsWaitForSafeWithin(t *testing.T) {
 			s.AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
 			assert.Equal(t, terminal.ExitUnfinished, s.Code, state)
 			assert.Equal(t, 5*time.Minute+commandTimeout, s.Clock.Since(plugintest.Now()), state)
-			const awaited = "The equipment has 5m0s until plc/state is 2 or 17, and pump-3/flow is below 1\n"
+			const awaited = "Waiting at most 5m0s until plc/state is 2 or 17, and pump-3/flow is below 1\n"
 			assert.Equal(t, 1, strings.Count(s.Out, awaited), s.Out)
 		}
 	}

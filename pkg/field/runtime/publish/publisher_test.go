@@ -433,7 +433,8 @@ func TestDeliveryAllocatesNothingForEachValue(t *testing.T) {
 				s.handle(changes)
 				after(batchTime)
 			})
-			assert.Less(t, allocations, 0.25*float64(len(tags)), "%s, including the broker", format)
+			// With the race detector, sync.Pool drops a quarter of its items.
+			assert.Less(t, allocations, 0.5*float64(len(tags)), "%s, including the broker", format)
 			assert.Greater(t, s.recorder.counts().Published, int64(10*len(tags)))
 		})
 	}

@@ -351,6 +351,10 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 		if failure.Answered || errors.Is(ctx.Err(), context.Canceled) {
 			return failure
 		}
+		// The session still works. A server with one connection may refuse the next one for a moment, and miss the other hold values.
+		if errors.Is(err, errNoWriteResult) {
+			return failure
+		}
 		switch failure.Reason {
 		case driver.ReasonTimeout:
 			// A late reply is recognized by its ID. After two timeouts without any reply, close the connection, because the peer may have

@@ -296,6 +296,9 @@ func (d *device) typeOf(ctx context.Context, s *session, at *location) (ua.TypeI
 	return types[declared], nil
 }
 
+// errNoWriteResult means that a complete reply does not show whether a value was written.
+var errNoWriteResult = fmt.Errorf("%w: no valid write result", errMalformed)
+
 // write writes one value.
 func (s *session) write(ctx context.Context, request writeRequest, timeout time.Duration) error {
 	d, err := s.request(ctx, request, writeResponse, timeout)
@@ -303,11 +306,11 @@ func (s *session) write(ctx context.Context, request writeRequest, timeout time.
 		return err
 	}
 	if d.count(4) != 1 {
-		return s.malformed("wrong number of write results")
+		return errNoWriteResult
 	}
 	status := d.status()
 	if d.err != nil {
-		return s.malformed("invalid write result")
+		return errNoWriteResult
 	}
 	if uint32(status)>>30 >= 2 {
 		return statusError(status)

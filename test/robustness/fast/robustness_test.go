@@ -90,3 +90,13 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 	})
 	return h, failures
 }
+
+// An OPC UA server with one connection answers the write of the first output without a result. The second must get its hold value.
+//
+// Req: S-14
+func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {
+	_, failures := run(t, scenario.Generate(5466, scenario.Options{Rounds: rounds}))
+	for _, failure := range failures {
+		t.Error(failure)
+	}
+}

@@ -62,7 +62,7 @@ func expectAdopted(t *testing.T, s *plugintest.Session) {
 	for _, running := range s.Running {
 		machine, err := s.Client.TalosV1alpha1().TalosMachines("site-a").Get(t.Context(), running.Identity.UUID, metav1.GetOptions{})
 		require.NoError(t, err)
-		assert.True(t, approved(machine))
+		assert.True(t, v1alpha1.IsApproved(machine))
 		assert.Equal(t, &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}, machine.Spec.Trust)
 		assert.Contains(t, s.Out, "talosmachine/"+machine.Name+" adopted\n")
 	}

@@ -77,20 +77,16 @@ func (w approvalValues) applyTo(stored *v1alpha1.TalosMachine) *v1alpha1.TalosMa
 		}
 	case w.acceptUnverified:
 		spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
-	case !approved(stored) && spec.Trust.HasMode(v1alpha1.TrustUnverified):
+	case !v1alpha1.IsApproved(stored) && spec.Trust.HasMode(v1alpha1.TrustUnverified):
 		spec.Trust = nil
 	}
 	switch {
 	case w.acceptShared:
 		spec.AcceptSharedHardware = true
-	case !approved(stored):
+	case !v1alpha1.IsApproved(stored):
 		spec.AcceptSharedHardware = false
 	}
 	return machine
-}
-
-func approved(machine *v1alpha1.TalosMachine) bool {
-	return ptr.Deref(machine.Spec.Approved, false)
 }
 
 func sameDisk(a, b *v1alpha1.MachineInstall) bool {

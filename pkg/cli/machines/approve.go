@@ -237,7 +237,7 @@ func (a approveCommand) run(ctx context.Context) error {
 		return err
 	}
 	printReview(a.Out, approval.review)
-	if approved(approval.shown) && !equality.Semantic.DeepEqual(approval.shown.Spec, approval.wanted.Spec) {
+	if v1alpha1.IsApproved(approval.shown) && !equality.Semantic.DeepEqual(approval.shown.Spec, approval.wanted.Spec) {
 		fmt.Fprint(a.Out, "\nChanges:\n")
 		printChanges(a.Out, &approval.shown.Spec, &approval.wanted.Spec)
 	}
@@ -316,7 +316,7 @@ func sameSpecAndHardware(a, b *v1alpha1.TalosMachine) bool {
 
 // write stores the approval, against the resourceVersion and the review that were shown.
 func (a approveCommand) write(ctx context.Context, approval *reviewedApproval) error {
-	if approval.renewal != "" && approved(approval.shown) {
+	if approval.renewal != "" && v1alpha1.IsApproved(approval.shown) {
 		return a.writeRenewal(ctx, approval.shown, approval.wanted)
 	}
 	_, err := updateApproval(ctx, a.Target, toApprove, approval.wanted, metav1.UpdateOptions{})
@@ -369,7 +369,7 @@ func (a approveCommand) renewalReason(shown *v1alpha1.TalosMachine) string {
 		return "The machine is back in maintenance mode. A renewed approval installs it again."
 	}
 	given := shown.Status.Approval
-	if !approved(shown) || v1alpha1.IsConfigured(shown) || given == nil || given.InstallDisk == nil {
+	if !v1alpha1.IsApproved(shown) || v1alpha1.IsConfigured(shown) || given == nil || given.InstallDisk == nil {
 		return ""
 	}
 	install := a.values.applyTo(shown).Spec.Install
@@ -461,7 +461,7 @@ func (a approveCommand) validateFingerprint(shown, wanted *v1alpha1.TalosMachine
 	const readFingerprint = "Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. " +
 		"To go without it, add --accept-unverified-fingerprint. This is recorded."
 	spec := &wanted.Spec
-	acceptedBefore := approved(shown) && spec.Trust != nil
+	acceptedBefore := v1alpha1.IsApproved(shown) && spec.Trust != nil
 	if spec.Role == v1alpha1.RoleControlPlane && a.values.fingerprint == "" && !a.values.acceptUnverified && !acceptedBefore {
 		return terminal.NewError(fingerprintRequired, readFingerprint)
 	}

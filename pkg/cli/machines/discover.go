@@ -318,7 +318,7 @@ func sightingTable(all []sighting) *terminal.Table {
 		if one.isNew {
 			found = "new"
 		}
-		if waiting == "" && approved(one.machine) {
+		if waiting == "" && v1alpha1.IsApproved(one.machine) {
 			waiting = "its configuration"
 		}
 		table.Add(terminal.Cells(found, one.machine.Name, one.machine.Spec.Endpoint, one.machine.Spec.Identity.Serial,

@@ -69,9 +69,9 @@ func describeApproval(machine *v1alpha1.TalosMachine, now time.Time) string {
 	switch given := machine.Status.Approval; {
 	case spec.Rejected != nil:
 		return "rejected: " + terminal.Clean(spec.Rejected.Reason)
-	case !approved(machine) && v1alpha1.IsConfigured(machine):
+	case !v1alpha1.IsApproved(machine) && v1alpha1.IsConfigured(machine):
 		return "none: the machine keeps its configuration and gets no changes"
-	case !approved(machine):
+	case !v1alpha1.IsApproved(machine):
 		return "none: the machine waits and is unchanged"
 	case given == nil:
 		return "approved as " + terminal.Clean(string(spec.Role))

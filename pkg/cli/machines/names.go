@@ -100,7 +100,7 @@ func findMachine(ctx context.Context, t connection.Target, name string) (string,
 func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
 	return removed(machine) && strings.EqualFold(hostname(machine), name) &&
 		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
-			return approved(&other) && strings.EqualFold(hostname(&other), name)
+			return v1alpha1.IsApproved(&other) && strings.EqualFold(hostname(&other), name)
 		})
 }
 

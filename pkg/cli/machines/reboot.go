@@ -65,14 +65,14 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 
 func rebootRequired(machine *v1alpha1.TalosMachine) bool {
 	update := machine.Status.Update
-	return approved(machine) && update != nil && update.RebootRequired && update.Hash != ""
+	return v1alpha1.IsApproved(machine) && update != nil && update.RebootRequired && update.Hash != ""
 }
 
 // rebootPending reports whether a requested reboot is in progress or waits for its turn. A failed request, or one from before
 // the approval or the change, does not count.
 func rebootPending(machine *v1alpha1.TalosMachine) bool {
 	failed := rebootOperation(machine) != nil && OperationOf(machine).Failed()
-	return approved(machine) && !failed && machine.RebootRequested()
+	return v1alpha1.IsApproved(machine) && !failed && machine.RebootRequested()
 }
 
 func (r rebootCommand) run(ctx context.Context) error {
@@ -198,7 +198,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) p
 	case rebootRequest != nil && rebootRequest.Hash == hash && rebootRequest.CompletedAt != nil:
 		// The operation ends when the Node takes pods again.
 		return progress{done: !operation.Underway(), text: "Rebooting: waiting for the Node"}
-	case !approved(machine):
+	case !v1alpha1.IsApproved(machine):
 		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
 	case rebootRequest == nil || rebootRequest.Hash != hash:
 		return fail("the reboot request was replaced or withdrawn", retryAdvice)

@@ -45,7 +45,9 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 	reason := ""
 	cmd := newMachineCommand(env, machineCommand{
 		name: "reject", usage: "--reason TEXT", short: "Reject a machine, with a reason", long: rejectLong, example: rejectExample,
-		completes: func(machine *v1alpha1.TalosMachine) bool { return !approved(machine) && machine.Spec.Rejected == nil },
+		completes: func(machine *v1alpha1.TalosMachine) bool {
+			return !v1alpha1.IsApproved(machine) && machine.Spec.Rejected == nil
+		},
 		check: func() error {
 			switch reason = strings.TrimSpace(reason); {
 			case reason == "":
@@ -96,7 +98,7 @@ func (r rejection) run(ctx context.Context) error {
 	case r.reason == "" && shown.Spec.Rejected == nil:
 		fmt.Fprintf(r.Out, "\n%s is not rejected. Nothing to do.\n", resourceName(r.machine))
 		return nil
-	case r.reason != "" && approved(shown):
+	case r.reason != "" && v1alpha1.IsApproved(shown):
 		return terminal.NewError("the machine is approved; only machines that wait can be rejected",
 			fmt.Sprintf("Withdraw the approval first: kubectl fieldplane -n %s unapprove machine %s", r.Namespace, r.machine))
 	case r.reason != "" && shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == r.reason:

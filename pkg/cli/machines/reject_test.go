@@ -88,7 +88,7 @@ func TestUnapproveExplainsConsequences(t *testing.T) {
 			s.Run(t, append([]string{"unapprove", "machine", plugintest.UUID}, test.args...)...).WantOK(t)
 			sent := s.Approval(t).GetObject().(*v1alpha1.TalosMachine)
 			assert.Equal(t, "4711", sent.ResourceVersion)
-			assert.False(t, approved(sent))
+			assert.False(t, v1alpha1.IsApproved(sent))
 			assert.Equal(t, withoutApproval(plugintest.PendingMachine(asWorker)).Spec, sent.Spec)
 			plugintest.WantContains(t, s.Out, test.out...)
 		})

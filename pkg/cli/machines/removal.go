@@ -34,7 +34,7 @@ type removal struct {
 
 // removed reports whether a machine is out of its cluster, and its host name and addresses are free.
 func removed(machine *v1alpha1.TalosMachine) bool {
-	return !approved(machine) && machine.Status.Configuration == nil && !machine.Status.Operation.Removes()
+	return !v1alpha1.IsApproved(machine) && machine.Status.Configuration == nil && !machine.Status.Operation.Removes()
 }
 
 func (r *removal) subresource() string { return strings.ToLower(string(r.kind)) }

@@ -27,7 +27,7 @@ func sentApprovals(s *plugintest.Session) []string {
 	for _, action := range s.Writes() {
 		sent := action.(clienttesting.UpdateActionImpl).GetObject().(*v1alpha1.TalosMachine)
 		word := "un-approve at "
-		if approved(sent) {
+		if v1alpha1.IsApproved(sent) {
 			word = "approve at "
 		}
 		out = append(out, word+sent.ResourceVersion)

@@ -173,7 +173,8 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err != nil {
 		return nil, err
 	}
-	if approved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role && hostname(stored) == hostname(r.machine) {
+	if v1alpha1.IsApproved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role &&
+		hostname(stored) == hostname(r.machine) {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", resourceName(stored.Name))
 		return nil, nil
 	}

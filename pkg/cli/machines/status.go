@@ -43,7 +43,7 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		rank = 3
 		waits = joinParts(operation.Title, string(operation.Step), operation.Message)
 	}
-	if reboot := condition(machine, v1alpha1.ConditionRebootRequired); waits == "" && reboot != nil && approved(machine) {
+	if reboot := condition(machine, v1alpha1.ConditionRebootRequired); waits == "" && reboot != nil && v1alpha1.IsApproved(machine) {
 		rank = 3
 		waits = "reboot: " + reboot.Message
 	}
@@ -67,7 +67,7 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 
 // runningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.
 func runningProblem(machine *v1alpha1.TalosMachine) *metav1.Condition {
-	if machine.Status.Phase != v1alpha1.MachineRunning || !approved(machine) || OperationOf(machine).TakesMachineDown() {
+	if machine.Status.Phase != v1alpha1.MachineRunning || !v1alpha1.IsApproved(machine) || OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	conditions := machine.Status.Conditions

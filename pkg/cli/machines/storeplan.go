@@ -103,7 +103,7 @@ func checkOtherNamespaces(ctx context.Context, t connection.Target, plan adoptio
 	for i := range list.Items {
 		stored := &list.Items[i]
 		planned := slices.ContainsFunc(plan.Machines, func(m *v1alpha1.TalosMachine) bool { return m.Name == stored.Name })
-		if planned && approved(stored) && stored.Namespace != plan.Cluster.Namespace {
+		if planned && v1alpha1.IsApproved(stored) && stored.Namespace != plan.Cluster.Namespace {
 			return contradiction("talosmachine/"+stored.Name, "is already approved in namespace "+stored.Namespace,
 				"Use -n "+stored.Namespace+", or unapprove and delete the TalosMachines there.")
 		}
@@ -279,7 +279,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 		return contradiction(object, "has another serial number or other MAC addresses", remove)
 	case stored.Spec.Rejected != nil:
 		return contradiction(object, "is rejected", "Take that back with: kubectl fieldplane unreject machine "+machine.Name)
-	case approved(stored), stored.Status.Configuration != nil:
+	case v1alpha1.IsApproved(stored), stored.Status.Configuration != nil:
 		return contradiction(object, "was approved with another spec", "Unapprove it and delete the TalosMachine.")
 	}
 	return nil

@@ -33,7 +33,7 @@ func Summarize(machine *v1alpha1.TalosMachine) Summary {
 		}
 	}
 	reboot := condition(machine, v1alpha1.ConditionRebootRequired)
-	if s.Problem == "" && reboot != nil && approved(machine) && !rebootPending(machine) && !machine.Status.Operation.Underway() {
+	if s.Problem == "" && reboot != nil && v1alpha1.IsApproved(machine) && !rebootPending(machine) && !machine.Status.Operation.Underway() {
 		s.AwaitsReboot = true
 		s.Problem = reboot.Message
 		s.Since = &reboot.LastTransitionTime

@@ -37,7 +37,7 @@ func newUnapproveCommand(env connection.Environment) *cobra.Command {
 	yes := false
 	cmd := newMachineCommand(env, machineCommand{
 		name: "unapprove", short: "Withdraw the approval of a machine", long: unapproveLong, example: unapproveExample,
-		completes: approved,
+		completes: v1alpha1.IsApproved,
 		run: func(ctx context.Context, t connection.Target, machine string) error {
 			return unapproveCommand{Environment: env, Target: t, machine: machine, yes: yes}.run(ctx)
 		},
@@ -52,7 +52,7 @@ func (u unapproveCommand) run(ctx context.Context) error {
 		return err
 	}
 	printIdentity(u.Out, shown, u.Clock.Now())
-	if !approved(shown) {
+	if !v1alpha1.IsApproved(shown) {
 		fmt.Fprintf(u.Out, "\n%s is not approved. Nothing to do.\n", resourceName(u.machine))
 		return nil
 	}

@@ -326,7 +326,7 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 func (u *upgradeCommand) listMembers(ctx context.Context) ([]v1alpha1.TalosMachine, error) {
 	machines, err := listMachines(ctx, u.Target)
 	return slices.DeleteFunc(machines, func(machine v1alpha1.TalosMachine) bool {
-		return machine.Spec.ClusterRef.Name != u.cluster.Name || !approved(&machine)
+		return machine.Spec.ClusterRef.Name != u.cluster.Name || !v1alpha1.IsApproved(&machine)
 	}), err
 }
 

@@ -29,7 +29,7 @@ func approvalReason(machine *v1alpha1.TalosMachine) string {
 		return ""
 	case condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
 		parts = append(parts, "renewed approval: back in maintenance mode")
-	case approved(machine):
+	case v1alpha1.IsApproved(machine):
 		for _, kind := range v1alpha1.ConditionsForApprovers() {
 			if found := condition(machine, kind); found != nil {
 				parts = append(parts, "another approval: "+kind+": "+found.Message)

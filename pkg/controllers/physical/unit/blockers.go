@@ -29,8 +29,8 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 	return ""
 }
 
-// blockers returns the problems that refuse START, RESTART or RESET. Those that no override ignores come first. It decides both the
-// command and the status. measured are the blockers from measurements, of which a command has more than the status.
+// blockers returns the problems that refuse START, RESTART or RESET. Those that no override ignores come first.
+// Commands and the status both use it. The caller passes the blockers that come from measurements, because a command checks more of them.
 func (d *draft) blockers(command v1alpha1.UnitCommandName, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	if command == v1alpha1.CommandReset {

@@ -46,6 +46,8 @@ type Options struct {
 	PodBinDir string
 	// LogDir holds one log per component and pods/<pod>/<container>. The default is Dir/log.
 	LogDir string
+	// ClaimDir holds a folder for each PersistentVolumeClaim. Without it, a pod with a claim does not start.
+	ClaimDir string
 	// Nodes are added when the cluster starts.
 	Nodes []Node
 	// VolumeRefresh is the delay before a changed ConfigMap or Secret reaches the files of pods that mount it. A
@@ -117,7 +119,7 @@ type Cluster struct {
 // limits only the start; the cluster runs until Stop. If Start fails, it stops all processes.
 func Start(ctx context.Context, options Options) (*Cluster, error) {
 	var err error
-	for _, dir := range []*string{&options.Dir, &options.BinDir, &options.PodBinDir, &options.LogDir} {
+	for _, dir := range []*string{&options.Dir, &options.BinDir, &options.PodBinDir, &options.LogDir, &options.ClaimDir} {
 		if *dir != "" {
 			// Child processes have another working directory, so they need absolute paths.
 			if *dir, err = filepath.Abs(*dir); err != nil {
@@ -152,12 +154,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	if err := c.prepare(ctx); err != nil {
 		return err
 	}
-	if err := c.step("etcd", func() error {
-		if err := c.startComponent("etcd", c.etcdArgs()); err != nil {
-			return err
-		}
-		return c.waitHealthy(ctx, "etcd", c.unixClient(c.etcdSocket), "http://etcd/health")
-	}); err != nil {
+	if err := c.step("etcd", func() error { return c.startEtcd(ctx) }); err != nil {
 		return err
 	}
 	admin, err := c.httpClient()

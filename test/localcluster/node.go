@@ -211,6 +211,7 @@ func (c *Cluster) newNode(node Node) (*virtualNode, error) {
 		LogDir:           c.podLogDir(),
 		PidDir:           c.path("run"),
 		BinDir:           c.options.PodBinDir,
+		ClaimDir:         c.options.ClaimDir,
 		Client:           c.client,
 		Recorder:         c.events.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "kubelet", Host: name}),
 		Addresses:        addresses,

@@ -2,6 +2,7 @@ package localcluster
 
 import (
 	"context"
+	"os"
 	"slices"
 	"syscall"
 
@@ -10,7 +11,31 @@ import (
 
 // RestartAPIServer replaces the kube-apiserver, as an upgrade does, and waits until it is ready. args replace its ExtraArgs.
 func (c *Cluster) RestartAPIServer(ctx context.Context, args ...string) error {
-	const name = "kube-apiserver"
+	c.kill("kube-apiserver")
+	return c.startAPIServer(ctx, args)
+}
+
+// EtcdEndpoint returns the address of etcd.
+func (c *Cluster) EtcdEndpoint() string { return "unix://" + c.etcdSocket }
+
+// ReplaceEtcd erases the data of etcd, lets restore create its data directory again, and waits until the API is ready.
+func (c *Cluster) ReplaceEtcd(ctx context.Context, restore func(dataDir string) error) error {
+	c.kill("kube-apiserver")
+	c.kill("etcd")
+	if err := os.RemoveAll(c.path("etcd")); err != nil {
+		return err
+	}
+	if err := restore(c.path("etcd")); err != nil {
+		return err
+	}
+	if err := c.startEtcd(ctx); err != nil {
+		return err
+	}
+	return c.startAPIServer(ctx, c.options.ExtraArgs["kube-apiserver"])
+}
+
+// kill ends a component, which is then no failure of the cluster.
+func (c *Cluster) kill(name string) {
 	c.mu.Lock()
 	index := slices.IndexFunc(c.components, func(process *child.Process) bool { return process.Name() == name })
 	former := c.components[index]
@@ -18,7 +43,17 @@ func (c *Cluster) RestartAPIServer(ctx context.Context, args ...string) error {
 	c.mu.Unlock()
 	former.Signal(syscall.SIGKILL)
 	<-former.Done()
+}
 
+func (c *Cluster) startEtcd(ctx context.Context) error {
+	if err := c.startComponent("etcd", c.etcdArgs()); err != nil {
+		return err
+	}
+	return c.waitHealthy(ctx, "etcd", c.unixClient(c.etcdSocket), "http://etcd/health")
+}
+
+func (c *Cluster) startAPIServer(ctx context.Context, args []string) error {
+	const name = "kube-apiserver"
 	if err := c.startProcess(name, append(c.apiserverArgs(), args...)); err != nil {
 		return err
 	}

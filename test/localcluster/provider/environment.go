@@ -182,6 +182,8 @@ func (r *podRunner) command(ctx context.Context, pod *corev1.Pod, container *cor
 		"PATH":   r.p.config.BinDir + ":/usr/local/bin:/usr/bin:/bin",
 		"HOME":   home,
 		"TMPDIR": tmp,
+		// Pods share one network. So a program cannot listen on all addresses, as it does in a real pod.
+		"LOCAL_POD_IP": r.ip,
 		// Programs built with -cover write their coverage to the directory that the
 		// tests set.
 		"GOCOVERDIR": os.Getenv("GOCOVERDIR"),

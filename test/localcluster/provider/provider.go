@@ -1,12 +1,12 @@
 // Package provider is a virtual-kubelet provider that runs pods as local processes. Each
 // container runs the program that has the base name of its command or image. Each pod has its
-// own loopback address. Volumes are directories; the provider rewrites mounted paths in
-// arguments and environment variables.
+// own loopback address, which is in the variable LOCAL_POD_IP. Volumes are directories; the
+// provider rewrites mounted paths in arguments and environment variables.
 //
 // Not supported: images, namespaces, cgroups and resource limits, exec, attach and
 // port-forward, exec and gRPC probes, lifecycle hooks, sidecar and ephemeral containers,
-// readiness gates, persistent volumes. If a program uses a fixed path that is not in its
-// arguments or environment, it reads the host's file.
+// readiness gates. If a program uses a fixed path that is not in its arguments or environment,
+// it reads the host's file.
 package provider
 
 import (
@@ -36,6 +36,8 @@ type Config struct {
 	Dir, LogDir string
 	// PidDir holds one pid file per running container.
 	PidDir string
+	// ClaimDir holds one directory per PersistentVolumeClaim. If it is empty, claims are not supported.
+	ClaimDir string
 	// BinDir holds the programs that containers run.
 	BinDir    string
 	Client    kubernetes.Interface

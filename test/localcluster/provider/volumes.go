@@ -28,8 +28,12 @@ func (r *podRunner) volumeDir(name string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, volume := range r.pod.Spec.Volumes {
-		if volume.Name == name && volume.HostPath != nil {
+		switch {
+		case volume.Name != name:
+		case volume.HostPath != nil:
 			return volume.HostPath.Path
+		case volume.PersistentVolumeClaim != nil:
+			return filepath.Join(r.p.config.ClaimDir, r.namespace+"_"+volume.PersistentVolumeClaim.ClaimName)
 		}
 	}
 	return filepath.Join(r.dir, "volumes", name)
@@ -58,6 +62,8 @@ func (r *podRunner) syncVolume(ctx context.Context, pod *corev1.Pod, volume *cor
 		return os.MkdirAll(dir, 0o777)
 	case volume.HostPath != nil:
 		return nil
+	case volume.PersistentVolumeClaim != nil && r.p.config.ClaimDir != "":
+		return os.MkdirAll(r.volumeDir(volume.Name), 0o700)
 	case volume.ConfigMap != nil:
 		err = r.addConfigMap(ctx, files, volume.ConfigMap.Name, volume.ConfigMap.Items, volume.ConfigMap.DefaultMode,
 			volume.ConfigMap.Optional)

@@ -117,9 +117,9 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	require.NoError(t, err)
 
 	// Back up
-	require.NoError(t, os.WriteFile(filepath.Join(offline.home, "company-ca.crt"), s3.ca, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(offline.home, "company-ca.crt"), s3.CA, 0o600))
 	offline.run(block(t, "backup.md", "age-keygen"))
-	offline.run(block(t, "backup.md", "> backup-settings/target", "https://s3.example.com", s3.url))
+	offline.run(block(t, "backup.md", "> backup-settings/target", "https://s3.example.com", "https://"+s3.Address))
 	online.run(block(t, "backup.md", "patch taloscluster", "10m", patience.String()))
 	cluster, err := env.Admin(t).TalosV1alpha1().TalosClusters("site-a").Get(t.Context(), "plant", metav1.GetOptions{})
 	require.NoError(t, err)

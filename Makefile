@@ -65,6 +65,8 @@ picture: build-test ## Take docs/console.png from the simulated plant. Needs Chr
 # The tests use features of the Kubernetes version in test/go.mod.
 test test-integration test-extended test-node test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
 
+test-acceptance: export override KUBEBUILDER_ASSETS =
+
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
 	@echo "make test-all adds verify, lint, the race detector, fuzzing, foreign device stacks, the browser, lost networks,"
@@ -108,6 +110,11 @@ test-race: ## Run the tests of concurrent packages with the race detector.
 	@hack/run-tests.sh race
 
 ##@ Long runs
+
+test-acceptance: build-test ## ERASE four machines, and take them through the life of a cluster: MACHINES=A,B,C,D DISK=/dev/sda
+	@hack/prerequisites.sh acceptance
+	@$(DEV) cd test && go test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./talos/acceptance \
+		$(if $(MACHINES),-machines=$(MACHINES)) $(if $(DISK),-install-disk=$(DISK)) $(if $(PATCH),-patch=$(abspath $(PATCH))) $(FLAGS)
 
 test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
 	@hack/prerequisites.sh extended

@@ -2,7 +2,7 @@
 # Installs the programs that tests and checks need and that are not Go modules.
 # That takes root and apt; otherwise it prints the packages that are missing.
 #
-#   hack/prerequisites.sh verify|race|bench-long|extended|node|fresh
+#   hack/prerequisites.sh verify|race|bench-long|extended|acceptance|node|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -15,6 +15,15 @@ need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
 need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: make test-$1 creates namespaces, so it needs root." >&2 && exit 1; }; }
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
+from_conda() { # FOLDER PROGRAM PACKAGE
+	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
+	[ -x "_local/$1/bin/$2" ] || micromamba create --quiet --yes --prefix "$PWD/_local/$1" --override-channels --channel conda-forge "$3"
+}
+# Debian has neither an S3 server nor talosctl.
+need_backup_programs() {
+	from_conda seaweedfs weed seaweedfs=4.18
+	from_conda talosctl talosctl talosctl=1.12.6
+}
 
 case $1 in
 verify)
@@ -28,12 +37,9 @@ bench-long)
 	;;
 extended)
 	need_root extended
-	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
+	need_backup_programs
 	need_gcc
 	need_npm
-	# The S3 server for the tests of backups. Debian has none.
-	[ -x _local/seaweedfs/bin/weed ] ||
-		micromamba create --quiet --yes --prefix "$PWD/_local/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
 	need age age --version
 	need chromium chromium --version
 	need iproute2 ip -V
@@ -44,6 +50,7 @@ extended)
 	need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'
 	need libmodbus-dev test -e /usr/include/modbus/modbus.h
 	;;
+acceptance) need_backup_programs ;;
 node)
 	need_root node
 	need_gcc

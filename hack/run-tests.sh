@@ -23,12 +23,15 @@ suite_integration() {
 
 # Tests in files with the build tag "extended" need root, programs other than Go, or several minutes.
 suite_extended() {
-	local module names failed=0
+	local module names packages failed=0
 	for module in . test; do
 		(
 			cd $module
 			names=$(files_with '^//go:build extended' | xargs grep -ohP '^func \KTest\w+' | paste -sd'|')
-			go test -json -count=1 -timeout 30m -p 3 -parallel 4 -tags extended -run "^($names)\$" $(packages_with '^//go:build extended')
+			# The acceptance test takes longest and mostly waits. So it starts first, beside three other packages.
+			packages=$(packages_with '^//go:build extended')
+			go test -json -count=1 -timeout 30m -p 4 -parallel 4 -tags extended -run "^($names)\$" \
+				$(grep /acceptance <<<"$packages") $packages
 		) || failed=1
 	done
 	go -C hack/release test -json ./... || failed=1

@@ -1,41 +1,18 @@
-// Package talosctl provides the real talosctl for tests with the build tag "extended". It needs micromamba.
+// Package talosctl provides the real talosctl for tests with the build tag "extended". hack/prerequisites.sh installs it.
 package talosctl
 
 import (
-	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// Version is the version of talosctl.
-const Version = "1.12.6"
-
-// Path returns the path of talosctl. The first call installs it from conda-forge into the folder _local of the repository.
+// Path returns the path of talosctl, for a test that is two folders below the folder test.
 func Path(t testing.TB) string {
 	t.Helper()
-	module, err := exec.Command("go", "env", "GOMOD").Output()
+	program, err := filepath.Abs("../../../_local/talosctl/bin/talosctl")
 	require.NoError(t, err)
-	local := filepath.Join(filepath.Dir(strings.TrimSpace(string(module))), "..", "_local")
-	require.NoError(t, os.MkdirAll(local, 0o755))
-	folder := filepath.Join(local, "talosctl-"+Version)
-
-	// Tests of several packages run side by side.
-	lock, err := os.Create(folder + ".lock")
-	require.NoError(t, err)
-	defer lock.Close()
-	require.NoError(t, syscall.Flock(int(lock.Fd()), syscall.LOCK_EX))
-
-	program := filepath.Join(folder, "bin", "talosctl")
-	if _, err := os.Stat(program); err == nil {
-		return program
-	}
-	output, err := exec.Command("micromamba", "create", "--quiet", "--yes", "--prefix", folder,
-		"--override-channels", "--channel", "conda-forge", "talosctl="+Version).CombinedOutput()
-	require.NoError(t, err, "install talosctl: %s", output)
+	require.FileExists(t, program, "run hack/prerequisites.sh extended")
 	return program
 }

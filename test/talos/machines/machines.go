@@ -22,7 +22,7 @@ type Feature string
 
 // The features.
 const (
-	// Disks are needed to install, upgrade and reset Talos.
+	// Disks are needed to install and upgrade Talos, and to erase a single partition.
 	Disks Feature = "disks"
 	// Reboot means that a machine returns with its configuration and data after a reboot.
 	Reboot Feature = "reboot"

@@ -1,0 +1,165 @@
+//go:build extended
+
+// Package acceptance takes machines through the life of a cluster with the commands of the how-to pages, and checks the effects that a
+// user can see. It erases the machines that -machines names. Without that flag, it simulates machines in 127.0.127.0/24, and needs root
+// for port 443. docs/howto/test-your-hardware.md explains the flags.
+package acceptance
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/gendata"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/talos/machines"
+)
+
+// repository is the root of the repository.
+const repository = "../../.."
+
+// The default versions before the upgrades.
+const (
+	formerTalos      = "v1.12.6"
+	formerKubernetes = "v1.35.4"
+)
+
+var (
+	settings = machines.AddFlags(flag.CommandLine)
+
+	registry     = flag.String("registry", clusterinit.DefaultRegistry, "`registry` with the images of fieldplane")
+	mirror       = flag.String("mirror", "", "`registry` with copies of the images of Talos and Kubernetes")
+	endpoint     = flag.String("endpoint", "", "`URL` of the Kubernetes API. The default is port 6443 of the first machine")
+	installImage = flag.String("install-image", "", "installer `image` of Talos")
+	talosVersion = flag.String("talos-version", formerTalos, "`version` of Talos to install")
+
+	newTalos      = flag.String("upgrade-talos", gendata.VersionTag, "`version` of Talos after its upgrade, or empty for no upgrade")
+	newKubernetes = flag.String("upgrade-kubernetes", "v"+constants.DefaultKubernetesVersion,
+		"`version` of Kubernetes after its upgrade, or empty for no upgrade")
+)
+
+func TestMain(m *testing.M) {
+	settings.KubernetesVersion = formerKubernetes
+	flag.Lookup("kubernetes-version").Usage = "`version` of Kubernetes to install (default " + formerKubernetes + ")"
+	flag.Parse()
+	if !settings.Has(machines.Disks) && !isSet("talos-version") {
+		// Such machines install nothing.
+		*talosVersion = gendata.VersionTag
+	}
+	os.Exit(m.Run())
+}
+
+// isSet reports whether the command line has a flag.
+func isSet(name string) (set bool) {
+	flag.Visit(func(given *flag.Flag) { set = set || given.Name == name })
+	return set
+}
+
+// step is one event in the life of a cluster.
+type step struct {
+	name string
+	// after is the step that must have passed before this one.
+	after string
+	// blocker is the reason why the machines or the flags do not allow the step, or "".
+	blocker string
+	run     func(*site, *testing.T)
+}
+
+func steps() []step {
+	noDisks := testkit.Unless(settings.Has(machines.Disks), "the machines have no disks")
+	noReboot := testkit.Unless(settings.Has(machines.Reboot), "the machines cannot reboot")
+	noTalos := cmp.Or(noDisks, testkit.Unless(*newTalos != "", "-upgrade-talos is empty"))
+	noKubernetes := testkit.Unless(*newKubernetes != "", "-upgrade-kubernetes is empty")
+	return []step{
+		{name: "init", run: (*site).initCluster},
+		{name: "three control planes", after: "init", run: (*site).addControlPlanes},
+		{name: "worker", after: "three control planes", run: (*site).addWorker},
+		{name: "installation", after: "worker", blocker: noDisks, run: (*site).checkInstallation},
+		{name: "Units", after: "worker", run: (*site).startUnits},
+		{name: "harmless change", after: "Units", run: (*site).changeLabels},
+		{name: "Talos upgrade", after: "Units", blocker: noTalos, run: (*site).upgradeTalos},
+		{name: "Kubernetes upgrade", after: "Units", blocker: noKubernetes, run: (*site).upgradeKubernetes},
+		{name: "reset", after: "Units", blocker: noReboot, run: (*site).resetWorker},
+		{name: "replacement", after: "reset", run: (*site).replaceControlPlane},
+		{name: "backup", after: "Units", run: (*site).backUp},
+		{name: "restore", after: "backup", blocker: noDisks, run: (*site).restore},
+	}
+}
+
+// After each step, all machines are in service, no output of a Unit has changed, and HOLD works.
+//
+// Req: L-01, L-02, L-03, L-06, L-07, L-08, L-10
+func TestClusterLivesThroughEveryStep(t *testing.T) {
+	s := newSite(t)
+	passed := map[string]bool{"": true}
+	table := "| step | result |\n|---|---|\n"
+	for _, step := range steps() {
+		var result string
+		switch {
+		case step.blocker != "":
+			result = "not run: " + step.blocker
+		case t.Failed():
+			result = "not run: an earlier step has failed"
+		case !passed[step.after]:
+			result = "not run: it needs the step " + step.after
+		default:
+			result, passed[step.name] = s.runStep(t, step)
+		}
+		table += fmt.Sprintf("| %s | %s |\n", step.name, result)
+	}
+	fmt.Printf("\n%s\n", table)
+	require.NoError(t, os.WriteFile(s.path("results.md"), []byte(table), 0o600))
+}
+
+// runStep runs a step as a subtest, and returns its result for the table.
+func (s *site) runStep(t *testing.T, step step) (result string, passed bool) {
+	began := time.Now()
+	selected := false
+	ok := t.Run(step.name, func(t *testing.T) {
+		selected = true
+		defer s.explainFailure(t)
+		step.run(s, t)
+		s.expectInService(t)
+		s.expectUnitsUndisturbed(t)
+		s.expectHoldWorks(t)
+		if settings.Simulated() {
+			s.simulator.expectNoDamage(t)
+		}
+	})
+	switch {
+	case !selected:
+		return "not run: -run or -skip leaves it out", false
+	case !ok:
+		return "failed", false
+	}
+	return "passed in " + time.Since(began).Round(time.Second).String(), true
+}
+
+func TestPageListsEveryStep(t *testing.T) {
+	_, table, _ := strings.Cut(readPage(t, "test-your-hardware.md"), "\n| step |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var listed, want []string
+	for _, row := range strings.Split(table, "\n| ")[1:] {
+		name, _, _ := strings.Cut(row, " |")
+		listed = append(listed, name)
+	}
+	for _, step := range steps() {
+		want = append(want, step.name)
+	}
+	assert.Equal(t, want, listed)
+}
+
+func readPage(t *testing.T, name string) string {
+	text, err := os.ReadFile(repository + "/docs/howto/" + name)
+	require.NoError(t, err)
+	return string(text)
+}

@@ -1,13 +1,12 @@
 //go:build extended
 
-// Package lifecycle upgrades, resets and replaces simulated machines while Units run on them, with the commands of the how-to pages. The
-// machines are the only nodes of the cluster. They use the addresses 127.0.126.0/24.
+// Package lifecycle has the upgrades that need consent or fail. test/talos/acceptance has the usual ones. The simulated machines are the
+// only nodes of the cluster. They use the addresses 127.0.126.0/24.
 package lifecycle
 
 import (
 	"flag"
 	"os"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,9 +26,6 @@ const maxParallel = "6"
 // env is the cluster that all tests share.
 var env *harness.Env
 
-// serverInUse is locked by the test that reboots the server's node. The other tests hold a read lock.
-var serverInUse sync.RWMutex
-
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", maxParallel); err != nil {
@@ -40,11 +36,4 @@ func TestMain(m *testing.M) {
 		// Notice a dead machine sooner.
 		ComponentArgs: map[string][]string{"kube-controller-manager": {"--node-monitor-grace-period=30s"}},
 	}, func(started *harness.Env) { env = started }))
-}
-
-// parallel runs a test beside the others, while the server is up.
-func parallel(t *testing.T) {
-	t.Parallel()
-	serverInUse.RLock()
-	t.Cleanup(serverInUse.RUnlock)
 }

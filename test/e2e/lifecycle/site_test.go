@@ -39,8 +39,6 @@ const (
 	installer = "factory.talos.dev/metal-installer/5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a:"
 	// siteLabel keeps the pods of a test on its own machines.
 	siteLabel = "example.com/site"
-	// pairLabel has the same value on two machines.
-	pairLabel = "example.com/pair"
 )
 
 var secretsBundle = sync.OnceValues(func() ([]byte, error) {
@@ -66,7 +64,7 @@ type site struct {
 	devices map[string]*devices.Device
 }
 
-// newSite starts machines and installs a version of Talos with Kubernetes 1.35 on them. A machine named "spare" stays in maintenance mode.
+// newSite starts machines and installs a version of Talos with Kubernetes 1.35 on them.
 func newSite(t *testing.T, talos string, names ...string) *site {
 	s := &site{T: t, namespace: env.Namespace(t), nodes: map[string]*talosnode.Node{}, devices: map[string]*devices.Device{}}
 	s.clusters = env.Admin(t).TalosV1alpha1().TalosClusters(s.namespace)
@@ -85,11 +83,10 @@ func newSite(t *testing.T, talos string, names ...string) *site {
 	})
 	s.createCluster(talos, addresses)
 
-	members := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "spare" })
-	for _, name := range members {
+	for _, name := range names {
 		s.approve(name)
 	}
-	for _, name := range members {
+	for _, name := range names {
 		s.waitForReady(name)
 	}
 	return s
@@ -153,7 +150,7 @@ func (s *site) approve(name string) {
 		m.Spec.Role = v1alpha1.RoleWorker
 		m.Spec.Install = &v1alpha1.MachineInstall{Disk: installDisk}
 		m.Spec.Network = &v1alpha1.MachineNetwork{Hostname: s.nodeName(name)}
-		m.Spec.NodeLabels = s.pair(slices.Index(s.names(), name) / 2)
+		m.Spec.NodeLabels = s.anyNode()
 		if strings.HasPrefix(name, "control") {
 			m.Spec.Role = v1alpha1.RoleControlPlane
 			m.Spec.Trust = v1alpha1.NewFingerprintTrust(s.nodes[name].Fingerprint())
@@ -309,10 +306,6 @@ func (s *site) runUnits(nodeSelectors ...map[string]string) {
 }
 
 func (s *site) anyNode() map[string]string { return map[string]string{siteLabel: s.namespace} }
-
-func (s *site) pair(number int) map[string]string {
-	return map[string]string{siteLabel: s.namespace, pairLabel: fmt.Sprint(number)}
-}
 
 // command sends a command until the Unit takes it.
 func (s *site) command(unit string, name physical.UnitCommandName) {

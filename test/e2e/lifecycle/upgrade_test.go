@@ -8,8 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -20,16 +18,14 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
-// The versions in docs/howto/upgrade.md, and that of Kubernetes before its upgrade.
+// The version of Talos in docs/howto/upgrade.md, and that of Kubernetes.
 const (
 	newTalos      = "v1.13.9"
 	oldKubernetes = "v1.35.4"
-	newKubernetes = "v1.36.2"
 )
 
 // The commands of that page.
 const (
-	planTalos  = `--talos \S+ --dry-run$`
 	startTalos = `--talos \S+$`
 	showStatus = `upgrade status cluster plant$`
 	waitForEnd = `upgrade status .* --wait$`
@@ -37,76 +33,13 @@ const (
 	resume     = `upgrade resume`
 )
 
-// The server's node has Talos 1.12, which evicts the server by itself (tuppr#310).
-//
-// Req: L-01, L-02, L-03
-func TestUnitsRunThroughBothUpgrades(t *testing.T) {
-	const host = "control-1"
-	others := []string{"control-2", "control-3", "worker-1", "worker-2", "worker-3", "worker-4", "worker-5"}
-	s := newSite(t, "v1.12.9", append([]string{host}, others...)...)
-	waitForOtherTests := s.hostServer(host)
-	t.Parallel()
-	// Without selectors, all runtimes might start on one machine, and most drains would move nothing.
-	var selectors []map[string]string
-	for i := range 10 {
-		selectors = append(selectors, s.pair(i%(len(s.nodes)/2)))
-	}
-	s.runUnits(selectors...)
-	page := s.readPage("upgrade.md").on(host)
-	env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", s.namespace, "--dry-run=server", "--type=merge",
-		"--patch", page.blocks("yaml")[0])
-
-	plan := page.run(planTalos)
-	for unit := range s.devices {
-		assert.Contains(t, plan, s.namespace+"/"+unit)
-	}
-	page.run(startTalos, "--yes")
-	page.run(`upgrade pause`)
-	page.run(resume)
-	for _, name := range others {
-		s.waitFor(rolloutLimit, name, "upgraded", isUpgraded)
-	}
-
-	waitForOtherTests()
-	waiting := s.waitFor(stepLimit, host, "waiting for consent", waitsForConsent).Status.Operation
-	assert.True(t, waiting.BlockedBy(v1alpha1.ReasonHoldUnavailable))
-	assert.Contains(t, waiting.Message, "server")
-	assert.Contains(t, page.run(showStatus), "consent machine")
-	assert.Empty(t, s.nodes[host].Shutdowns(), "the server's node has rebooted without consent")
-	s.expectNoHold()
-	page.run(consent, "--yes")
-	page.run(waitForEnd)
-	s.expectInService(newTalos, oldKubernetes)
-	s.expectNoHold()
-
-	plan = page.run(`--kubernetes \S+ --dry-run$`)
-	assert.Contains(t, plan, "kube-apiserver")
-	assert.Contains(t, plan, "DaemonSet kube-system/kube-proxy")
-	page.run(`--kubernetes \S+ --wait$`, "--yes")
-	s.expectInService(newTalos, newKubernetes)
-	s.expectNoHold()
-
-	proxy, err := env.Host().AppsV1().DaemonSets(metav1.NamespaceSystem).Get(t.Context(), "kube-proxy", metav1.GetOptions{})
-	require.NoError(t, err)
-	assert.Contains(t, proxy.Spec.Template.Spec.Containers[0].Image, newKubernetes)
-	for name, node := range s.nodes {
-		s.waitFor(stepLimit, name, "up to date", func(m *v1alpha1.TalosMachine) bool {
-			return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate)
-		})
-		assert.Len(t, node.Shutdowns(), 1, name)
-	}
-	assert.Zero(t, s.nodes[host].EtcdOutages())
-	assert.Len(t, s.nodes[host].EtcdMembers(), 3)
-	page.expectAllUsed()
-}
-
 func isUpgraded(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Operation == nil && m.Status.TalosVersion == newTalos
 }
 
 // Req: L-02, L-03
 func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	s := newSite(t, "v1.13.2", "control")
 	s.runUnits(s.anyNode())
 	page := s.readPage("upgrade.md")
@@ -142,7 +75,7 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 //
 // Req: L-02, L-03
 func TestTwoMembersWaitForConsent(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	s := newSite(t, "v1.12.9", "control-1", "control-2")
 	s.runUnits(s.anyNode())
 	page := s.readPage("upgrade.md")
@@ -184,10 +117,12 @@ func (s *site) acceptUntilUpgraded(page page, name string) {
 
 // Req: L-02
 func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	s := newSite(t, "v1.13.2", "control-1", "control-2", "control-3")
 	require.NoError(t, s.nodes["control-1"].Inject(talosnode.FaultFallback))
 	page := s.readPage("upgrade.md")
+	env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", s.namespace, "--dry-run=server", "--type=merge",
+		"--patch", page.blocks("yaml")[0])
 
 	output, err := page.try(startTalos, "--yes", "--wait")
 	require.Error(t, err)
@@ -205,7 +140,7 @@ func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 
 // talos#9882: Talos's own drain goes on despite a budget. So only the server's drain keeps the Units of the other tests running.
 func TestDrainOfTalosIgnoresBudgets(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	s := newSite(t, "v1.12.9", "control")
 	s.runUnits(s.anyNode())
 	node := s.nodes["control"]

@@ -14,6 +14,15 @@ func (c *Cluster) ServeEndpoint() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	return Forward(listener, c.Address), nil
+}
+
+// Address returns the host and the port of the kube-apiserver.
+func (c *Cluster) Address() string { return strings.TrimPrefix(c.URL(), "https://") }
+
+// Forward passes each connection of a listener to the address that target returns for it, until stop is called. It closes the connection
+// if the address is "" or does not answer.
+func Forward(listener net.Listener, target func() string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var group sync.WaitGroup
 	pass := func(target, source net.Conn) {
@@ -21,24 +30,27 @@ func (c *Cluster) ServeEndpoint() (stop func(), err error) {
 		defer context.AfterFunc(ctx, func() { source.Close() })()
 		_, _ = io.Copy(target, source)
 	}
+	connect := func(client net.Conn) {
+		server, err := (&net.Dialer{}).DialContext(ctx, "tcp", target())
+		if err != nil {
+			client.Close()
+			return
+		}
+		group.Go(func() { pass(server, client) })
+		pass(client, server)
+	}
 	group.Go(func() {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			server, err := net.Dial("tcp", strings.TrimPrefix(c.URL(), "https://"))
-			if err != nil {
-				client.Close()
-				continue
-			}
-			group.Go(func() { pass(server, client) })
-			group.Go(func() { pass(client, server) })
+			group.Go(func() { connect(client) })
 		}
 	})
 	return func() {
 		listener.Close()
 		cancel()
 		group.Wait()
-	}, nil
+	}
 }

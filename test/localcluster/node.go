@@ -276,6 +276,10 @@ func (n *virtualNode) connect() (registered <-chan struct{}, err error) {
 		SyncPodsFromKubernetesRateLimiter:    retryLimiter(),
 		DeletePodsFromKubernetesRateLimiter:  retryLimiter(),
 		SyncPodStatusFromProviderRateLimiter: retryLimiter(),
+		// A mirror pod only shows a static pod.
+		PodEventFilterFunc: func(_ context.Context, pod *corev1.Pod) bool {
+			return !metav1.HasAnnotation(pod.ObjectMeta, corev1.MirrorPodAnnotationKey)
+		},
 		// The provider resolves the environment at each container start.
 		SkipDownwardAPIResolution: true,
 	})

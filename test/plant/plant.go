@@ -81,6 +81,7 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 		node, err := talosnode.Start(talosnode.Options{
 			Name: s.Name, Address: address, Hardware: s.Hardware, TalosVersion: s.Talos, Trustd: &trustd, Logf: logf,
 			Install: s.Install.Duration, Reboot: s.Reboot.Duration, Boot: s.Boot.Duration, EtcdJoin: s.EtcdJoin.Duration,
+			PodDelay: s.PodDelay.Duration, PodStart: s.PodStart.Duration, InstalledOn: s.InstalledOn,
 			NoSMBIOSReads: s.NoSMBIOSReads, MissingImages: s.MissingImages,
 		})
 		if err != nil {

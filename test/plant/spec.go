@@ -31,13 +31,16 @@ type TalosSpec struct {
 	Address string `json:"address"`
 	// Talos is the version of the boot medium, v1.13.9 by default. Maintenance mode behaves differently before v1.13.
 	Talos string `json:"talos,omitempty"`
+	// InstalledOn is the path of a disk that has Talos already.
+	InstalledOn string `json:"installedOn,omitempty"`
 
-	// Install, Reboot, Boot and EtcdJoin are the durations of these steps. If zero, the defaults of talosnode.Options
-	// apply.
+	// The durations are those of talosnode.Options. If zero, its defaults apply.
 	Install  metav1.Duration `json:"install,omitzero"`
 	Reboot   metav1.Duration `json:"reboot,omitzero"`
 	Boot     metav1.Duration `json:"boot,omitzero"`
 	EtcdJoin metav1.Duration `json:"etcdJoin,omitzero"`
+	PodDelay metav1.Duration `json:"podDelay,omitzero"`
+	PodStart metav1.Duration `json:"podStart,omitzero"`
 	// NoSMBIOSReads is the number of first readings that find no system information.
 	NoSMBIOSReads int `json:"noSMBIOSReads,omitempty"`
 	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.

@@ -119,6 +119,9 @@ func (s *site) startMachine(name, talos string, trustd *talosnode.Trustd) string
 }
 
 func (s *site) createCluster(talos string, addresses []string) {
+	endpoint, stop, err := kubelet.Endpoint(env.Cluster, slices.Collect(maps.Values(s.nodes))...)
+	require.NoError(s, err)
+	s.Cleanup(stop)
 	data, err := secretsBundle()
 	require.NoError(s, err)
 	secret, err := env.Host().CoreV1().Secrets(installation.Namespace).Create(s.Context(), &corev1.Secret{
@@ -129,7 +132,7 @@ func (s *site) createCluster(talos string, addresses []string) {
 	_, err = s.clusters.Create(s.Context(), &v1alpha1.TalosCluster{
 		ObjectMeta: metav1.ObjectMeta{Name: clusterName},
 		Spec: v1alpha1.TalosClusterSpec{
-			ControlPlaneEndpoint: env.Cluster.URL(),
+			ControlPlaneEndpoint: endpoint,
 			SecretsRef:           v1alpha1.SecretReference{Name: secret.Name},
 			VersionContract:      "v1.12",
 			KubernetesVersion:    oldKubernetes,

@@ -159,10 +159,16 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 	}
 	assert.Zero(t, control.Reboots())
 
+	before := worker.Configuration()
+	s.run("rotate-ca --kubernetes=false --dry-run=false --control-plane-nodes " + controlIP + " --worker-nodes " + workerIP)
+	assert.NotEqual(t, before, worker.Configuration())
+	s.fail("version"+asReader, "certificate")
+	s.run("version -n "+controlIP+","+workerIP, controlIP, workerIP)
+
 	s.run("reset --wait=false --reboot --system-labels-to-wipe STATE,EPHEMERAL" + onWorker)
 	waitFor(t, worker, talosnode.StageMaintenance)
 	s.run("get disks --insecure"+onWorker, "sda")
-	assert.NotContains(t, s.run("get members"), workerIP)
+	assert.NotContains(t, s.run("get members -n "+controlIP), workerIP)
 }
 
 // writeReaderConfig writes a talosconfig with the role os:reader.

@@ -1,5 +1,5 @@
 // Package kubelet makes simulated Talos machines nodes of the local cluster. A machine then has a Node with its UUID and the version of its
-// kubelet, and its reboot ends the Node's pods.
+// kubelet, and its reboot ends the Node's pods. A control plane also has mirror pods.
 package kubelet
 
 import (
@@ -84,6 +84,11 @@ func (k *kubelet) Start(ctx context.Context, spec talosnode.KubeletSpec) error {
 		return err
 	}
 	return k.setCordon(ctx, false)
+}
+
+func (k *kubelet) Crash() {
+	// That fails only if the node has not joined.
+	_ = k.cluster.LoseNode(k.nodeName())
 }
 
 func (k *kubelet) Stop(abrupt bool) {

@@ -53,6 +53,27 @@ func (n *Node) PatchConfiguration(patch []byte) error {
 		return err
 	}
 
+	return n.changeConfiguration(func(running config.Provider) (config.Provider, error) {
+		out, err := configpatcher.Apply(configpatcher.WithConfig(running), []configpatcher.Patch{loaded})
+		if err != nil {
+			return nil, err
+		}
+
+		return out.Config()
+	})
+}
+
+func (n *Node) editConfiguration(edit func(*v1alpha1.Config)) error {
+	return n.changeConfiguration(func(running config.Provider) (config.Provider, error) {
+		return running.PatchV1Alpha1(func(c *v1alpha1.Config) error {
+			edit(c)
+
+			return nil
+		})
+	})
+}
+
+func (n *Node) changeConfiguration(change func(running config.Provider) (config.Provider, error)) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
@@ -60,12 +81,7 @@ func (n *Node) PatchConfiguration(patch []byte) error {
 		return fmt.Errorf("node %s is %s, there is no configuration to change", n.options.Name, n.stage)
 	}
 
-	out, err := configpatcher.Apply(configpatcher.WithConfig(n.active.Provider), []configpatcher.Patch{loaded})
-	if err != nil {
-		return err
-	}
-
-	changed, err := out.Config()
+	changed, err := change(n.active.Provider)
 	if err != nil {
 		return err
 	}
@@ -80,7 +96,7 @@ func (n *Node) PatchConfiguration(patch []byte) error {
 
 	n.logf("configuration patched from outside")
 
-	return n.rebuildStateLocked()
+	return n.updateStateLocked()
 }
 
 func (n *Node) apply(
@@ -217,7 +233,7 @@ func (n *Node) applyMaintenance(
 	}
 
 	n.persistent = cfg
-	n.goDownLocked(StageInstalling, Shutdown{}, n.options.Install, n.installLocked)
+	n.beginInstallationLocked()
 
 	return response, nil
 }
@@ -312,7 +328,7 @@ func (n *Node) applyRunning(
 		n.rebootLocked(Shutdown{})
 	}
 
-	if err := n.rebuildStateLocked(); err != nil {
+	if err := n.updateStateLocked(); err != nil {
 		return nil, status.Error(codes.Internal, err.Error())
 	}
 
@@ -337,9 +353,7 @@ func (n *Node) revertLaterLocked(after time.Duration) {
 		n.active = before
 		n.revert = nil
 
-		if err := n.rebuildStateLocked(); err != nil {
-			n.logf("%v", err)
-		}
+		n.refreshLocked()
 	})
 
 	n.revert = timer

@@ -62,9 +62,7 @@ func (n *Node) endStageLocked(stage Stage, how Shutdown) int {
 
 	n.epoch++
 	n.stage = stage
-	n.booted = false
-	n.kubeletStarted = false
-	n.clusterUp = false
+	n.system = system{}
 	n.installers = nil
 	n.installing = false
 	n.upgrade = notUpgrading
@@ -221,21 +219,9 @@ func (n *Node) runLocked() error {
 	n.active = n.persistent
 
 	n.stage = StageRunning
-	n.booted = n.options.Boot == 0
-	n.clusterUp = false
+	n.system = system{booted: n.options.Boot == 0, startedWith: n.active}
 	n.life, n.endLife = context.WithCancel(n.ctx)
-
-	raw := n.active.RawV1Alpha1()
-	if ca := raw.MachineConfig.MachineCA; len(ca.Key) > 0 {
-		n.options.Trustd.join(n, raw.MachineConfig.MachineToken, ca)
-	}
-
-	n.options.Trustd.setUp(n, n.etcdRunsLocked())
-	n.clusterUp = n.options.Trustd.etcdOf(raw.MachineConfig.MachineToken) != nil
-
-	if err := n.rebuildStateLocked(); err != nil {
-		n.logf("%v", err)
-	}
+	n.refreshLocked()
 
 	if n.fault != FaultTakeover {
 		n.serveLocked(server)
@@ -248,7 +234,7 @@ func (n *Node) runLocked() error {
 	life := n.life
 
 	n.goLocked(func() { n.boot(life) })
-	n.goLocked(func() { n.followEtcd(life, raw.MachineConfig.MachineToken) })
+	n.goLocked(func() { n.followEtcd(life) })
 
 	n.logf("running as %s", n.active.Machine().Type())
 
@@ -268,23 +254,71 @@ func (n *Node) boot(life context.Context) {
 		return
 	}
 
-	n.booted = true
+	n.system.booted = true
+	n.refreshLocked()
+}
 
-	if err := n.rebuildStateLocked(); err != nil {
-		n.logf("%v", err)
+// beginInstallationLocked leaves maintenance mode. A node with Talos on a disk installs nothing, whatever its configuration says.
+func (n *Node) beginInstallationLocked() {
+	if n.systemDisk != "" {
+		n.goDownLocked(StageInstalling, Shutdown{}, 0, n.runLocked)
+
+		return
+	}
+
+	epoch := n.endStageLocked(StageInstalling, Shutdown{})
+
+	n.goLocked(func() {
+		n.drain(epoch)
+		n.tryComeUp(epoch, n.answerWhileInstallingLocked)
+		n.waitForInstaller(n.ctx)
+		n.stopAnswering(epoch)
+		n.drain(epoch)
+		n.loadKernel(epoch, false)
+		n.comeUp(epoch, n.installLocked)
+	})
+}
+
+// answerWhileInstallingLocked starts apid without the other services. It fails for a worker that gets no certificate.
+func (n *Node) answerWhileInstallingLocked() error {
+	if _, err := n.issueLocked(n.persistent); err != nil {
+		return err
+	}
+
+	n.active = n.persistent
+	n.system.installs = true
+	n.refreshLocked()
+
+	return n.resumeLocked()
+}
+
+func (n *Node) stopAnswering(epoch int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	if n.epoch == epoch {
+		n.system.installs = false
 	}
 }
 
-// installLocked installs Talos if the node has no installation yet, and starts it. If the installer image does not exist, the node
-// returns to maintenance mode.
+// installLocked installs Talos if the node has no installation yet, and starts it. If the installer image or the disk does not exist, the
+// node returns to maintenance mode.
 func (n *Node) installLocked() error {
 	if n.systemDisk != "" {
 		return n.runLocked()
 	}
 
 	install := n.persistent.Machine().Install()
-	if !n.imageExists(install.Image()) {
-		n.logf("installation failed: image %s does not exist", install.Image())
+	disk := install.Disk()
+
+	if expression, err := install.DiskMatchExpression(); err == nil && expression != nil {
+		if disks, err := blockhelpers.MatchDisks(n.ctx, *n.states.inner.Load(), expression); err == nil && len(disks) > 0 {
+			disk = disks[0].TypedSpec().DevPath
+		}
+	}
+
+	if !n.imageExists(install.Image()) || !n.hasDiskLocked(disk) {
+		n.logf("cannot install %s on %s", install.Image(), disk)
 		n.eraseDiskLocked()
 
 		return n.startMaintenanceLocked()
@@ -292,15 +326,8 @@ func (n *Node) installLocked() error {
 
 	n.installed = n.releaseOf(install.Image())
 	n.running = n.installed
-	n.systemDisk = install.Disk()
-
-	if expression, err := install.DiskMatchExpression(); err == nil && expression != nil {
-		if disks, err := blockhelpers.MatchDisks(n.ctx, *n.states.inner.Load(), expression); err == nil && len(disks) > 0 {
-			n.systemDisk = disks[0].TypedSpec().DevPath
-		}
-	}
-
-	n.logf("installed on %s", n.systemDisk)
+	n.systemDisk = disk
+	n.logf("installed on %s", disk)
 
 	return n.runLocked()
 }
@@ -316,12 +343,13 @@ func (n *Node) SystemDisk() string {
 // startMaintenanceLocked starts maintenance mode with a new key.
 func (n *Node) startMaintenanceLocked() error {
 	n.stage = StageMaintenance
+	n.system = system{}
 
 	if err := n.newLeafLocked(); err != nil {
 		return err
 	}
 
-	if err := n.rebuildStateLocked(); err != nil {
+	if err := n.updateStateLocked(); err != nil {
 		return err
 	}
 
@@ -480,7 +508,7 @@ func (n *Node) Waits() string {
 	case n.stage == StageOff:
 		return "to be switched on"
 	case (n.stage == StageInstalling || n.stage == StageRebooting) && n.persistent.Provider != nil:
-		if _, err := n.apidServerLocked(n.persistent); err != nil {
+		if _, err := n.issueLocked(n.persistent); err != nil {
 			return fmt.Sprintf("for a control plane: %v", err)
 		}
 	}

@@ -49,7 +49,7 @@ func (n *Node) announceLocked() {
 
 	if discovery := config.Discovery(); discovery.Enabled() {
 		registries := discovery.Registries()
-		if registries.Service().Enabled() || (registries.Kubernetes().Enabled() && n.clusterUp) {
+		if registries.Service().Enabled() || (registries.Kubernetes().Enabled() && n.system.clusterUp) {
 			own.registry = config.ID() + "/" + config.Secret()
 		}
 	}

@@ -101,6 +101,7 @@ func (t *Trustd) addMember(n *Node, token, hostname, ip string, learner bool) bo
 		e.members = slices.DeleteFunc(e.members, func(m *member) bool { return m.node == nil && m.hostname == hostname })
 		t.addLocked(e, n, hostname, ip)
 		e.members[len(e.members)-1].learner = learner
+		t.changedLocked()
 	}
 
 	return true
@@ -161,13 +162,8 @@ func (t *Trustd) setUp(n *Node, up bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if e := t.members[n]; e != nil {
-		for _, m := range e.members {
-			if m.node == n {
-				m.up = up
-			}
-		}
-
+	if own := t.memberLocked(n); own != nil && own.up != up {
+		own.up = up
 		t.changedLocked()
 	}
 }
@@ -235,40 +231,12 @@ func (t *Trustd) list(n *Node, token string) (isMember bool, members []member, h
 	return isMember, members, e.healthy()
 }
 
-// followEtcd joins a control plane to the etcd of its cluster and updates clusterUp, while apid runs.
-func (n *Node) followEtcd(life context.Context, token string) {
-	removed := false
-
+// followEtcd updates the node's state after each change of an etcd, while apid runs.
+func (n *Node) followEtcd(life context.Context) {
 	for {
 		changed := n.options.Trustd.watch()
-		exists := n.options.Trustd.etcdOf(token) != nil
 
-		if exists && n.mayJoin(life) {
-			if !sleep(life, n.options.EtcdJoin) {
-				return
-			}
-
-			n.joinEtcd(life, token)
-		}
-
-		n.mu.Lock()
-
-		if life.Err() != nil {
-			n.mu.Unlock()
-
-			return
-		}
-
-		if now := n.options.Trustd.isRemoved(n); n.clusterUp != exists || removed != now {
-			n.clusterUp = exists
-			removed = now
-
-			if err := n.rebuildStateLocked(); err != nil {
-				n.logf("%v", err)
-			}
-		}
-
-		n.mu.Unlock()
+		n.refresh()
 
 		select {
 		case <-changed:
@@ -278,69 +246,47 @@ func (n *Node) followEtcd(life context.Context, token string) {
 	}
 }
 
-func (n *Node) mayJoin(life context.Context) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-
-	return life.Err() == nil && n.active.Machine().Type().IsControlPlane() && !n.options.Trustd.isMember(n)
-}
-
-func (n *Node) joinEtcd(life context.Context, token string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-
-	if life.Err() != nil || !n.options.Trustd.addMember(n, token, n.hostnameLocked(), n.address.IP.String(), n.fault == FaultLearner) {
-		return
-	}
-
-	n.options.Trustd.setUp(n, n.etcdRunsLocked())
-
-	n.clusterUp = true
-	n.logf("member of etcd")
-
-	if err := n.rebuildStateLocked(); err != nil {
-		n.logf("%v", err)
-	}
-}
-
 // bootstrap implements the Bootstrap call.
 func (n *Node) bootstrap(fromSnapshot bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
 	switch {
-	case n.stage != StageRunning || !n.booted || n.fault == FaultBusy:
+	case n.stage != StageRunning || !n.system.booted || n.fault == FaultBusy:
 		return status.Error(codes.FailedPrecondition, "bootstrap is not available yet")
 	case !n.active.Machine().Type().IsControlPlane() && n.running.since(13):
 		return n.controlPlaneLocked("bootstrap")
 	case !n.active.Machine().Type().IsControlPlane():
 		return status.Error(codes.FailedPrecondition, "bootstrap can only be performed on a control plane node")
-	case n.fault == FaultNoTime:
+	case !n.system.clock.synced():
 		return status.Error(codes.FailedPrecondition, "time is not in sync yet")
 	case n.options.Trustd.isMember(n):
 		return status.Error(codes.AlreadyExists, "etcd data directory is not empty")
-	case fromSnapshot:
-		n.recoverLocked()
-
-		return nil
 	}
 
-	return n.startEtcdLocked()
-}
+	// Talos starts the service again and responds at once. If etcd then crashes, it has no data, and Talos accepts another Bootstrap.
+	n.system.etcd.settings = n.active.Cluster().Etcd()
+	n.system.etcd.bootstrapped = true
 
-// startEtcdLocked makes the node the first member of a new etcd.
-func (n *Node) startEtcdLocked() error {
-	n.options.Trustd.bootstrap(n, n.active.RawV1Alpha1().MachineConfig.MachineToken, n.hostnameLocked(), n.address.IP.String())
-
-	n.bootstraps++
-	n.clusterUp = true
-	n.logf("bootstrapped")
-
-	if err := n.rebuildStateLocked(); err != nil {
-		return status.Error(codes.Internal, err.Error())
+	switch {
+	case !n.etcdCanStartLocked():
+		n.refreshLocked()
+	case fromSnapshot:
+		n.recoverLocked()
+	default:
+		n.startEtcdLocked()
 	}
 
 	return nil
+}
+
+// startEtcdLocked makes the node the first member of a new etcd.
+func (n *Node) startEtcdLocked() {
+	n.options.Trustd.bootstrap(n, n.tokenLocked(), n.hostnameLocked(), n.address.IP.String())
+
+	n.bootstraps++
+	n.logf("bootstrapped")
+	n.refreshLocked()
 }
 
 // etcdMembers implements the EtcdMemberList call. Without local, any control plane of the cluster can answer.
@@ -352,7 +298,7 @@ func (n *Node) etcdMembers(local bool) (*machineapi.EtcdMembers, error) {
 		return nil, err
 	}
 
-	isMember, members, healthy := n.options.Trustd.list(n, n.active.RawV1Alpha1().MachineConfig.MachineToken)
+	isMember, members, healthy := n.options.Trustd.list(n, n.tokenLocked())
 
 	switch {
 	case local && (!isMember || n.etcdBrokenLocked()):

@@ -105,15 +105,11 @@ func TestControlPlanesJoinBootstrappedEtcd(t *testing.T) {
 	assert.Equal(t, talosruntime.MachineStageRunning, status.Stage, "a worker without Kubernetes")
 	assert.False(t, status.Status.Ready, "a worker without Kubernetes")
 
-	for fault, want := range map[talosnode.Fault]string{
-		talosnode.FaultNoTime: "time is not in sync yet", talosnode.FaultBusy: "bootstrap is not available yet",
-	} {
-		require.NoError(t, first.Inject(fault))
+	require.NoError(t, first.Inject(talosnode.FaultBusy))
 
-		err := admin.Bootstrap(timeoutContext(t), &machineapi.BootstrapRequest{})
-		assert.Equal(t, codes.FailedPrecondition, client.StatusCode(err), "bootstrap under %s", fault)
-		assert.ErrorContains(t, err, want, "bootstrap under %s", fault)
-	}
+	err = admin.Bootstrap(timeoutContext(t), &machineapi.BootstrapRequest{})
+	assert.Equal(t, codes.FailedPrecondition, client.StatusCode(err), "bootstrap of a busy node")
+	assert.ErrorContains(t, err, "bootstrap is not available yet")
 
 	require.NoError(t, first.Heal())
 
@@ -145,7 +141,7 @@ func TestControlPlanesJoinBootstrappedEtcd(t *testing.T) {
 
 	assert.Equal(t, 1, first.Bootstraps())
 	assert.Zero(t, second.Bootstraps())
-	assert.Equal(t, 4, first.Calls("Bootstrap"))
+	assert.Equal(t, 3, first.Calls("Bootstrap"))
 	assert.Equal(t, 1, second.Calls("Bootstrap"))
 
 	// One of two members is no majority.

@@ -56,7 +56,7 @@ const (
 	FaultLostUnanswered Fault = "lost-unanswered"
 	// FaultUnready makes services unhealthy.
 	FaultUnready Fault = "unready"
-	// FaultNoTime means that the clock is not synchronised.
+	// FaultNoTime means that no time server answers. That shows from the next boot on: etcd, kubelet and trustd wait.
 	FaultNoTime Fault = "notime"
 	// FaultNoRegistry means that a pull of an image never ends.
 	FaultNoRegistry Fault = "noregistry"
@@ -66,7 +66,7 @@ const (
 	FaultInstallerFails Fault = "installer-fails"
 	// FaultInstallerFailsLate makes the installer fail after it has written the new version (talos#10999).
 	FaultInstallerFailsLate Fault = "installer-fails-late"
-	// FaultInstallerHangs makes the installer wait until the node is healed.
+	// FaultInstallerHangs makes the installer of an installation or upgrade wait until the node is healed.
 	FaultInstallerHangs Fault = "installer-hangs"
 	// FaultFallback makes a new version fail at its first boot, so that the former one boots again.
 	FaultFallback Fault = "fallback"
@@ -130,7 +130,7 @@ func (f Fault) Effect() string {
 	case FaultUnready:
 		return "has unhealthy services"
 	case FaultNoTime:
-		return "has no time, so that Bootstrap is refused"
+		return "has no time server, so that etcd and kubelet wait after a boot"
 	case FaultNoRegistry:
 		return "cannot pull images"
 	case FaultCutSnapshot:
@@ -192,7 +192,7 @@ func (n *Node) Inject(fault Fault) error {
 		n.options.Trustd.promote(n)
 	}
 
-	if err := n.rebuildStateLocked(); err != nil {
+	if err := n.updateStateLocked(); err != nil {
 		return err
 	}
 
@@ -209,13 +209,7 @@ func (n *Node) Inject(fault Fault) error {
 
 	n.logf("fault %q", fault)
 
-	if err := n.resumeLocked(); err != nil {
-		return err
-	}
-
-	n.options.Trustd.setUp(n, n.etcdRunsLocked())
-
-	return nil
+	return n.resumeLocked()
 }
 
 // Heal removes the current fault.

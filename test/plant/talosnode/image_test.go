@@ -24,6 +24,11 @@ func statusOf(t *testing.T, client machine.Client) machine.Status {
 	return status
 }
 
+func quickPods(o *talosnode.Options) {
+	o.PodDelay = time.Millisecond
+	o.PodStart = time.Millisecond
+}
+
 func TestOnlyExistingImagesArePulled(t *testing.T) {
 	t.Parallel()
 
@@ -57,7 +62,7 @@ func TestMissingImageMakesNodeUnready(t *testing.T) {
 	const apiServer = "registry.k8s.io/kube-apiserver:"
 
 	bundle := anyBundle(t)
-	node := start(t, nil)
+	node := start(t, quickPods)
 	configure(t, node, bundle, v1alpha1.RoleControlPlane)
 
 	admin := session(t, node, bundle, machine.RoleAdmin)
@@ -75,10 +80,12 @@ func TestMissingImageMakesNodeUnready(t *testing.T) {
 		_, err := admin.Apply(timeoutContext(t), patched(t, original, tc.patch), machine.ModeNoReboot, false)
 		require.NoError(t, err, tc.patch)
 
-		status := statusOf(t, admin)
-		assert.Equal(t, tc.image, status.ControlPlaneImages["kube-apiserver"], tc.patch)
-		assert.Equal(t, tc.unmet == "", status.Ready, tc.patch)
-		assert.Contains(t, strings.Join(status.Unmet, "\n"), tc.unmet, tc.patch)
+		patiently.For(t, tc.patch, func() bool {
+			status := statusOf(t, admin)
+			isUnmet := strings.Contains(strings.Join(status.Unmet, "\n"), tc.unmet)
+
+			return isUnmet && status.Ready == (tc.unmet == "") && status.ControlPlaneImages["kube-apiserver"] == tc.image
+		})
 	}
 }
 

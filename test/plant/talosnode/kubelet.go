@@ -8,12 +8,17 @@ import (
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
+	corev1 "k8s.io/api/core/v1"
 )
 
-// Kubelet connects a node with a real Kubernetes cluster. Calls of Start and Stop do not overlap.
+// Kubelet connects a node with a real Kubernetes cluster. Only calls of Drain overlap with other calls.
 type Kubelet interface {
 	// Start registers the Node, runs its pods, and returns when it is ready. If the kubelet runs, it restarts, and the pods keep running.
 	Start(ctx context.Context, spec KubeletSpec) error
+	// Crash ends only the kubelet. Its pods keep running.
+	Crash()
+	// Mirror replaces the mirror pods of the Node.
+	Mirror(ctx context.Context, pods []corev1.Pod) error
 	// Stop ends the kubelet and the processes of its pods. Their objects stay.
 	Stop(abrupt bool)
 	// Drain cordons the Node and evicts pods until ctx ends. Pods that stay are no error.
@@ -28,6 +33,9 @@ type KubeletSpec struct {
 	Labels                map[string]string
 	// Tainted is true for a control plane that runs no other pods.
 	Tainted bool
+
+	// crashed is true if the kubelet has run in this boot, but cannot start with its present settings.
+	crashed bool
 }
 
 // kubeletRetry is the delay before another start of a kubelet.
@@ -66,11 +74,15 @@ func (n *Node) Attach(kubelet Kubelet) {
 func (n *Node) runKubelet(kubelet Kubelet) {
 	defer kubelet.Stop(true)
 
-	var started KubeletSpec
+	var (
+		started  KubeletSpec
+		mirrored []corev1.Pod
+	)
 
 	for n.ctx.Err() == nil {
 		n.mu.Lock()
 		wanted := n.kubeletSpecLocked()
+		pods := n.mirrorPodsLocked()
 		life := n.life
 		link := n.kubelet
 		n.mu.Unlock()
@@ -80,13 +92,9 @@ func (n *Node) runKubelet(kubelet Kubelet) {
 			kubelet.Stop(link.abrupt)
 
 			started = KubeletSpec{}
-		case reflect.DeepEqual(started, wanted):
-			select {
-			case <-link.changed:
-			case <-n.ctx.Done():
-			}
-		default:
+		case !reflect.DeepEqual(started, wanted):
 			started = wanted
+			mirrored = nil
 
 			if err := n.startKubelet(life, kubelet, wanted); err != nil {
 				n.logf("kubelet: %v", err)
@@ -94,11 +102,39 @@ func (n *Node) runKubelet(kubelet Kubelet) {
 
 				started = KubeletSpec{BootID: wanted.BootID}
 			}
+		case started.BootID != "" && !started.crashed && !reflect.DeepEqual(mirrored, pods):
+			if err := kubelet.Mirror(life, pods); err == nil {
+				mirrored = pods
+			} else {
+				n.logf("mirror pods: %v", err)
+				sleep(life, kubeletRetry)
+			}
+		default:
+			select {
+			case <-link.changed:
+			case <-n.ctx.Done():
+			}
 		}
 	}
 }
 
+// mirrorPodsLocked never returns nil, so that a kubelet also removes the mirror pods of an earlier boot.
+func (n *Node) mirrorPodsLocked() []corev1.Pod {
+	pods := []corev1.Pod{}
+	for _, pod := range n.system.plane.kubeletPods() {
+		pods = append(pods, pod.mirrorAt(n.system.now))
+	}
+
+	return pods
+}
+
 func (n *Node) startKubelet(life context.Context, kubelet Kubelet, spec KubeletSpec) error {
+	if spec.crashed {
+		kubelet.Crash()
+
+		return nil
+	}
+
 	if err := kubelet.Start(life, spec); err != nil {
 		return err
 	}
@@ -109,22 +145,22 @@ func (n *Node) startKubelet(life context.Context, kubelet Kubelet, spec KubeletS
 	n.kubelet.readyBoot = spec.BootID
 	n.kubelet.abrupt = n.kubelet.abrupt && life.Err() != nil
 
-	return n.rebuildStateLocked()
+	return n.updateStateLocked()
 }
 
 // kubeletSpecLocked returns the zero value if no kubelet runs, or if its cluster has no API yet.
 func (n *Node) kubeletSpecLocked() KubeletSpec {
-	if n.stage != StageRunning || !n.booted || !n.kubeletStarted || !n.clusterUp || n.upgrade == servicesStopped {
+	if n.stage != StageRunning || !n.system.kubelet.hasRun() || !n.system.clusterUp || n.upgrade == servicesStopped {
 		return KubeletSpec{}
 	}
 
 	machine := n.active.Machine()
-	image := machine.Kubelet().Image()
+	image := n.system.kubelet.image
 	version, _, _ := strings.Cut(strings.TrimPrefix(image, repositoryOf(image)+":"), "@")
 
 	spec := KubeletSpec{
-		NodeName: n.nodeNameLocked(), UUID: n.options.Hardware.UUID, BootID: n.bootID, Version: version, TalosVersion: n.running.version,
-		Labels: map[string]string{},
+		NodeName: n.system.kubelet.nodeName, UUID: n.options.Hardware.UUID, BootID: n.bootID, Version: version,
+		TalosVersion: n.running.version, Labels: map[string]string{}, crashed: n.kubeletFailsLocked(),
 	}
 
 	maps.Copy(spec.Labels, machine.NodeLabels())

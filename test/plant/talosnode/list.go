@@ -32,13 +32,13 @@ func (a *apidAPI) List(req *machineapi.ListRequest, stream grpc.ServerStreamingS
 }
 
 // etcdData returns the entries of etcd's data directory, including the directory itself. It returns nil if the
-// directory does not exist, as on a worker and early in the boot.
+// directory does not exist, as on a worker, during the installation and early in the boot.
 func (n *Node) etcdData() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
 	switch {
-	case !n.booted || n.controlPlaneLocked("") != nil:
+	case !n.system.booted || n.controlPlaneLocked("") != nil:
 		return nil
 	case n.options.Trustd.isMember(n):
 		return []string{".", "member"}

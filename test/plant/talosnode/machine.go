@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	cosiv1alpha1 "github.com/cosi-project/runtime/api/v1alpha1"
-	cryptotls "github.com/siderolabs/crypto/tls"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	timeapi "github.com/siderolabs/talos/pkg/machinery/api/time"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -36,38 +36,20 @@ func (n *Node) maintenanceServer() *server {
 // apidServerLocked returns a server that requires a client certificate of the
 // cluster.
 func (n *Node) apidServerLocked(cfg configuration) (*server, error) {
-	raw := cfg.RawV1Alpha1()
-	ca := raw.MachineConfig.MachineCA
-
-	var (
-		leaf *tls.Certificate
-		err  error
-	)
-
-	if len(ca.Key) > 0 {
-		leaf, err = signLeaf(ca, n.address.IP)
-	} else {
-		leaf, err = n.options.Trustd.sign(raw.MachineConfig.MachineToken, n.address.IP)
-	}
-
+	identity, err := n.issueLocked(cfg)
 	if err != nil {
 		return nil, err
 	}
 
-	config, err := cryptotls.New(
-		cryptotls.WithClientAuthType(cryptotls.Mutual),
-		cryptotls.WithCACertPEM(ca.Crt),
-		cryptotls.WithKeypair(*leaf),
-		cryptotls.WithMinVersion(tls.VersionTLS13),
-	)
-	if err != nil {
-		return nil, err
-	}
+	n.identity.Store(identity)
 
-	router := &router{node: n, ca: ca}
+	config := &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: n.apidTLS}
+	router := &router{node: n}
 
 	s := n.newServer(config, &apidAPI{node: n}, apidPolicy,
 		grpc.ChainUnaryInterceptor(router.unary), grpc.ChainStreamInterceptor(router.stream))
+
+	timeapi.RegisterTimeServiceServer(s.grpc, &timeAPI{node: n})
 
 	if n.running.since(13) {
 		machineapi.RegisterImageServiceServer(s.grpc, &imageAPI{node: n})
@@ -149,13 +131,16 @@ func authorize(roles role.Set, method string) error {
 	allowed := role.MakeSet(role.Admin)
 
 	switch method {
-	case machineService + "Version", machineService + "List", stateService + "Get", stateService + "List", stateService + "Watch":
+	case machineService + "Version", machineService + "List", stateService + "Get", stateService + "List", stateService + "Watch",
+		machineService + "ServiceList", machineService + "Logs", machineService + "Containers", machineService + "Processes",
+		timeapi.TimeService_Time_FullMethodName:
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader)
 	case machineService + "EtcdMemberList", machineService + "EtcdStatus":
 		allowed = role.MakeSet(role.Admin, role.Operator, role.Reader, role.EtcdBackup)
 	case machineService + "EtcdSnapshot":
 		allowed = role.MakeSet(role.Admin, role.Operator, role.EtcdBackup)
-	case machineService + "Reboot", machineService + "ImagePull", machineapi.ImageService_Pull_FullMethodName:
+	case machineService + "Reboot", machineService + "ServiceRestart", machineService + "ImagePull",
+		machineapi.ImageService_Pull_FullMethodName:
 		allowed = role.MakeSet(role.Admin, role.Operator)
 	}
 

@@ -57,7 +57,7 @@ func TestMachineClientManagesConfiguredNode(t *testing.T) {
 	hw, err := reader.Identity(timeoutContext(t))
 	require.NoError(t, err, "identity")
 	assert.Equal(t, server.UUID, hw.UUID, "identity")
-	assert.Len(t, hw.Disks, 1, "identity")
+	assert.NotEmpty(t, hw.Disks, "identity")
 
 	status, err := reader.Status(timeoutContext(t))
 	require.NoError(t, err, "status")

@@ -1,9 +1,6 @@
 package talosnode
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 )
@@ -11,7 +8,7 @@ import (
 // object is a part of a Kubernetes object.
 type object = map[string]any
 
-// kubernetesResourcesLocked returns the resources that show how Talos runs Kubernetes. Their command lines have only the extra
+// kubernetesResourcesLocked returns the resources that show how Talos runs Kubernetes. The kubelet's command line has only the extra
 // arguments of the configuration.
 func (n *Node) kubernetesResourcesLocked() []resource.Resource {
 	if n.active.Provider == nil {
@@ -28,13 +25,6 @@ func (n *Node) kubernetesResourcesLocked() []resource.Resource {
 	}
 
 	cluster := n.active.Cluster()
-	// Talos creates the static pods only after etcd has started.
-	if n.options.Trustd.isMember(n) {
-		out = append(out,
-			staticPodSpec(k8s.APIServerID, cluster.APIServer().Image(), cluster.APIServer().ExtraArgs()),
-			staticPodSpec(k8s.ControllerManagerID, cluster.ControllerManager().Image(), cluster.ControllerManager().ExtraArgs()),
-			staticPodSpec(k8s.SchedulerID, cluster.Scheduler().Image(), cluster.Scheduler().ExtraArgs()))
-	}
 
 	out = append(out, manifest("11-kube-config-in-cluster", object{
 		"apiVersion": "v1", "kind": "ConfigMap", "metadata": inKubeSystem("kubeconfig-in-cluster"),
@@ -47,33 +37,6 @@ func (n *Node) kubernetesResourcesLocked() []resource.Resource {
 	}
 
 	return out
-}
-
-func flags(arguments map[string][]string) []string {
-	var out []string
-
-	for _, name := range slices.Sorted(maps.Keys(arguments)) {
-		for _, value := range arguments[name] {
-			out = append(out, "--"+name+"="+value)
-		}
-	}
-
-	return out
-}
-
-func staticPodSpec(name, image string, arguments map[string][]string) resource.Resource {
-	command := []any{"/usr/local/bin/" + name}
-	for _, flag := range flags(arguments) {
-		command = append(command, flag)
-	}
-
-	pod := k8s.NewStaticPod(k8s.NamespaceName, name)
-	pod.TypedSpec().Pod = object{
-		"apiVersion": "v1", "kind": "Pod", "metadata": inKubeSystem(name),
-		"spec": object{"containers": []any{object{"name": name, "image": image, "command": command}}},
-	}
-
-	return pod
 }
 
 func manifest(id string, objects ...object) resource.Resource {

@@ -75,7 +75,7 @@ func (a *apidAPI) EtcdRemoveMemberByID(
 		return nil, err
 	}
 
-	if err := n.options.Trustd.removeMember(n.active.RawV1Alpha1().MachineConfig.MachineToken, req.GetMemberId()); err != nil {
+	if err := n.options.Trustd.removeMember(n.tokenLocked(), req.GetMemberId()); err != nil {
 		return nil, err
 	}
 
@@ -171,13 +171,3 @@ func (t *Trustd) etcdState(n *Node) etcd {
 
 // EtcdOutages returns how often the node's etcd has lost its quorum.
 func (n *Node) EtcdOutages() int { return n.options.Trustd.etcdState(n).outages }
-
-// etcdBrokenLocked reports whether the node has data of an etcd that it cannot run.
-func (n *Node) etcdBrokenLocked() bool {
-	trustd := n.options.Trustd
-
-	return trustd.isRemoved(n) || (trustd.isMember(n) && (n.fault == FaultBrokenEtcd || n.upgrade == servicesStopped))
-}
-
-// etcdRunsLocked reports whether the other members can reach the node's member.
-func (n *Node) etcdRunsLocked() bool { return n.reachableLocked() && !n.etcdBrokenLocked() }

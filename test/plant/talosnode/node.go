@@ -2,9 +2,10 @@
 // and complete configuration it serves apid, which requires client certificates of the cluster. It uses the real
 // protocols (gRPC over TLS 1.3, COSI) and follows the measured behaviour of Talos 1.12 and 1.13.
 //
-// The node simulates only apid: it installs nothing and runs no etcd. Trustd records the members of each etcd. It has
-// pods only with a Kubelet. The machine API has only the calls that fieldplane uses. It has no events, so talosctl needs --wait=false
-// for a reboot or reset.
+// The node installs nothing and runs no programs, but it shows what Talos 1.13.9 does after a change: services and static pods restart
+// late, crash, or keep their former settings. The package test/talos/quirks compares that with real Talos. Trustd records the members of
+// each etcd. The node has other pods only with a Kubelet. The machine API has only the calls that fieldplane and these checks use. It has
+// no events, so talosctl needs --wait=false for a reboot or reset.
 package talosnode
 
 import (
@@ -60,6 +61,8 @@ type Hardware struct {
 	Product      string `json:"product,omitempty"`
 	Links        []Link `json:"links,omitempty"`
 	Disks        []Disk `json:"disks,omitempty"`
+	// Medium is the boot medium, such as a USB stick, which Talos lists like a disk. The default is a CD-ROM, /dev/sr0.
+	Medium *Disk `json:"medium,omitempty"`
 	// NoSMBIOS removes all system information, as on boards without SMBIOS and early in the boot.
 	NoSMBIOS bool `json:"noSMBIOS,omitempty"`
 	// MetaUUID overrides UUID with any text, like META key 0x0f.
@@ -78,11 +81,13 @@ type Options struct {
 	// TalosVersion is the version of the boot medium. The default is v1.13.9, or v1.12.9 for Until112. After the installation, the
 	// node runs the version and the schematic of its installer image.
 	TalosVersion string
+	// InstalledOn is the path of a disk that has this version of Talos already, as after a reset. The node then installs nothing.
+	InstalledOn string
 	// MissingImages are images that do not exist. Images of Kubernetes with a patch version above 20 never exist.
 	MissingImages []string
 	// Extensions are the names of the system extensions of installer images, by the name of the image without its tag.
 	Extensions map[string][]string
-	// Install is the time between the first configuration and the start of apid, and the time that an upgrade takes; 200 ms by default.
+	// Install is the time that an installation with its reboot, or an upgrade, takes; 200 ms by default.
 	Install time.Duration
 	// Drain is the time after which Talos's own drain gives up; 5 s by default. A real node waits 5 minutes.
 	Drain time.Duration
@@ -93,6 +98,10 @@ type Options struct {
 	// EtcdJoin is the time that a control plane needs to join the existing etcd of its cluster; 100 ms by default.
 	// Until then it accepts a Bootstrap, like a real node.
 	EtcdJoin time.Duration
+	// PodDelay is the time for which a static pod keeps running after a change; 3 s by default. A real node needs 3 to 20 s.
+	PodDelay time.Duration
+	// PodStart is the time that a changed static pod or kubelet needs to start; 500 ms by default.
+	PodStart time.Duration
 	// NoSMBIOSReads is the number of first readings that find no system information, as early in the boot.
 	NoSMBIOSReads int
 	// Slow is the delay of each call with FaultSlow; 3 s by default, which is longer than discovery's 2 s.
@@ -111,8 +120,8 @@ type Stage string
 const (
 	// StageMaintenance means that the node waits for a configuration.
 	StageMaintenance Stage = "maintenance"
-	// StageInstalling means that the node has a configuration and listens on no port. A worker stays in this stage
-	// until a control plane of its cluster signs its certificate.
+	// StageInstalling means that the node has a configuration and installs Talos. Meanwhile it answers with the certificate of the
+	// cluster. A worker is silent and stays in this stage until a control plane of its cluster signs its certificate.
 	StageInstalling Stage = "installing"
 	// StageRunning means that the node serves apid with mutual TLS. MachineStage returns the stage of the machine
 	// itself.
@@ -137,6 +146,10 @@ type Node struct {
 
 	states stateSwitch
 	record record
+	// identity is nil until apid has started once.
+	identity atomic.Pointer[apidIdentity]
+	// clockOffset is the time.Duration by which the clock is ahead.
+	clockOffset atomic.Int64
 
 	mu       sync.Mutex
 	address  net.TCPAddr
@@ -172,17 +185,15 @@ type Node struct {
 	life    context.Context
 	endLife context.CancelFunc
 	// lost is true if the node went down during a change. It stays down until Heal.
-	lost bool
-	// booted is true if etcd can be bootstrapped. clusterUp is true if the cluster has an etcd.
-	booted, clusterUp bool
+	lost   bool
+	system system
 	// recovery is the snapshot that EtcdRecover has stored.
-	recovery []byte
-	// kubeletStarted is true if the kubelet has run since the boot.
-	kubeletStarted bool
-	readiness      *Readiness
-	revert         *time.Timer
+	recovery  []byte
+	readiness *Readiness
+	revert    *time.Timer
 
 	bootstraps, reboots int
+	restarts            map[Program]int
 
 	slow atomic.Int64
 }
@@ -227,6 +238,14 @@ func Start(options Options) (*Node, error) {
 		options.EtcdJoin = 100 * time.Millisecond
 	}
 
+	if options.PodDelay == 0 {
+		options.PodDelay = 3 * time.Second
+	}
+
+	if options.PodStart == 0 {
+		options.PodStart = 500 * time.Millisecond
+	}
+
 	if options.Trustd == nil {
 		options.Trustd = &Trustd{}
 	}
@@ -247,21 +266,24 @@ func Start(options Options) (*Node, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 
 	n := &Node{
-		options:  options,
-		medium:   medium,
-		running:  medium,
-		bootID:   newBootID(),
-		address:  *addr,
-		ctx:      ctx,
-		cancel:   cancel,
-		stage:    StageMaintenance,
-		hardware: options.Hardware,
-		conns:    make(map[net.Conn]struct{}),
-		life:     ctx,
-		endLife:  func() {},
+		options:    options,
+		medium:     medium,
+		running:    medium,
+		installed:  medium,
+		systemDisk: options.InstalledOn,
+		restarts:   map[Program]int{},
+		bootID:     newBootID(),
+		address:    *addr,
+		ctx:        ctx,
+		cancel:     cancel,
+		stage:      StageMaintenance,
+		hardware:   options.Hardware,
+		conns:      make(map[net.Conn]struct{}),
+		life:       ctx,
+		endLife:    func() {},
 	}
 
-	n.states.refresh = n.rebuildState
+	n.states.refresh = n.updateState
 	n.states.absent.Store(int64(options.NoSMBIOSReads))
 
 	if err := n.start(); err != nil {
@@ -283,7 +305,7 @@ func (n *Node) start() error {
 		return err
 	}
 
-	if err := n.rebuildStateLocked(); err != nil {
+	if err := n.updateStateLocked(); err != nil {
 		return err
 	}
 
@@ -345,7 +367,7 @@ func (n *Node) SetHardware(hardware Hardware) error {
 
 	n.hardware = hardware
 
-	return n.rebuildStateLocked()
+	return n.updateStateLocked()
 }
 
 // SetMetaUUID overrides the node's UUID permanently, like META key 0x0f. An empty text removes the override.
@@ -356,10 +378,10 @@ func (n *Node) SetMetaUUID(text string) error {
 	n.options.Hardware.MetaUUID = text
 	n.hardware.MetaUUID = text
 
-	return n.rebuildStateLocked()
+	return n.updateStateLocked()
 }
 
-// Bootstraps returns how often the node accepted Bootstrap. For all nodes of a cluster together, the expected number is
+// Bootstraps returns how often a Bootstrap has started etcd. For all nodes of a cluster together, the expected number is
 // 1.
 func (n *Node) Bootstraps() int {
 	n.mu.Lock()
@@ -514,7 +536,7 @@ func (n *Node) resumeLocked() error {
 		switch {
 		case n.stage == StageMaintenance || n.fault == FaultTakeover:
 			n.serveLocked(n.maintenanceServer())
-		case n.stage == StageRunning:
+		case n.stage == StageRunning || n.system.installs:
 			server, err := n.apidServerLocked(n.active)
 			if err != nil {
 				return err

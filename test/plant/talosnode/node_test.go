@@ -177,9 +177,9 @@ func TestIdentityIsReadInMaintenanceMode(t *testing.T) {
 		assert.Equal(t, "maintenance", hw.Stage)
 		assert.True(t, strings.HasPrefix(hw.TalosVersion, "v1.1"), hw)
 
-		require.Len(t, hw.Disks, 1)
-		assert.Equal(t, "/dev/nvme0n1", hw.Disks[0].DevPath)
-		assert.EqualValues(t, 512_110_190_592, hw.Disks[0].SizeBytes)
+		assert.Contains(t, hw.Disks, maintenance.Disk{
+			DevPath: "/dev/nvme0n1", SizeBytes: 512_110_190_592, Model: "SAMSUNG MZVL2512", Serial: "S64KNX0", Transport: "nvme",
+		})
 		assert.Len(t, hw.Links, 4)
 
 		assert.Equal(t, node.Fingerprint(), hw.Fingerprint)

@@ -2,6 +2,7 @@ package talosnode
 
 import (
 	"encoding/base32"
+	"fmt"
 	"hash/fnv"
 	"strings"
 
@@ -22,14 +23,14 @@ type Unmet struct {
 }
 
 // SetReadiness sets the readiness that the machine reports while it runs. nil restores the simulated one: the machine
-// is ready as soon as its cluster has an etcd, and with it Kubernetes.
+// is ready if its services and static pods are, and its cluster has an etcd.
 func (n *Node) SetReadiness(readiness *Readiness) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
 	n.readiness = readiness
 
-	return n.rebuildStateLocked()
+	return n.updateStateLocked()
 }
 
 // MachineStage returns the stage in the machine's status. A control plane is "booting" until it is a member of an
@@ -46,67 +47,103 @@ func (n *Node) MachineStage() string {
 }
 
 func (n *Node) machineStatusLocked() runtime.MachineStatusSpec {
-	out := runtime.MachineStatusSpec{Stage: runtime.MachineStageMaintenance}
+	out := runtime.MachineStatusSpec{Stage: n.machineStageLocked()}
 
-	unmet := func(name, reason string) {
-		out.Status.UnmetConditions = append(out.Status.UnmetConditions, runtime.UnmetCondition{Name: name, Reason: reason})
+	// In all other stages Talos checks nothing, and so it is ready.
+	readiness := Readiness{Ready: true}
+
+	switch {
+	case out.Stage == runtime.MachineStageRunning && n.readiness != nil:
+		readiness = *n.readiness
+	case out.Stage == runtime.MachineStageRunning || out.Stage == runtime.MachineStageBooting:
+		readiness.Unmet = n.unmetLocked()
+		readiness.Ready = len(readiness.Unmet) == 0
 	}
 
-	if n.stage == StageMaintenance || n.fault == FaultTakeover || n.active.Provider == nil {
-		out.Status.Ready = true // like real machines in maintenance mode
-
-		return out
+	out.Status.Ready = readiness.Ready
+	for _, u := range readiness.Unmet {
+		out.Status.UnmetConditions = append(out.Status.UnmetConditions, runtime.UnmetCondition{Name: u.Name, Reason: u.Reason})
 	}
-
-	out.Stage = runtime.MachineStageRunning
-
-	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && (!n.options.Trustd.isMember(n) || n.options.Trustd.isLearner(n))
-	if !n.booted || waitsForEtcd || !n.kubeletStarted {
-		out.Stage = runtime.MachineStageBooting
-	}
-
-	if n.upgrade != notUpgrading {
-		out.Stage = runtime.MachineStageUpgrading
-	}
-
-	if n.readiness != nil && out.Stage == runtime.MachineStageRunning {
-		out.Status.Ready = n.readiness.Ready
-		for _, u := range n.readiness.Unmet {
-			unmet(u.Name, u.Reason)
-		}
-
-		return out
-	}
-
-	if n.fault == FaultNoTime {
-		unmet("time", "time is not synced")
-	}
-
-	if waitsForEtcd || n.etcdBrokenLocked() {
-		unmet("services", "etcd not healthy")
-	}
-
-	if !n.booted || n.fault == FaultUnready {
-		unmet("services", "kubelet not healthy")
-	}
-
-	if !n.kubeletRunsLocked() {
-		unmet("services", "kubelet not running")
-	}
-
-	for _, pod := range n.staticPodsLocked() {
-		if !pod.running {
-			unmet("staticPods", pod.id+" pending")
-		}
-	}
-
-	if !n.clusterUp || n.kubelet.starting(n.bootID) {
-		unmet("nodeReady", "node status is not available yet")
-	}
-
-	out.Status.Ready = len(out.Status.UnmetConditions) == 0
 
 	return out
+}
+
+func (n *Node) machineStageLocked() runtime.MachineStage {
+	switch {
+	case n.stage == StageMaintenance || n.fault == FaultTakeover || n.active.Provider == nil:
+		return runtime.MachineStageMaintenance
+	case n.stage == StageInstalling:
+		return runtime.MachineStageInstalling
+	case n.upgrade != notUpgrading:
+		return runtime.MachineStageUpgrading
+	}
+
+	// A Bootstrap ends the wait for etcd, even if etcd does not start.
+	etcd := n.system.etcd
+	waitsForEtcd := n.active.Machine().Type().IsControlPlane() && !etcd.wasHealthy && !etcd.bootstrapped
+
+	if waitsForEtcd || !n.system.kubelet.hasRun() {
+		return runtime.MachineStageBooting
+	}
+
+	return runtime.MachineStageRunning
+}
+
+// unmetLocked returns the problems that Talos sees. It does not miss a static pod that does not exist or that is outdated.
+func (n *Node) unmetLocked() []Unmet {
+	var unmet []Unmet
+
+	add := func(name string, problems ...string) {
+		if len(problems) > 0 {
+			unmet = append(unmet, Unmet{Name: name, Reason: strings.Join(problems, ", ")})
+		}
+	}
+
+	if !n.system.clock.synced() {
+		add("time", "time is not synced")
+	}
+
+	add("services", n.serviceProblemsLocked()...)
+	add("staticPods", n.podProblemsLocked()...)
+
+	if !n.hasNodeLocked() {
+		add("nodeReady", fmt.Sprintf("node %q status is not available yet", n.nodeNameLocked()))
+	}
+
+	return unmet
+}
+
+func (n *Node) serviceProblemsLocked() []string {
+	var problems []string
+
+	for _, s := range n.servicesLocked() {
+		if !s.runs() {
+			problems = append(problems, s.id+" not running")
+		} else if !s.healthy() {
+			problems = append(problems, s.id+" not healthy")
+		}
+	}
+
+	return problems
+}
+
+func (n *Node) podProblemsLocked() []string {
+	var problems []string
+
+	for _, pod := range n.reportedPodsLocked() {
+		if !pod.hasContainerAt(n.system.now) {
+			problems = append(problems, pod.id()+" pending")
+		} else if pod.crash.happens() {
+			problems = append(problems, pod.id()+" not ready")
+		}
+	}
+
+	return problems
+}
+
+// hasNodeLocked reports whether the kubelet has registered its Node in this boot.
+func (n *Node) hasNodeLocked() bool {
+	return n.system.clusterUp && n.system.kubelet.hasRun() && !n.kubelet.starting(n.bootID)
 }
 
 // Hostname returns the configured host name without its domain, or one that is derived from the hardware and never changes.

@@ -25,8 +25,6 @@ import (
 // router forwards calls to the nodes that their metadata name, as apid does for talosctl --nodes.
 type router struct {
 	node *Node
-	// ca is the cluster's OS CA. Only control planes have its key, so workers do not forward.
-	ca *talosx509.PEMEncodedCertificateAndKey
 }
 
 // route is the destination of a call. Without targets, the node itself answers.
@@ -47,7 +45,8 @@ func (r *router) routeOf(ctx context.Context, method string) (route, error) {
 		out = route{targets: many, labelled: true}
 	}
 
-	forwards := len(r.ca.Key) > 0
+	// Only control planes have the key of the CA, so workers do not forward.
+	forwards := r.node.identity.Load().own.signs()
 
 	switch {
 	case len(out.targets) == 0, !forwards && len(out.targets) == 1 && r.node.options.Trustd.isCalled(r.node, out.targets[0]):
@@ -201,7 +200,9 @@ func (r *router) forward(
 
 // clientConfig returns credentials with the roles of the caller.
 func (r *router) clientConfig(roles []string) (*tls.Config, error) {
-	ca, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(r.ca)
+	own := r.node.identity.Load().own
+
+	ca, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(own.issuing)
 	if err != nil {
 		return nil, err
 	}
@@ -215,10 +216,7 @@ func (r *router) clientConfig(roles []string) (*tls.Config, error) {
 		return nil, err
 	}
 
-	roots := x509.NewCertPool()
-	roots.AddCert(ca.Crt)
-
-	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{*pair.Certificate}}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: own.pool(), Certificates: []tls.Certificate{*pair.Certificate}}, nil
 }
 
 // label writes the node and its error into a reply, if the reply has a field for them.

@@ -102,7 +102,7 @@ func (n *Node) storeRecovery(snapshot []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	if !n.booted {
+	if !n.system.booted {
 		return status.Error(codes.FailedPrecondition, "etcd service is not ready for recovery yet")
 	}
 
@@ -135,10 +135,7 @@ func (n *Node) recoverLocked() {
 			return
 		}
 
-		if err := n.startEtcdLocked(); err != nil {
-			n.logf("%v", err)
-		}
-
+		n.startEtcdLocked()
 		n.SetEtcdSnapshot(n.recovery)
 		n.recovery = nil
 	})

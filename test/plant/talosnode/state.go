@@ -4,8 +4,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -16,102 +14,70 @@ import (
 	"github.com/cosi-project/runtime/pkg/resource/meta"
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
-	"github.com/cosi-project/runtime/pkg/state/impl/inmem"
-	"github.com/cosi-project/runtime/pkg/state/impl/namespaced"
 	cosiserver "github.com/cosi-project/runtime/pkg/state/protobuf/server"
-	"github.com/cosi-project/runtime/pkg/state/registry"
 	talosmeta "github.com/siderolabs/talos/pkg/machinery/meta"
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
-	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	"github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	talosconfig "github.com/siderolabs/talos/pkg/machinery/resources/config"
 	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
-	timeresource "github.com/siderolabs/talos/pkg/machinery/resources/time"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 )
 
-// rebuildStateLocked creates the node's resources from its hardware and stage. It replaces the old resources in one
-// step, so that readers see a consistent state.
-func (n *Node) rebuildStateLocked() error {
-	n.kubeletStarted = n.kubeletStarted || (n.stage == StageRunning && n.kubeletRunsLocked())
+// updateStateLocked lets the services advance, and publishes the node's resources.
+func (n *Node) updateStateLocked() error {
+	if n.system.store == nil {
+		store, err := newStore()
+		if err != nil {
+			return err
+		}
+
+		n.system.store = store
+	}
+
+	n.advanceLocked()
 	n.announceLocked()
 	n.kubelet.wake()
 
-	st, err := n.newStateLocked()
+	resources, err := n.resourcesLocked()
 	if err != nil {
 		return err
 	}
 
-	rule, err := n.accessRule(st)
+	if err := n.system.store.publish(resources); err != nil {
+		return err
+	}
+
+	return n.serveStateLocked(&n.system.store.state)
+}
+
+// serveStateLocked gives clients the state of a new boot, once it is complete.
+func (n *Node) serveStateLocked(st *state.State) error {
+	if n.states.inner.Load() == st {
+		return nil
+	}
+
+	rule, err := n.accessRule(*st)
 	if err != nil {
 		return err
 	}
 
-	n.states.set(st, state.Filter(st, rule))
+	n.states.inner.Store(st)
+	n.states.served.Store(cosiserver.NewState(state.Filter(*st, rule)))
 
 	return nil
 }
 
-func (n *Node) rebuildState() error {
+func (n *Node) updateState() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 
-	return n.rebuildStateLocked()
-}
-
-func (n *Node) newStateLocked() (state.State, error) {
-	ctx := context.Background()
-	st := state.WrapCore(namespaced.NewState(inmem.Build))
-
-	namespaces := registry.NewNamespaceRegistry(st)
-	if err := namespaces.RegisterDefault(ctx); err != nil {
-		return nil, err
-	}
-
-	for _, ns := range []resource.Namespace{
-		hardware.NamespaceName, network.NamespaceName, runtime.NamespaceName, talosconfig.NamespaceName, k8s.NamespaceName,
-		cluster.NamespaceName, k8s.ControlPlaneNamespaceName,
-	} {
-		if err := namespaces.Register(ctx, ns, "Talos "+ns); err != nil {
-			return nil, err
-		}
-	}
-
-	types := registry.NewResourceRegistry(st)
-	if err := types.RegisterDefault(ctx); err != nil {
-		return nil, err
-	}
-
-	for _, r := range []meta.ResourceWithRD{
-		&hardware.SystemInformation{}, &network.LinkStatus{}, &network.LinkSpec{}, &network.HostnameStatus{}, &block.Disk{},
-		&block.SystemDisk{}, &runtime.ExtensionStatus{}, &runtime.SecurityState{}, &k8s.StaticPodStatus{},
-		&k8s.StaticPod{}, &k8s.KubeletSpec{}, &k8s.Manifest{},
-		&network.NodeAddress{}, &k8s.Nodename{}, &cluster.Member{}, &talosconfig.MachineType{},
-		&runtime.MachineStatus{}, &runtime.Version{}, &runtime.MetaKey{}, &talosconfig.MachineConfig{}, &timeresource.Status{},
-	} {
-		if err := types.Register(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-
-	resources, err := n.resourcesLocked()
-	if err != nil {
-		return nil, err
-	}
-
-	for _, r := range resources {
-		if err := st.Create(ctx, r); err != nil {
-			return nil, err
-		}
-	}
-
-	return st, nil
+	return n.updateStateLocked()
 }
 
 func (n *Node) resourcesLocked() ([]resource.Resource, error) {
@@ -163,17 +129,9 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, link)
 	}
 
-	for _, d := range hw.Disks {
-		disk := block.NewDisk(block.NamespaceName, path.Base(d.Path))
-		disk.TypedSpec().DevPath = d.Path
-		disk.TypedSpec().SetSize(d.SizeBytes)
-		disk.TypedSpec().Model = d.Model
-		disk.TypedSpec().Serial = d.Serial
-		disk.TypedSpec().WWID = d.WWID
-		disk.TypedSpec().Transport = d.Transport
-		disk.TypedSpec().Rotational = d.Rotational
-		out = append(out, disk)
-	}
+	out = append(out, n.diskResourcesLocked()...)
+	out = append(out, n.clockResourcesLocked()...)
+	out = append(out, n.serviceResourcesLocked()...)
 
 	machineStatus := runtime.NewMachineStatus()
 	*machineStatus.TypedSpec() = n.machineStatusLocked()
@@ -185,14 +143,11 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	hostname := network.NewHostnameStatus(network.NamespaceName, network.HostnameID)
 	hostname.TypedSpec().Hostname, hostname.TypedSpec().Domainname, _ = strings.Cut(n.fullHostnameLocked(), ".")
 
-	clock := timeresource.NewStatus()
-	clock.TypedSpec().Synced = n.fault != FaultNoTime
-
 	own := n.address.AddrPort().Addr().Unmap()
 	addresses := network.NewNodeAddress(network.NamespaceName, network.NodeAddressCurrentID)
 	addresses.TypedSpec().Addresses = []netip.Prefix{netip.PrefixFrom(own, own.BitLen())}
 
-	out = append(out, machineStatus, hostname, clock, addresses)
+	out = append(out, machineStatus, hostname, addresses)
 
 	if n.running.since(10) {
 		out = append(out, version)
@@ -219,10 +174,13 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 	security.TypedSpec().SecureBoot = n.running.secureBoot
 	out = append(out, security)
 
-	for _, pod := range n.staticPodsLocked() {
-		out = append(out, pod.status())
+	pods, err := n.podResourcesLocked()
+	if err != nil {
+		return nil, err
 	}
 
+	out = append(out, n.system.plane.resources...)
+	out = append(out, pods...)
 	out = append(out, n.kubernetesResourcesLocked()...)
 
 	if n.active.Provider != nil {
@@ -232,7 +190,7 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		nodeName := k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID)
 		nodeName.TypedSpec().Nodename = n.nodeNameLocked()
 
-		out = append(out, talosconfig.NewMachineConfig(n.active.Provider), machineType, nodeName)
+		out = append(out, talosconfig.NewMachineConfig(n.active.Provider), machineType, nodeName, authorityOf(n.active).resource())
 		out = append(out, n.membersLocked()...)
 	}
 
@@ -240,11 +198,11 @@ func (n *Node) resourcesLocked() ([]resource.Resource, error) {
 		out = append(out, talosconfig.NewMachineConfigWithID(n.persistent.Provider, talosconfig.PersistentID))
 	}
 
-	if slices.ContainsFunc(hw.Disks, func(d Disk) bool { return d.Path == n.systemDisk }) {
-		disk := block.NewSystemDisk(block.NamespaceName, block.SystemDiskID)
-		disk.TypedSpec().DevPath = n.systemDisk
-		disk.TypedSpec().DiskID = path.Base(n.systemDisk)
-		out = append(out, disk)
+	if n.hasNodeLocked() {
+		node := k8s.NewNodeStatus(k8s.NamespaceName, n.system.kubelet.nodeName)
+		node.TypedSpec().Nodename = n.system.kubelet.nodeName
+		node.TypedSpec().NodeReady = !n.kubeletFailsLocked()
+		out = append(out, node)
 	}
 
 	return out, nil
@@ -302,7 +260,7 @@ func (n *Node) recordIdentityRead(ctx context.Context, st state.State) {
 	n.record.addIdentity(entry)
 }
 
-// stateSwitch is a COSI state service whose state can be replaced. A watch does not see later states.
+// stateSwitch is a COSI state service whose state is replaced at each boot.
 type stateSwitch struct {
 	cosiv1alpha1.UnimplementedStateServer
 
@@ -311,24 +269,19 @@ type stateSwitch struct {
 	served atomic.Pointer[cosiserver.State]
 	// absent is the number of further readings that find no system information.
 	absent atomic.Int64
-	// refresh replaces the state with the current one.
+	// refresh updates the state.
 	refresh func() error
 }
 
-// current returns the state for a reading of a type. Members change without an event on this node, so they need a new state.
+// current returns the state for a reading of a type. Types that depend on other nodes need an update first.
 func (s *stateSwitch) current(resourceType string) (*cosiserver.State, error) {
-	if resourceType == cluster.MemberType {
+	if resourceType == cluster.MemberType || resourceType == runtime.MachineStatusType {
 		if err := s.refresh(); err != nil {
 			return nil, err
 		}
 	}
 
 	return s.served.Load(), nil
-}
-
-func (s *stateSwitch) set(inner state.State, filtered state.CoreState) {
-	s.inner.Store(&inner)
-	s.served.Store(cosiserver.NewState(filtered))
 }
 
 func (s *stateSwitch) Get(ctx context.Context, req *cosiv1alpha1.GetRequest) (*cosiv1alpha1.GetResponse, error) {

@@ -24,13 +24,17 @@ const (
 // outputChunk is the size of the parts in which a node sends the output of an installer. A real node sends up to 512 bytes.
 const outputChunk = 32
 
-// runInstaller runs an installer image, and returns the cause of its failure or "". A shutdown ends the installer.
-func (n *Node) runInstaller(life context.Context, image string) string {
+func (n *Node) waitForInstaller(life context.Context) {
 	sleep(life, n.options.Install)
 
 	for life.Err() == nil && n.Fault() == FaultInstallerHangs {
 		sleep(life, 10*time.Millisecond)
 	}
+}
+
+// runInstaller runs an installer image, and returns the cause of its failure or "". A shutdown ends the installer.
+func (n *Node) runInstaller(life context.Context, image string) string {
+	n.waitForInstaller(life)
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -176,7 +180,7 @@ func (n *Node) checkEtcdLocked(req *machineapi.UpgradeRequest) error {
 
 	const invalid = "error validating etcd for upgrade: "
 
-	_, members, healthy := n.options.Trustd.list(n, n.active.RawV1Alpha1().MachineConfig.MachineToken)
+	_, members, healthy := n.options.Trustd.list(n, n.tokenLocked())
 
 	switch {
 	case !healthy:
@@ -230,9 +234,5 @@ func (n *Node) upgradeItself(life context.Context, req *machineapi.UpgradeReques
 
 func (n *Node) setUpgradeLocked(phase upgradePhase) {
 	n.upgrade = phase
-	n.options.Trustd.setUp(n, n.etcdRunsLocked())
-
-	if err := n.rebuildStateLocked(); err != nil {
-		n.logf("%v", err)
-	}
+	n.refreshLocked()
 }

@@ -3,10 +3,15 @@
 package acceptance
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -28,5 +33,52 @@ func (s *site) changeLabels(t *testing.T) {
 	s.expectInService(t)
 
 	assert.Empty(t, stop().hostnames, "API servers that were down")
+	assert.Equal(t, boots, s.bootIDs(t), "a machine has rebooted")
+}
+
+// crashOfAPIServer matches a message that names the program and its end. A message that only waits for the program is not enough.
+var crashOfAPIServer = regexp.MustCompile(`kube-apiserver.*(exit code|unknown flag)`)
+
+// mistypeFlag gives the API servers a flag that they do not know, and then corrects it.
+func (s *site) mistypeFlag(t *testing.T) {
+	patches := s.retry(t, "kubectl get taloscluster plant -o", `go-template={{len .spec.configPatches}}`)
+	setFlag := func(operation, name string) {
+		patch := fmt.Sprintf(`{"role": "controlplane", "inline": "cluster: {apiServer: {extraArgs: {%s: 2h}}}"}`, name)
+		s.run(t, "kubectl patch taloscluster plant --type=json -p",
+			fmt.Sprintf(`[{"op": %q, "path": "/spec/configPatches/%s", "value": %s}]`, operation, patches, patch))
+	}
+	boots := s.bootIDs(t)
+	stop := s.watchAPIServers(t)
+
+	setFlag("add", "event-tll")
+	s.awaitRollout(t, func() error {
+		down := withoutAPIServer(t.Context(), s.controlPlanes)
+		require.Less(t, len(down), 2, "API servers that are down")
+		if len(down) == 0 {
+			return errors.New("all API servers still answer")
+		}
+		messages, err := s.try(t, "kubectl get talosmachine "+down[0].uuid+" -o", "jsonpath={.status..message}")
+		if err == nil && !crashOfAPIServer.MatchString(messages) {
+			return fmt.Errorf("the status of %s does not name the cause:\n%s", down[0].hostname, messages)
+		}
+		return err
+	})
+	time.Sleep(s.quiet)
+	s.expectUnitsUndisturbed(t)
+	s.expectHoldWorks(t)
+	require.Len(t, stop().hostnames, 1, "API servers that have got the flag")
+
+	stop = s.watchAPIServers(t)
+	setFlag("replace", "event-ttl")
+	s.awaitRollout(t, func() error {
+		commands, err := s.try(t, "kubectl -n kube-system get pods -l k8s-app=kube-apiserver -o",
+			"jsonpath={.items[*].spec.containers[0].command}")
+		if count := strings.Count(commands, "--event-ttl=2h"); err == nil && count != len(s.controlPlanes) {
+			return fmt.Errorf("%d API servers have the correct flag", count)
+		}
+		return err
+	})
+	s.expectInService(t)
+	stop().expectOneAtATime(t)
 	assert.Equal(t, boots, s.bootIDs(t), "a machine has rebooted")
 }

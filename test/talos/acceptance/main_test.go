@@ -86,6 +86,7 @@ func steps() []step {
 		{name: "installation", after: "worker", blocker: noDisks, run: (*site).checkInstallation},
 		{name: "Units", after: "worker", run: (*site).startUnits},
 		{name: "harmless change", after: "Units", run: (*site).changeLabels},
+		{name: "bad flag", after: "Units", run: (*site).mistypeFlag},
 		{name: "Talos upgrade", after: "Units", blocker: noTalos, run: (*site).upgradeTalos},
 		{name: "Kubernetes upgrade", after: "Units", blocker: noKubernetes, run: (*site).upgradeKubernetes},
 		{name: "reset", after: "Units", blocker: noReboot, run: (*site).resetWorker},
@@ -97,7 +98,7 @@ func steps() []step {
 
 // After each step, all machines are in service, no output of a Unit has changed, and HOLD works.
 //
-// Req: L-01, L-02, L-03, L-06, L-07, L-08, L-10
+// Req: L-01, L-02, L-03, L-06, L-07, L-08, L-10, L-11
 func TestClusterLivesThroughEveryStep(t *testing.T) {
 	s := newSite(t)
 	passed := map[string]bool{"": true}

@@ -108,7 +108,7 @@ func (sim *simulator) path(name string) string { return filepath.Join(sim.dir, n
 
 // apiServerBehind returns the address of the real API server while the machine would run one, else "".
 func (sim *simulator) apiServerBehind(node *talosnode.Node) string {
-	if node.Stage() != talosnode.StageRunning || len(node.EtcdMembers()) == 0 {
+	if !node.ServesKubernetes() {
 		return ""
 	}
 	return sim.cluster.Address()

@@ -82,3 +82,17 @@ func (s *site) mistypeFlag(t *testing.T) {
 	stop().expectOneAtATime(t)
 	assert.Equal(t, boots, s.bootIDs(t), "a machine has rebooted")
 }
+
+// reboot reboots a control plane whose configuration has not changed.
+func (s *site) reboot(t *testing.T) {
+	m := s.controlPlanes[1]
+	before := s.bootIDs(t)
+	stop := s.watchAPIServers(t)
+
+	s.run(t, "kubectl fieldplane reboot machine "+m.uuid+" --yes --wait")
+
+	for hostname, boot := range s.bootIDs(t) {
+		assert.Equal(t, hostname == m.hostname, boot != before[hostname], "whether %s has rebooted", hostname)
+	}
+	stop().expectOneAtATime(t)
+}

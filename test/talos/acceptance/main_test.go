@@ -89,6 +89,7 @@ func steps() []step {
 		{name: "bad flag", after: "Units", run: (*site).mistypeFlag},
 		{name: "Talos upgrade", after: "Units", blocker: noTalos, run: (*site).upgradeTalos},
 		{name: "Kubernetes upgrade", after: "Units", blocker: noKubernetes, run: (*site).upgradeKubernetes},
+		{name: "reboot", after: "Units", blocker: noReboot, run: (*site).reboot},
 		{name: "reset", after: "Units", blocker: noReboot, run: (*site).resetWorker},
 		{name: "replacement", after: "reset", run: (*site).replaceControlPlane},
 		{name: "backup", after: "Units", run: (*site).backUp},

@@ -63,7 +63,7 @@ picture: build-test ## Take docs/console.png from the simulated plant. Needs Chr
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.
-test test-integration test-extended test-node test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
+test test-integration test-extended test-node test-talos test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -108,6 +108,12 @@ test-race: ## Run the tests of concurrent packages with the race detector.
 	@hack/run-tests.sh race
 
 ##@ Long runs
+
+test-talos: build-test ## Test machines against real Talos in containers. Needs root.
+	@hack/prerequisites.sh talos
+	@$(DEV) test/talos/build.sh
+	@$(DEV) cd hack/release && go run . images -development -platforms linux/$$(go env GOARCH)
+	@hack/run-tests.sh talos
 
 test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
 	@hack/prerequisites.sh extended

@@ -2,7 +2,7 @@
 # Installs the programs that tests and checks need and that are not Go modules.
 # That takes root and apt; otherwise it prints the packages that are missing.
 #
-#   hack/prerequisites.sh verify|race|bench-long|extended|node|fresh
+#   hack/prerequisites.sh verify|race|bench-long|extended|node|talos|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -15,6 +15,9 @@ need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
 need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: make test-$1 creates namespaces, so it needs root." >&2 && exit 1; }; }
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
+need_micromamba() {
+	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
+}
 
 case $1 in
 verify)
@@ -28,7 +31,7 @@ bench-long)
 	;;
 extended)
 	need_root extended
-	command -v micromamba >/dev/null || { echo "prerequisites: micromamba is missing. See https://mamba.readthedocs.io" >&2 && exit 1; }
+	need_micromamba
 	need_gcc
 	need_npm
 	# The S3 server for the tests of backups. Debian has none.
@@ -50,6 +53,15 @@ node)
 	need iproute2 ip -V
 	need runc runc --version
 	need iptables iptables --version
+	need containernetworking-plugins test -x /usr/lib/cni/bridge
+	;;
+talos)
+	need_root talos
+	need_micromamba
+	need iproute2 ip -V
+	need runc runc --version
+	need nftables nft --version
+	need netbase test -e /etc/protocols
 	need containernetworking-plugins test -x /usr/lib/cni/bridge
 	;;
 fresh)

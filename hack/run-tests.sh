@@ -2,7 +2,7 @@
 # Runs suites of tests side by side. It prints a line for each package, and then the failures and the counts. The time
 # of each test is in _local/log/SUITE.json.
 #
-#   hack/run-tests.sh unit|integration|extended|race|node...
+#   hack/run-tests.sh unit|integration|extended|race|node|talos...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -46,6 +46,12 @@ suite_node() {
 	go test -json -count=1 -timeout 20m -exec "$PWD/node/isolate.sh" ./node
 }
 
+# Each package gets new machines. Two cores are enough for only one package at a time.
+suite_talos() {
+	cd test
+	go test -json -count=1 -timeout 25m -p 1 -exec "$PWD/talos/run.sh" ./talos/quirks ./talos/acceptance
+}
+
 # files_with prints the test files of the current module that have a matching line.
 files_with() { grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} "$1" .; }
 packages_with() { files_with "$1" | xargs dirname | sort -u; }
@@ -63,7 +69,7 @@ if [ "${1:-}" = --json ]; then
 fi
 
 for suite in "${@:-}"; do
-	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node..." >&2 && exit 2; }
+	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node|talos..." >&2 && exit 2; }
 done
 . hack/env.sh
 mkdir -p _local/log

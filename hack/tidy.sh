@@ -21,3 +21,5 @@ cd ../hack/tools
 go mod tidy
 cd ../release
 go mod tidy
+cd ../../test/talos/programs
+go mod tidy

@@ -2,7 +2,7 @@
 # Fails if two of the repository's modules name different versions of one module. Root and test link the same packages: with
 # one version apart, everything compiles twice, and what is tested is not what is shipped. hack/release lists the images of the
 # Talos version that the product installs. The code generators (hack/tools) are only held to the versions of Kubernetes that they
-# generate for.
+# generate for, and real Talos (test/talos/programs) only to the version of Talos.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -35,4 +35,5 @@ bad=0
 compare "$root" test/go.mod '' || bad=1
 compare "$root" hack/release/go.mod '' || bad=1
 compare "$root" hack/tools/go.mod 'k8s\.io/' || bad=1
+compare "$root" test/talos/programs/go.mod 'github\.com/siderolabs/talos/' || bad=1
 exit $bad

@@ -8,7 +8,7 @@ permissions:
 jobs:
   make:
     runs-on: ubuntu-latest
-    # The tests need packages of Debian. Real nodes need privileges, and a /tmp that is not an overlay.
+    # The tests need packages of Debian. Real nodes and real Talos need privileges, and a /tmp that is not an overlay.
     container:
       image: buildpack-deps:bookworm
       options: --privileged --init --cgroupns host --volume /tmp
@@ -18,7 +18,7 @@ jobs:
       matrix:
         targets:
           [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, bench-long,
-          test-outage, vulnerabilities]
+          test-outage, test-talos, vulnerabilities]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs a command with process ids, mounts, a network and cgroups of its own. Everything that the command starts ends with it. It needs
-# root, but not systemd.
+# Runs a command with process ids, mounts, a network, a host name, IPC and cgroups of its own. Everything that the command starts ends
+# with it. It needs root, but not systemd.
 #
 #   isolate.sh COMMAND...
 #
@@ -66,7 +66,7 @@ trap end EXIT
 (
 	for group in "${groups[@]}"; do echo "$BASHPID" >"$group/cgroup.procs"; done
 	exec env --default-signal=INT,QUIT setpriv --pdeathsig KILL \
-		unshare --cgroup --mount --net --pid --fork --kill-child "$0" --inside "$hierarchies" "$@"
+		unshare --cgroup --ipc --mount --net --pid --uts --fork --kill-child "$0" --inside "$hierarchies" "$@"
 ) <&0 &
 command=$!
 if [ "$hierarchies" = v2 ]; then

@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Builds real Talos into _local/talos, from the unchanged modules that programs/go.mod names:
+#
+#   root         the root file system of a machine
+#   base.tar     the layer that all container images share
+#   bin          Talos, containerd, etcd, and the programs in the folder containers
+#   kubernetes   two versions of Kubernetes from conda-forge. The tests install the first, and upgrade to the second.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")"
+mkdir -p ../../_local/talos
+out=$(cd ../../_local/talos && pwd)
+
+for version in 1.33.4 1.34.3; do
+	[ -x "$out/kubernetes/v$version/bin/kubelet" ] || micromamba create --quiet --yes --prefix "$out/kubernetes/v$version" \
+		--override-channels --channel conda-forge "kubernetes-server=$version"
+done
+
+(cd programs && ../../../hack/build.sh "$out/bin/" -tags tcell_minimal,grpcnotrace,no_btrfs,no_zfs,no_devmapper -ldflags "-s -w" tool)
+ln -sfn server "$out/bin/etcd"
+../../hack/build.sh "$out/bin/" -ldflags "-s -w" ./containers/...
+module() { go -C programs list -m -f '{{.Dir}}' "$1"; }
+talos=$(module github.com/siderolabs/talos)
+machinery=$(module github.com/siderolabs/talos/pkg/machinery)
+
+new_root() {
+	rm -rf "$1"
+	mkdir -p "$1"/{etc,run,tmp,usr/bin,usr/lib,var}
+	chmod 1777 "$1/tmp"
+	ln -s usr/bin "$1/bin"
+	ln -s usr/bin "$1/sbin"
+	ln -s usr/lib "$1/lib"
+}
+add_libraries() { # ROOT PROGRAM...
+	local root=$1 library
+	shift
+	for library in $(ldd "$@" | grep -oP '\s\K/\S+(?= \()' | sort -u); do install -D "$library" "$root$library"; done
+}
+add_programs() { # ROOT FOLDER PROGRAM...
+	local root=$1 folder=$2
+	shift 2
+	install -D -t "$root$folder" "$@"
+	add_libraries "$root" "$@"
+}
+
+base=$out/base
+new_root "$base"
+add_programs "$base" /usr/bin $(type -P mount umount nft sleep)
+add_libraries "$base" "$out"/kubernetes/*/bin/kubelet
+install -m 644 /etc/protocols "$base/etc"
+echo root:x:0:0::/: >"$base/etc/passwd"
+ln -s /run "$base/var/run"
+tar -C "$base" -cf "$out/base.tar" .
+rm -r "$base"
+
+root=$out/root
+new_root "$root"
+cp -r containers/root/. "$root"
+mkdir -p "$root"/{dev,proc,sys,system,usr/etc,usr/lib/modules,usr/libexec/kubernetes,usr/local/lib/kubelet/credentialproviders}
+mkdir -p "$root"/{etc/cni,etc/cri/conf.d/hosts,etc/kubernetes,etc/ssl/certs,usr/share/spdx}
+# Talos mounts its own files over most of these.
+touch "$root"/etc/{extensions.yaml,hosts,machine-id,nfsmount.conf,ssl/certs/ca-certificates.crt}
+touch "$root"/etc/cri/conf.d/{01-registries.part,20-customization.part,base-spec.json,cri.toml}
+touch "$root/usr/etc/in-container"
+install -D -m 644 "$talos/hack/containerd.toml" "$root/etc/containerd/config.toml"
+install -m 644 "$talos/hack/cri-containerd.toml" "$root/etc/cri/containerd.toml"
+install -m 644 "$talos/hack/cri-plugin.part" "$root/etc/cri/conf.d/00-base.part"
+install -m 644 "$machinery/version/os-release" "$root/etc"
+install "$out/bin/machined" "$root/usr/bin/init"
+install -t "$root/usr/bin" "$out"/bin/{containerd,containerd-shim-runc-v2,runc}
+install -D -t "$root/usr/local/lib/containers/hardware" "$out/bin/hardware"
+add_programs "$root" /usr/libexec "$(type -P runc)"
+add_programs "$root" /opt/cni/bin /usr/lib/cni/{bridge,host-local,loopback}
+# boot.sh needs these after it has changed the root.
+add_programs "$root" /usr/bin $(type -P umount setpriv env)

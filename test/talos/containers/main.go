@@ -1,0 +1,112 @@
+// Containers starts machines with real Talos in its container mode, and runs a test program with the flags that describe them.
+// test/talos/run.sh calls it in a network of its own.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// machineCount is enough for three control planes and a worker.
+	machineCount = 4
+	startLimit   = 3 * time.Minute
+
+	bridge = "machines"
+	// gateway is the address of the bridge. patch.yaml names it too.
+	gateway = "10.5.0.1"
+)
+
+// folders are absolute paths.
+type folders struct {
+	source string
+	data   string
+	logs   string
+}
+
+func (f folders) inSource(path string) string { return filepath.Join(f.source, path) }
+
+func main() {
+	var f folders
+	flag.StringVar(&f.source, "source", "", "`folder` of the repository")
+	flag.StringVar(&f.data, "data", "", "`folder` for the disks of the machines")
+	flag.StringVar(&f.logs, "logs", "", "`folder` for the logs of the machines")
+	flag.Parse()
+	if os.Getenv("ISOLATED_PID") == "" || flag.NArg() == 0 {
+		fmt.Fprintln(os.Stderr, "containers: the machines need a network of their own. Run make test-talos")
+		os.Exit(2)
+	}
+	if err := run(f, flag.Args()); err != nil {
+		fmt.Fprintf(os.Stderr, "containers: %v\nThe logs of the machines are in %s\n", err, f.logs)
+		os.Exit(1)
+	}
+}
+
+func run(f folders, test []string) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	starting, started := context.WithTimeout(ctx, startLimit)
+	defer started()
+
+	machines := newMachines(f)
+	if err := createNetwork(starting, machines); err != nil {
+		return err
+	}
+	for _, m := range machines {
+		running.Go(func() { cancel(m.run(ctx)) })
+	}
+	registry, err := startRegistry()
+	if err != nil {
+		return err
+	}
+	defer registry.Close()
+	versions, err := pushImages(starting, f)
+	if err != nil {
+		return errors.Join(err, context.Cause(ctx))
+	}
+	var addresses []string
+	for _, m := range machines {
+		if err := m.awaitMaintenance(starting); err != nil {
+			return err
+		}
+		addresses = append(addresses, m.address())
+	}
+
+	command := exec.CommandContext(ctx, test[0], test[1:]...)
+	command.Args = append(command.Args,
+		"-machines="+strings.Join(addresses, ","),
+		"-patch="+f.inSource("test/talos/containers/patch.yaml"),
+		"-kubernetes-version="+versions[0],
+		"-without=disks,clock",
+	)
+	command.Stdout = os.Stdout
+	command.Stderr = os.Stderr
+	return errors.Join(command.Run(), context.Cause(ctx))
+}
+
+// createNetwork creates the bridge of the machines, and routes between their pods.
+func createNetwork(ctx context.Context, machines []machine) error {
+	commands := []string{
+		"link add " + bridge + " address 02:00:0a:05:00:01 up type bridge",
+		"address add " + gateway + "/24 dev " + bridge,
+	}
+	for _, m := range machines {
+		commands = append(commands, "route add "+m.pods()+" via "+m.address())
+	}
+	for _, command := range commands {
+		if output, err := exec.CommandContext(ctx, "ip", strings.Fields(command)...).CombinedOutput(); err != nil {
+			return fmt.Errorf("ip %s: %w: %s", command, err, output)
+		}
+	}
+	return os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0)
+}

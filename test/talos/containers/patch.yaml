@@ -1,0 +1,31 @@
+# What every machine needs in its configuration.
+machine:
+  kubelet:
+    # The disk belongs to the computer that runs the tests. However full it is, no pod is evicted and no image deleted.
+    extraConfig:
+      imageGCHighThresholdPercent: 100
+      evictionHard:
+        imagefs.available: 0%
+        imagefs.inodesFree: 0%
+        nodefs.available: 0%
+        nodefs.inodesFree: 0%
+        memory.available: 0%
+cluster:
+  # There are no images of Flannel and CoreDNS. boot.sh gives each machine a bridge for its pods.
+  network:
+    cni:
+      name: none
+  coreDNS:
+    disabled: true
+  proxy:
+    # Pods cannot write to /proc/sys.
+    extraArgs:
+      conntrack-tcp-timeout-established: 0s
+      conntrack-tcp-timeout-close-wait: 0s
+---
+apiVersion: v1alpha1
+kind: RegistryMirrorConfig
+name: "*"
+endpoints:
+  - url: http://10.5.0.1:5000
+skipFallback: true

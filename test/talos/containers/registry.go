@@ -1,0 +1,165 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+)
+
+const (
+	// mirror serves the images of all registries. patch.yaml names it too.
+	mirror = gateway + ":5000"
+	// pauseImage is the default of containerd.
+	pauseImage = "registry.k8s.io/pause:3.10.1"
+)
+
+func startRegistry() (*httptest.Server, error) {
+	listener, err := net.Listen("tcp", mirror)
+	if err != nil {
+		return nil, err
+	}
+	handler := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	server.Start()
+	return server, nil
+}
+
+// pushImages fills the mirror, and returns its versions of Kubernetes, the oldest first.
+func pushImages(ctx context.Context, f folders) (versions []string, err error) {
+	built := f.inSource("_local/talos")
+	programs := map[string]string{constants.EtcdImage + ":" + constants.DefaultEtcdVersion: filepath.Join(built, "bin/etcd")}
+	installed, err := os.ReadDir(filepath.Join(built, "kubernetes"))
+	if err != nil {
+		return nil, err
+	}
+	for _, version := range installed {
+		versions = append(versions, version.Name())
+		for _, repository := range []string{
+			constants.KubeletImage, constants.KubeProxyImage,
+			constants.KubernetesAPIServerImage, constants.KubernetesControllerManagerImage, constants.KubernetesSchedulerImage,
+		} {
+			programs[repository+":"+version.Name()] = filepath.Join(built, "kubernetes", version.Name(), "bin", path.Base(repository))
+		}
+	}
+
+	base, err := baseImage(filepath.Join(built, "base.tar"))
+	if err != nil {
+		return nil, err
+	}
+	if err := push(ctx, pauseImage, base); err != nil {
+		return nil, err
+	}
+	for reference, program := range programs {
+		image, err := withProgram(base, program)
+		if err != nil {
+			return nil, err
+		}
+		if err := push(ctx, reference, image); err != nil {
+			return nil, err
+		}
+	}
+	return versions, pushLayout(ctx, f.inSource("_local/images"))
+}
+
+// baseImage returns an image that only waits. Its layer is not compressed, which saves processor time on each machine.
+func baseImage(layerFile string) (v1.Image, error) {
+	layer, err := os.ReadFile(layerFile)
+	if err != nil {
+		return nil, err
+	}
+	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	image, err = mutate.ConfigFile(image, &v1.ConfigFile{
+		OS: "linux", Architecture: runtime.GOARCH, RootFS: v1.RootFS{Type: "layers"},
+		Config: v1.Config{
+			Entrypoint: []string{"/usr/bin/sleep", "infinity"},
+			// All machines share one disk, and no test cuts its power.
+			Env: []string{"PATH=/usr/local/bin:/usr/bin", "ETCD_UNSAFE_NO_FSYNC=true"},
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return mutate.AppendLayers(image, static.NewLayer(layer, types.OCIUncompressedLayer))
+}
+
+// withProgram adds a program where Talos expects it.
+func withProgram(base v1.Image, program string) (v1.Image, error) {
+	content, err := os.ReadFile(program)
+	if err != nil {
+		return nil, err
+	}
+	var layer bytes.Buffer
+	archive := tar.NewWriter(&layer)
+	header := &tar.Header{Name: "usr/local/bin/" + filepath.Base(program), Mode: 0o755, Size: int64(len(content))}
+	if err := archive.WriteHeader(header); err != nil {
+		return nil, err
+	}
+	if _, err := archive.Write(content); err != nil {
+		return nil, err
+	}
+	if err := archive.Close(); err != nil {
+		return nil, err
+	}
+	return mutate.AppendLayers(base, static.NewLayer(layer.Bytes(), types.OCIUncompressedLayer))
+}
+
+// pushLayout pushes the images of fieldplane that have a tag.
+func pushLayout(ctx context.Context, folder string) error {
+	all, err := layout.ImageIndexFromPath(folder)
+	if err != nil {
+		return err
+	}
+	manifest, err := all.IndexManifest()
+	if err != nil {
+		return err
+	}
+	for _, descriptor := range manifest.Manifests {
+		reference := descriptor.Annotations["org.opencontainers.image.ref.name"]
+		if strings.Contains(reference, "@") {
+			continue
+		}
+		index, err := all.ImageIndex(descriptor.Digest)
+		if err != nil {
+			return err
+		}
+		if err := push(ctx, reference, index); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// push stores an image under the name that it has in a mirror.
+func push(ctx context.Context, reference string, content remote.Taggable) error {
+	_, withoutRegistry, _ := strings.Cut(reference, "/")
+	tag, err := name.NewTag(mirror+"/"+withoutRegistry, name.Insecure)
+	if err != nil {
+		return err
+	}
+	if err := remote.Push(tag, content, remote.WithContext(ctx)); err != nil {
+		return fmt.Errorf("pushing %s: %w", reference, err)
+	}
+	return nil
+}

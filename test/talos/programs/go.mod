@@ -1,3 +1,5 @@
+// Real Talos for make test-talos, with the containerd and the etcd that it runs. It needs other versions of Kubernetes and etcd than the
+// module test.
 module github.com/fieldplane/fieldplane/test/talos/programs
 
 go 1.26.6
@@ -414,6 +416,7 @@ require (
 	tags.cncf.io/container-device-interface/specs-go v1.1.0 // indirect
 )
 
+// These are from Talos's own go.mod. Go does not inherit them.
 replace (
 	github.com/coredns/coredns => github.com/siderolabs/coredns v1.14.53
 	github.com/mdlayher/ethtool => github.com/siderolabs/ethtool v0.4.0-sidero

@@ -63,9 +63,8 @@ picture: build-test ## Take docs/console.png from the simulated plant. Needs Chr
 ##@ Test with only Go, git and make
 
 # The tests use features of the Kubernetes version in test/go.mod.
-test test-integration test-extended test-node test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
-
-test-acceptance: export override KUBEBUILDER_ASSETS =
+test test-integration test-extended test-node test-talos test-acceptance: export override KUBEBUILDER_ASSETS =
+test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -115,6 +114,12 @@ test-acceptance: build-test ## ERASE four machines, and take them through the li
 	@hack/prerequisites.sh acceptance
 	@$(DEV) cd test && go test -tags extended -count=1 -timeout 8h -v -run TestClusterLivesThroughEveryStep ./talos/acceptance \
 		$(if $(MACHINES),-machines=$(MACHINES)) $(if $(DISK),-install-disk=$(DISK)) $(if $(PATCH),-patch=$(abspath $(PATCH))) $(FLAGS)
+
+test-talos: build-test ## Test machines against real Talos in containers. Needs root.
+	@hack/prerequisites.sh talos
+	@$(DEV) test/talos/build.sh
+	@$(DEV) cd hack/release && go run . images -development -platforms linux/$$(go env GOARCH)
+	@hack/run-tests.sh talos
 
 test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
 	@hack/prerequisites.sh extended

@@ -2,7 +2,7 @@
 # Installs the programs that tests and checks need and that are not Go modules.
 # That takes root and apt; otherwise it prints the packages that are missing.
 #
-#   hack/prerequisites.sh verify|race|bench-long|extended|acceptance|node|fresh
+#   hack/prerequisites.sh verify|race|bench-long|extended|acceptance|node|talos|fresh
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -57,6 +57,15 @@ node)
 	need iproute2 ip -V
 	need runc runc --version
 	need iptables iptables --version
+	need containernetworking-plugins test -x /usr/lib/cni/bridge
+	;;
+talos)
+	need_root talos
+	need_backup_programs
+	need iproute2 ip -V
+	need runc runc --version
+	need nftables nft --version
+	need netbase test -e /etc/protocols
 	need containernetworking-plugins test -x /usr/lib/cni/bridge
 	;;
 fresh)

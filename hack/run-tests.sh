@@ -52,7 +52,11 @@ suite_node() {
 # Each package gets new machines. Two cores are enough for only one package at a time.
 suite_talos() {
 	cd test
-	go test -json -count=1 -timeout 25m -p 1 -exec "$PWD/talos/run.sh" ./talos/quirks ./talos/acceptance
+	local versions=(../_local/talos/kubernetes/*) failed=0
+	go test -json -count=1 -timeout 25m -exec "$PWD/talos/run.sh" ./talos/quirks || failed=1
+	go test -json -count=1 -timeout 60m -tags extended -exec "$PWD/talos/run.sh" ./talos/acceptance \
+		-upgrade-kubernetes="${versions[-1]##*/}" || failed=1
+	return $failed
 }
 
 # files_with prints the test files of the current module that have a matching line.

@@ -161,7 +161,7 @@ func (s *site) restoreStore(t *testing.T) {
 		return err
 	})
 
-	found := regexp.MustCompile("(?s)```yaml\n(apiVersion: batch/v1\n.*?)```").FindStringSubmatch(readPage(t, "backup.md"))
+	found := regexp.MustCompile("(?s)```yaml\n(apiVersion: batch/v1\n.*?)```").FindStringSubmatch(readPage(t, "howto/backup.md"))
 	require.NotNil(t, found, "backup.md has no Job")
 	image := s.retry(t, inSystem+"get "+server+" -o jsonpath={.spec.template.spec.containers[0].image}")
 	job := regexp.MustCompile(`image: \S+`).ReplaceAllLiteralString(found[1], "image: "+image)

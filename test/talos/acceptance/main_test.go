@@ -146,22 +146,17 @@ func (s *site) runStep(t *testing.T, step step) (result string, passed bool) {
 	return "passed in " + time.Since(began).Round(time.Second).String(), true
 }
 
-func TestPageListsEveryStep(t *testing.T) {
-	_, table, _ := strings.Cut(readPage(t, "test-your-hardware.md"), "\n| step |")
-	table, _, _ = strings.Cut(table, "\n\n")
-	var listed, want []string
-	for _, row := range strings.Split(table, "\n| ")[1:] {
-		name, _, _ := strings.Cut(row, " |")
-		listed = append(listed, name)
+func TestPagesListEveryStep(t *testing.T) {
+	for _, page := range []string{"howto/test-your-hardware.md", "reference/real-talos.md"} {
+		text := readPage(t, page)
+		for _, step := range steps() {
+			assert.True(t, strings.Contains(text, "\n| "+step.name+" |"), "%s has no row for the step %s", page, step.name)
+		}
 	}
-	for _, step := range steps() {
-		want = append(want, step.name)
-	}
-	assert.Equal(t, want, listed)
 }
 
 func readPage(t *testing.T, name string) string {
-	text, err := os.ReadFile(repository + "/docs/howto/" + name)
+	text, err := os.ReadFile(repository + "/docs/" + name)
 	require.NoError(t, err)
 	return string(text)
 }

@@ -22,9 +22,9 @@ type machine struct {
 	folders folders
 }
 
-func newMachines(f folders) []machine {
+func newMachines(f folders, count int) []machine {
 	var machines []machine
-	for i := range machineCount {
+	for i := range count {
 		machines = append(machines, machine{number: i + 1, folders: f})
 	}
 	return machines

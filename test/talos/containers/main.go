@@ -16,9 +16,7 @@ import (
 )
 
 const (
-	// machineCount is enough for three control planes and a worker.
-	machineCount = 4
-	startLimit   = 3 * time.Minute
+	startLimit = 3 * time.Minute
 
 	bridge = "machines"
 	// gateway is the address of the bridge. patch.yaml names it too.
@@ -39,18 +37,19 @@ func main() {
 	flag.StringVar(&f.source, "source", "", "`folder` of the repository")
 	flag.StringVar(&f.data, "data", "", "`folder` for the disks of the machines")
 	flag.StringVar(&f.logs, "logs", "", "`folder` for the logs of the machines")
+	count := flag.Int("count", 1, "`number` of machines")
 	flag.Parse()
 	if os.Getenv("ISOLATED_PID") == "" || flag.NArg() == 0 {
 		fmt.Fprintln(os.Stderr, "containers: the machines need a network of their own. Run make test-talos")
 		os.Exit(2)
 	}
-	if err := run(f, flag.Args()); err != nil {
+	if err := run(f, *count, flag.Args()); err != nil {
 		fmt.Fprintf(os.Stderr, "containers: %v\nThe logs of the machines are in %s\n", err, f.logs)
 		os.Exit(1)
 	}
 }
 
-func run(f folders, test []string) error {
+func run(f folders, count int, test []string) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -58,7 +57,7 @@ func run(f folders, test []string) error {
 	starting, started := context.WithTimeout(ctx, startLimit)
 	defer started()
 
-	machines := newMachines(f)
+	machines := newMachines(f, count)
 	if err := createNetwork(starting, machines); err != nil {
 		return err
 	}

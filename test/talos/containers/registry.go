@@ -40,7 +40,12 @@ func startRegistry() (*httptest.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	handler := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// containerd resumes a download with an open range, which this registry refuses. It also accepts the whole layer.
+		r.Header.Del("Range")
+		images.ServeHTTP(w, r)
+	})
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
 	server.Start()
 	return server, nil

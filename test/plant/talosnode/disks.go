@@ -9,13 +9,18 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 )
 
-// diskResourcesLocked returns the disks, and the boot medium as one of them.
+// diskResourcesLocked returns the disks. Talos lists its own root and its boot medium among them.
 func (n *Node) diskResourcesLocked() []resource.Resource {
 	var out []resource.Resource
 
 	for _, d := range n.hardware.Disks {
 		out = append(out, d.resource())
 	}
+
+	root := Disk{Path: "/dev/loop0", SizeBytes: 83e6}.resource()
+	root.TypedSpec().Readonly = true
+	root.TypedSpec().BusPath = "/virtual"
+	out = append(out, root, volumeOn(root, "squashfs", ""))
 
 	medium := Disk{Path: "/dev/sr0", SizeBytes: 310e6, Model: "DVD-ROM", Transport: "sata"}.resource()
 	medium.TypedSpec().CDROM = true

@@ -17,6 +17,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/talos/machines"
 )
 
+func (m *machine) rootIsListedAsDisk(t *testing.T) {
+	root := mustGet[*block.Disk](t, m, "loop0").TypedSpec()
+	assert.True(t, root.Readonly)
+	assert.False(t, root.Rotational)
+	assert.Empty(t, root.Transport)
+}
+
 // takesConfiguration gives etcd an unknown flag for the next check.
 func (m *machine) takesConfiguration(t *testing.T) {
 	assert.True(t, m.waitForStage(t, runtime.MachineStageMaintenance).Ready)

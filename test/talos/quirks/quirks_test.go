@@ -36,6 +36,7 @@ func TestQuirks(t *testing.T) {
 		possible bool
 		run      func(*testing.T)
 	}{
+		{"the root is listed as a disk", disks, m.rootIsListedAsDisk},
 		{"a new machine takes a configuration", true, m.takesConfiguration},
 		{"etcd crashes after an accepted bootstrap", true, m.etcdCrashesAfterBootstrap},
 		{"a second bootstrap starts etcd", true, m.secondBootstrapStartsEtcd},

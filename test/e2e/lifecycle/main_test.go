@@ -22,7 +22,7 @@ const (
 )
 
 // maxParallel lets all tests run at once. They mostly wait.
-const maxParallel = "6"
+const maxParallel = "9"
 
 // env is the cluster that all tests share.
 var env *harness.Env

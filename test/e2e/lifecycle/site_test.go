@@ -68,14 +68,19 @@ type site struct {
 
 // newSite starts machines and installs a version of Talos with Kubernetes 1.35 on them. A machine named "spare" stays in maintenance mode.
 func newSite(t *testing.T, talos string, names ...string) *site {
+	return newSiteWith(t, talosnode.Options{TalosVersion: talos}, names...)
+}
+
+// newSiteWith is like newSite, with more options for all machines.
+func newSiteWith(t *testing.T, options talosnode.Options, names ...string) *site {
 	s := &site{T: t, namespace: env.Namespace(t), nodes: map[string]*talosnode.Node{}, devices: map[string]*devices.Device{}}
 	s.clusters = env.Admin(t).TalosV1alpha1().TalosClusters(s.namespace)
 	s.machines = env.Admin(t).TalosV1alpha1().TalosMachines(s.namespace)
 
-	trustd := &talosnode.Trustd{}
+	options.Trustd = &talosnode.Trustd{}
 	var addresses []string
 	for _, name := range names {
-		addresses = append(addresses, s.startMachine(name, talos, trustd))
+		addresses = append(addresses, s.startMachine(name, options))
 	}
 	t.Cleanup(func() {
 		s.explain()
@@ -83,7 +88,7 @@ func newSite(t *testing.T, talos string, names ...string) *site {
 			device.Close()
 		}
 	})
-	s.createCluster(talos, addresses)
+	s.createCluster(options.TalosVersion, addresses)
 
 	members := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "spare" })
 	for _, name := range members {
@@ -96,18 +101,18 @@ func newSite(t *testing.T, talos string, names ...string) *site {
 }
 
 // startMachine returns the address of the machine.
-func (s *site) startMachine(name, talos string, trustd *talosnode.Trustd) string {
+func (s *site) startMachine(name string, options talosnode.Options) string {
 	number := lastMachine.Add(1)
 	address := fmt.Sprintf("127.0.126.%d", number)
-	node, err := talosnode.Start(talosnode.Options{
-		Name: name, Address: address + ":50000", TalosVersion: talos, Trustd: trustd,
-		Hardware: talosnode.Hardware{
-			UUID: fmt.Sprintf("7c9e6679-7425-40de-944b-%012x", number), Serial: fmt.Sprintf("LIFE%04d", number),
-			Manufacturer: "Example", Product: "Box",
-			Links: []talosnode.Link{{Name: "eth0", MAC: fmt.Sprintf("c4:00:ad:7e:00:%02x", number), Driver: "igb"}},
-			Disks: []talosnode.Disk{{Path: installDisk, SizeBytes: 512e9, Serial: fmt.Sprintf("DISK%04d", number), Transport: "sata"}},
-		},
-	})
+	options.Name = name
+	options.Address = address + ":50000"
+	options.Hardware = talosnode.Hardware{
+		UUID: fmt.Sprintf("7c9e6679-7425-40de-944b-%012x", number), Serial: fmt.Sprintf("LIFE%04d", number),
+		Manufacturer: "Example", Product: "Box",
+		Links: []talosnode.Link{{Name: "eth0", MAC: fmt.Sprintf("c4:00:ad:7e:00:%02x", number), Driver: "igb"}},
+		Disks: []talosnode.Disk{{Path: installDisk, SizeBytes: 512e9, Serial: fmt.Sprintf("DISK%04d", number), Transport: "sata"}},
+	}
+	node, err := talosnode.Start(options)
 	require.NoError(s, err)
 	kubelet.Attach(node, env.Cluster)
 	s.nodes[name] = node

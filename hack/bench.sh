@@ -24,5 +24,6 @@ else
 fi
 mkdir -p _local/log _local/bin
 cd test/bench
-go test -tags extended -c -o ../../_local/bin/bench.test
+# vet would analyze all dependencies first.
+go test -vet=off -tags extended -c -o ../../_local/bin/bench.test
 go run ./cmd/bench -benchmarks ../../_local/bin/bench.test -run "$run" -log "$log"

@@ -87,7 +87,7 @@ func (w *watchCaches) open(config *storagebackend.ConfigForResource, prefix stri
 	}
 	w.byType[reflect.TypeOf(newObject())] = cached
 	delegator := cacher.NewCacheDelegator(watchCache, store)
-	return delegator, sync.OnceFunc(func() {
+	return listFallback{delegator}, sync.OnceFunc(func() {
 		delegator.Stop()
 		watchCache.Stop()
 		closeStore()
@@ -121,28 +121,40 @@ func (s sharingStore) Watch(ctx context.Context, key string, options storage.Lis
 	if err != nil {
 		return nil, err
 	}
-	events := make(chan watch.Event)
-	shared := watch.NewProxyWatcher(events)
-	go func() {
-		<-shared.StopChan()
-		source.Stop()
-	}()
-	go func() {
-		defer close(events)
-		defer shared.Stop()
+	return relay(source, func(send func(watch.Event) bool) {
 		sets := fieldSets{}
 		for event := range source.ResultChan() {
 			if event.Type == watch.Added || event.Type == watch.Modified {
 				s.share(event.Object, sets)
 			}
-			select {
-			case events <- event:
-			case <-shared.StopChan():
+			if !send(event) {
 				return
 			}
 		}
+	}), nil
+}
+
+// relay returns a watch with the events that produce sends. send returns false after the watch has stopped, which also stops source.
+func relay(source watch.Interface, produce func(send func(watch.Event) bool)) watch.Interface {
+	events := make(chan watch.Event)
+	relayed := watch.NewProxyWatcher(events)
+	go func() {
+		<-relayed.StopChan()
+		source.Stop()
 	}()
-	return shared, nil
+	go func() {
+		defer close(events)
+		defer relayed.Stop()
+		produce(func(event watch.Event) bool {
+			select {
+			case events <- event:
+				return true
+			case <-relayed.StopChan():
+				return false
+			}
+		})
+	}()
+	return relayed
 }
 
 // share replaces the parts of a new object that are in memory already.

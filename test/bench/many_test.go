@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"testing"
 	"time"
 
@@ -60,8 +61,11 @@ func BenchmarkManyModules(b *testing.B) {
 		startServer(b)
 		waitForControllers(b, user, site)
 		report(b, time.Since(began).Seconds(), fmt.Sprintf("s-to-start-%d", size), "")
+		waitForGarbageCollector(b)
 		waitUntilIdle(b)
+		finish := profile(b, fmt.Sprintf("requests-%d", size), 15*time.Second)
 		costs = append(costs, requestCost(b, user, site, livesPerSize))
+		finish()
 		addPoint(b, result.Plot{File: "server-memory", X: "IOModules", Y: "MiB"}, "server", float64(size), serverPeak(b))
 	}
 	limitRow(b, "peak memory of a server with 100,000 IOModules", serverPeak(b), "MiB", atMost(1536))
@@ -117,6 +121,19 @@ func waitForControllers(b *testing.B, user side, site string) {
 	})
 	observed(b, user, site, "first")
 	require.NoError(b, user.typed.Delete().Namespace(site).Resource("iomodules").Name("first").Do(b.Context()).Error())
+}
+
+// waitForGarbageCollector waits until the kube-controller-manager watches IOModules again. It reads all of them up to a minute after a
+// start of the server, and that is no cost of a request.
+func waitForGarbageCollector(b *testing.B) {
+	b.Helper()
+	watching := regexp.MustCompile(`apiserver_longrunning_requests\{.*resource="iomodules",scope="cluster".*verb="WATCH".*\} [1-9]`)
+	server := serverClient(b)
+	testkit.Within(3*time.Minute).Every(time.Second).Until(b, func() string {
+		metrics, err := server.Get().AbsPath("/metrics").DoRaw(b.Context())
+		require.NoError(b, err)
+		return testkit.Unless(watching.Match(metrics), "no client watches all IOModules")
+	})
 }
 
 // waitForPods waits until the scheduler has refused n pods with a label.

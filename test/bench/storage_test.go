@@ -72,9 +72,11 @@ func BenchmarkCreate(b *testing.B) {
 	round(4 * writers)
 	clear(took)
 	clear(used)
+	finish := profile(b, "create", 10*time.Second)
 	for range rounds {
 		round(turnModules)
 	}
+	finish()
 	rate := func(took time.Duration) float64 { return rounds * turnModules / took.Seconds() }
 	peerRow(b, "create with a controller's status", rate(took["ours"]), "/s", "CRD", rate(took["twin"]), atLeast(1.2))
 	peerRow(b, "the same, if the CRD gets a status too", rate(took["ours"]), "/s",

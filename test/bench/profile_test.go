@@ -1,0 +1,59 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
+)
+
+// profilesVariable names the folder for the server's profiles. Without it, the benchmarks take none.
+const profilesVariable = "FIELDPLANE_PROFILES"
+
+// profile starts a CPU profile of the server. The returned function waits for its end, and adds a profile of the heap.
+func profile(b *testing.B, name string, duration time.Duration) (finish func()) {
+	b.Helper()
+	folder := os.Getenv(profilesVariable)
+	if folder == "" {
+		return func() {}
+	}
+	require.NoError(b, os.MkdirAll(folder, 0o755))
+	server := serverClient(b)
+	save := func(path, suffix string) {
+		content, err := server.Get().RequestURI(path).DoRaw(b.Context())
+		if assert.NoError(b, err, path) {
+			assert.NoError(b, os.WriteFile(filepath.Join(folder, name+suffix), content, 0o644))
+		}
+	}
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		save(fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", duration.Seconds()), ".cpu")
+	}()
+	// The server does not report when the profile has begun.
+	time.Sleep(200 * time.Millisecond)
+	return func() {
+		<-done
+		save("/debug/pprof/heap", ".heap")
+	}
+}
+
+// serverClient returns a client for the paths of the server that the kube-apiserver does not pass on.
+func serverClient(b *testing.B) rest.Interface {
+	b.Helper()
+	config := rest.CopyConfig(env.Cluster.AdminConfig())
+	config.Host = "https://" + env.Installation.Address()
+	config.CAData = nil
+	config.CAFile = ""
+	config.Insecure = true
+	client, err := kubernetes.NewForConfig(config)
+	require.NoError(b, err)
+	return client.RESTClient()
+}

@@ -374,7 +374,7 @@ func (i *Installation) deleteBudgets(ctx context.Context, replaced []string) err
 }
 
 func (i *Installation) claim(ctx context.Context, object metav1.Object) error {
-	// A runtime refuses orders that are older than its last one, so the pod must be replaced. Removing the hash causes that.
+	// A runtime refuses desired states that are older than its last one, so the pod must be replaced. Removing the hash causes that.
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%q},"annotations":{%q:null}}}`,
 		object.GetUID(), fieldpod.InstallationLabel, i.current(), fieldpod.SpecHashAnnotation)
 	var err error

@@ -38,7 +38,7 @@ type Role int
 const (
 	// Optional controllers can be disabled without an effect on Units.
 	Optional Role = iota
-	// Supervisor controllers notice faults and hold Units. While one is disabled, running Units get no orders.
+	// Supervisor controllers notice faults and hold Units. While one is disabled, running Units get no desired state.
 	Supervisor
 	// Mandatory controllers cannot be disabled.
 	Mandatory

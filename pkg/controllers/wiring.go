@@ -54,7 +54,7 @@ type shared struct {
 	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe
 	runtimeCertificateErrors watch.Topic[string]               // runtimelink → unitruntime
 	unstoredChanges          watch.Topic[types.NamespacedName] // iomodule → unit
-	reportChanges            watch.Topic[types.NamespacedName] // runtimelink → unit
+	contactChanges           watch.Topic[types.NamespacedName] // runtimelink → unit
 }
 
 // wiring adds the two controllers that have the connections to the pods. Other controllers call them. They know no other controller.
@@ -110,7 +110,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 		Pods: s.runtimes.Pods, Clock: s.Clock,
 		Connect:    runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
 		Distrusted: s.runtimeCertificateErrors.Publish,
-		Changed:    s.reportChanges.Publish,
+		Changed:    s.contactChanges.Publish,
 	})
 }
 
@@ -144,7 +144,7 @@ func newUnit(w *wiring) Controller {
 		NewEpisode: w.NewID, Metrics: w.HoldMetrics, Tracker: w.tracker,
 		Runtimes:        w.runtimeLink,
 		Evidence:        w.ioModule,
-		ReportChanges:   &w.reportChanges,
+		ContactChanges:  &w.contactChanges,
 		UnstoredChanges: &w.unstoredChanges,
 	})
 }

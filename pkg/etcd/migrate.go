@@ -30,8 +30,8 @@ type Migrated struct {
 }
 
 // Migrate copies the store of a stopped server to another etcd.
-// First it raises the revision of that etcd above the one of the store, because clients and runtimes ignore objects and orders with a lower
-// revision than they have seen. The prefix must stay the same, because encrypted objects are bound to their keys.
+// First it raises the revision of that etcd above the one of the store, because clients and runtimes ignore objects and desired states with
+// a lower revision than they have seen. The prefix must stay the same, because encrypted objects are bound to their keys.
 // The identity is copied last: until then, no server accepts the new store, and Migrate can be repeated.
 func Migrate(ctx context.Context, from, to *clientv3.Client, prefix string) (Migrated, error) {
 	source, err := NewIdentities(from, prefix).Summary(ctx)

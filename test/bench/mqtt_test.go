@@ -30,7 +30,7 @@ const (
 func BenchmarkMQTT(b *testing.B) {
 	devices := startChangingDevices(b, mqttNet, readDevices)
 	runtime := startRuntime(b, devices)
-	runtime.order(b)
+	runtime.keepRunning(b)
 	harness.Within(time.Minute).Until(b, runtime.allGood)
 	used := countCores(b, runtime.process.Pid())
 	time.Sleep(delivering)
@@ -83,9 +83,9 @@ func deliver(b *testing.B, devices []*modbustest.Device, format v1alpha1.Publish
 
 	runtime := startRuntime(b, devices, func(u *configfile.Unit) { u.Publish = settings })
 	defer runtime.process.Kill()
-	// A runtime queues nothing before its first order, so the measurement has no replay.
+	// A runtime queues nothing before its first desired state, so the measurement has no replay.
 	harness.Within(time.Minute).Until(b, runtime.allGood)
-	runtime.order(b)
+	runtime.keepRunning(b)
 	awaitArrivals := func(n int) {
 		harness.Within(time.Minute).Until(b, func() string {
 			return testkit.Unless(count().arrived >= n, "%d of %d values have arrived", count().arrived, n)

@@ -66,8 +66,8 @@ func BenchmarkSizes(b *testing.B) {
 	limitRow(b, "peak memory of pods against the estimate for their size", worst, "%", atMost(100))
 }
 
-// BenchmarkHoldOnFullNode measures the time from the order to hold until a runtime reports that it has read back all hold values. The
-// runtime has the smallest size. First the cores are idle. Then other pods request the rest of the node, and use all that they get.
+// BenchmarkHoldOnFullNode measures the time from the desired state Holding until a runtime reports that it has read back all hold values.
+// The runtime has the smallest size. First the cores are idle. Then other pods request the rest of the node, and use all that they get.
 //
 // The server's share of a hold is not included: the server runs on another node.
 //
@@ -117,31 +117,31 @@ func (p *loadedProgram) timeHolds(b *testing.B, done int) (durations []time.Dura
 	defer cancel()
 	held := make(chan string)
 	watching.Go(func() {
-		_ = p.runtime.WatchReports(ctx, func(report runtimeapi.Report) {
-			if report.Order != nil && report.Applied && report.Confirmed == p.devices {
+		_ = p.runtime.WatchReportedState(ctx, func(reported runtimeapi.ReportedState) {
+			if reported.Desired != nil && reported.Applied && reported.Confirmed == p.devices {
 				select {
-				case held <- report.Order.Episode:
+				case held <- reported.Desired.Episode:
 				case <-ctx.Done():
 				}
 			}
 		})
 	})
-	// Like the controllers, put repeats an order that takes too long.
-	put := func(order runtimeapi.Order) {
-		for _, err := p.runtime.Put(ctx, order); err != nil; _, err = p.runtime.Put(ctx, order) {
-			require.NoError(b, ctx.Err(), "the runtime takes no order: %v", err)
+	// Like the controllers, put repeats a desired state that takes too long.
+	put := func(desired runtimeapi.DesiredState) {
+		for _, err := p.runtime.Put(ctx, desired); err != nil; _, err = p.runtime.Put(ctx, desired) {
+			require.NoError(b, ctx.Err(), "the runtime accepts no desired state: %v", err)
 		}
 	}
 	for i := done; i < done+10; i++ {
-		order := runtimeapi.Order{UID: "mixer", Revision: int64(2*i + 1), State: isa88.Running}
-		put(order)
+		desired := runtimeapi.DesiredState{UID: "mixer", Revision: int64(2*i + 1), State: isa88.Running}
+		put(desired)
 		time.Sleep(430 * time.Millisecond)
-		order.Revision++
-		order.State = isa88.Holding
-		order.Episode = strconv.Itoa(i)
+		desired.Revision++
+		desired.State = isa88.Holding
+		desired.Episode = strconv.Itoa(i)
 		began := time.Now()
-		put(order)
-		for episode := ""; episode != order.Episode; {
+		put(desired)
+		for episode := ""; episode != desired.Episode; {
 			select {
 			case episode = <-held:
 			case <-ctx.Done():

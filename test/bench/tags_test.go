@@ -84,7 +84,7 @@ func BenchmarkRead(b *testing.B) {
 func (r *runtimeProcess) read(b *testing.B, devices []*modbustest.Device, duration time.Duration) (cores, memory float64) {
 	b.Helper()
 	const requestsPerRead = tagsPerDevice / 125
-	r.order(b)
+	r.keepRunning(b)
 	harness.Within(time.Minute).Until(b, r.allGood)
 	before := requestsTo(devices)
 	used := countCores(b, r.process.Pid())
@@ -180,11 +180,11 @@ func startRuntime(b *testing.B, devices []*modbustest.Device, edits ...func(*con
 	return &runtimeProcess{process, client, health, len(devices) * tagsPerDevice}
 }
 
-// order sends the order to run the Unit, and repeats it like the controllers until the benchmark ends.
-func (r *runtimeProcess) order(b *testing.B) {
+// keepRunning sends the desired state Running, and repeats it like the controllers until the benchmark ends.
+func (r *runtimeProcess) keepRunning(b *testing.B) {
 	b.Helper()
 	put := func(ctx context.Context) error {
-		_, err := r.client.Put(ctx, runtimeapi.Order{UID: readUnit, Revision: 1, State: isa88.Running})
+		_, err := r.client.Put(ctx, runtimeapi.DesiredState{UID: readUnit, Revision: 1, State: isa88.Running})
 		return err
 	}
 	harness.Within(10*time.Second).Until(b, func() string {
@@ -194,9 +194,9 @@ func (r *runtimeProcess) order(b *testing.B) {
 		return ""
 	})
 	ctx, cancel := context.WithCancel(b.Context())
-	var ordering sync.WaitGroup
-	b.Cleanup(func() { cancel(); ordering.Wait() })
-	ordering.Go(func() {
+	var repeating sync.WaitGroup
+	b.Cleanup(func() { cancel(); repeating.Wait() })
+	repeating.Go(func() {
 		for {
 			select {
 			case <-ctx.Done():

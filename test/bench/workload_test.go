@@ -225,12 +225,12 @@ func (p *loadedProgram) awaitConfig(b *testing.B, generation int64) {
 func (p *loadedProgram) runtimeProblem(b *testing.B) string {
 	file, err := os.ReadFile(filepath.Join(p.dir, "config.json"))
 	require.NoError(b, err)
-	report, err := p.runtime.Report(b.Context())
+	reported, err := p.runtime.ReportedState(b.Context())
 	if err != nil {
 		return err.Error()
 	}
-	if report.Runtime.ConfigHash != fmt.Sprintf("%x", sha256.Sum256(file)) {
-		return "the runtime has another config: " + report.Runtime.ConfigError
+	if reported.Runtime.ConfigHash != fmt.Sprintf("%x", sha256.Sum256(file)) {
+		return "the runtime has another config: " + reported.Runtime.ConfigError
 	}
 	response, err := http.Get("http://" + p.health + "/metrics")
 	if err != nil {

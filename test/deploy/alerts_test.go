@@ -68,10 +68,10 @@ var alertCases = map[string][]alertCase{
 		  fieldplane_unit_hold_latency_seconds_bucket{le="+Inf"} 0x175 10x4`, ""},
 		{`fieldplane_unit_hold_latency_seconds_bucket{le="+Inf"} 0x180`, ""},
 	},
-	"FieldplaneRuntimeWithoutOrders": {
-		{`fieldplane_runtime_since_order_seconds{namespace="site-a",pod="unit-mixing"} 0x170 30+60x9`,
-			"Runtime site-a/unit-mixing has had no order for 9m 30s"},
-		{`fieldplane_runtime_since_order_seconds{namespace="site-a",pod="unit-mixing"} 2x180`, ""},
+	"FieldplaneRuntimeWithoutDesiredState": {
+		{`fieldplane_runtime_since_desired_state_seconds{namespace="site-a",pod="unit-mixing"} 0x170 30+60x9`,
+			"Runtime site-a/unit-mixing has had no desired state for 9m 30s"},
+		{`fieldplane_runtime_since_desired_state_seconds{namespace="site-a",pod="unit-mixing"} 2x180`, ""},
 	},
 	"FieldplaneTagsBad": {
 		{`fieldplane_runtime_tags{namespace="site-a",pod="unit-mixing",quality="Bad"} 4x180

@@ -14,7 +14,7 @@ const DefaultSafeWithin = 10 * time.Second
 const (
 	// ObjectCompleteWhen: the tag of completeWhen has no good value. No interlock can have this name.
 	ObjectCompleteWhen = "completeWhen"
-	// ObjectRuntime: the runtime is lost, or had to end without a successor.
+	// ObjectRuntime: the runtime is lost, or had to end before a standby runtime took over.
 	ObjectRuntime = "runtime"
 	// ObjectOutputs: a former runtime seems to have stopped the equipment.
 	ObjectOutputs = "outputs"

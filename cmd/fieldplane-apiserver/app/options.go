@@ -122,7 +122,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 			"labels and annotations apply to the pods of probes and runtimes.")
 	serverFlags.StringSliceVar(&o.Controllers, "controllers", o.Controllers,
 		"Controllers to run. '*' enables all, 'NAME' enables one, '-NAME' disables one. "+
-			"Running Units get no orders while a controller that supervises them is off. Names: "+
+			"Running Units get no desired state while a controller that supervises them is off. Names: "+
 			strings.Join(apiserver.ControllerNames(), ", ")+".")
 	serverFlags.StringVar(&o.Identity, "leader-election-identity", o.Identity,
 		"Name of this replica in the Lease. Default: $POD_NAME or the host name.")

@@ -82,12 +82,12 @@ func (c *child) kill9(t *testing.T) {
 	c.process = nil
 }
 
-// Req: P-16b (kill -9 after the order is stored and before the device is written: the runtime holds again, without a server)
+// Req: P-16b (kill -9 after the desired state is stored and before the device is written: the runtime holds again, without a server)
 func TestHoldSurvivesKill(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
 	c := startChild(t, configFile(plc.Endpoint(), speed))
-	c.order(t, runtimeapi.Order{Revision: 1, State: isa88.Running})
+	c.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
 	patiently.For(t, "read", func() bool { return c.tags(t)["stirrer/speed"].Status.Good() })
 
 	// The device is silent, so nothing is written before the kill.
@@ -112,11 +112,11 @@ func TestHoldSurvivesKill(t *testing.T) {
 
 	c.boot(t)
 	patiently.For(t, "written", func() bool { return plc.Unit(1).Holding(1) == 0 })
-	report := c.report(t)
-	require.NotNil(t, report.Order, "before a new order")
-	assert.EqualValues(t, 2, report.Order.Revision, "before a new order")
-	assert.False(t, report.Applied, "before a new order")
-	assert.True(t, c.order(t, runtimeapi.Order{Revision: 2, State: isa88.Holding, Episode: "e"}).Applied)
+	reported := c.reportedState(t)
+	require.NotNil(t, reported.Desired, "before a new desired state")
+	assert.EqualValues(t, 2, reported.Desired.Revision, "before a new desired state")
+	assert.False(t, reported.Applied, "before a new desired state")
+	assert.True(t, c.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e"}).Applied)
 }
 
 // Req: P-16b (the runtime holds the Unit after it lost the server and the device, also after a kill)
@@ -132,36 +132,36 @@ func TestLatchSurvivesKill(t *testing.T) {
 		fmt.Sprintf(`"modules":[{"name":"drive","uid":"drive-1","generation":1,"spec":{"protocol":"modbus","modbus":{"endpoint":%q}}},`,
 			other.Endpoint()), 1)
 	c := startChild(t, both)
-	ordered := time.Now()
-	c.order(t, runtimeapi.Order{Revision: 1, State: isa88.Running})
+	sentAt := time.Now()
+	c.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
 	patiently.For(t, "read", func() bool { return c.tags(t)["tank/temperature"].Status.Good() })
 	plc.Stop()
 	patiently.For(t, "lost", func() bool {
-		for _, m := range c.report(t).Modules {
+		for _, m := range c.reportedState(t).Modules {
 			if m.Name == "io" && m.Known && !m.Connected {
 				return true
 			}
 		}
 		return false
 	})
-	if held := c.report(t).Latch != nil || other.Unit(1).Holding(1) != 7; held {
-		require.GreaterOrEqual(t, time.Since(ordered), runtimeapi.Contact,
+	if held := c.reportedState(t).Latch != nil || other.Unit(1).Holding(1) != 7; held {
+		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.Contact,
 			"the Unit is held, want no hold after only some seconds without the server")
 	}
-	patiently.For(t, "held", func() bool { return c.report(t).Latch != nil && other.Unit(1).Holding(1) == 0 })
-	latch := c.report(t).Latch
+	patiently.For(t, "held", func() bool { return c.reportedState(t).Latch != nil && other.Unit(1).Holding(1) == 0 })
+	latch := c.reportedState(t).Latch
 
 	c.kill9(t)
 	other.Unit(1).SetHolding(1, 99)
 	c.boot(t)
 	patiently.For(t, "held again", func() bool { return other.Unit(1).Holding(1) == 0 })
-	now := c.report(t).Latch
+	now := c.reportedState(t).Latch
 	require.NotNil(t, now)
 	assert.Equal(t, latch.ID, now.ID)
 	require.Len(t, now.Modules, 1)
 	assert.Equal(t, "io", now.Modules[0])
-	report := c.order(t, runtimeapi.Order{Revision: 2, State: isa88.Holding, Episode: "e", LatchAcknowledged: latch.ID})
-	assert.Nil(t, report.Latch, "want none after the acknowledgement")
+	reported := c.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", LatchAcknowledged: latch.ID})
+	assert.Nil(t, reported.Latch, "want none after the acknowledgement")
 }
 
 // Req: P-14

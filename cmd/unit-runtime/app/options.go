@@ -29,7 +29,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 	o.Flags.AddFlags(flags, "the Unit, its modules and its tags", "the Unit")
 	flags.StringVar(&o.PodUID, "pod-uid", "", "UID of this pod. The controllers name the one pod that may write users' values.")
 	flags.StringVar(&o.StateFile, "state-file", DefaultStateFile,
-		"File for the last order and the runtime's own hold. It must survive a restart of the container.")
+		"File for the last desired state and the runtime's own hold. It must survive a restart of the container.")
 }
 
 // Validate returns all invalid flags.
@@ -54,20 +54,20 @@ func NewCommand() *cobra.Command {
 		Long: `unit-runtime reads the tags of the Unit in its config file, each from its device and at its period.
 
 Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
-  GET /v1/unit                           the current order, what is left to do, the runtime's own hold,
-                                           and the state of each device
+  GET /v1/unit                           the reported state: the desired state in force, what is left to do,
+                                           the runtime's own hold, and the state of each device
   GET /v1/unit?watch=true                the same, again at every change, one JSON document per line
   GET /v1/tags                           every tag: value, quality and source time
   GET /v1/tags?watch=true                the same, then every change, one JSON document per line
   GET /metrics                           values of the tags that spec.metrics of the Unit selects
 and only the controllers:
-  PUT /v1/unit                           an order: the state of the Unit
+  PUT /v1/unit                           the desired state of the Unit
   PUT /v1/tags                           values to write in Running; parameters also in Idle and Held
 
 When the state changes, the runtime executes the Unit's sequence for the new state. When the Unit holds, stops, aborts or
 completes, it then writes the hold value of every tag that has one.
 
-The runtime holds the Unit itself if an interlock trips, or if a device is lost and no order came for 10 s. The Unit stays
+The runtime holds the Unit itself if an interlock trips, or if a device is lost and no desired state came for 10 s. The Unit stays
 held, also after a restart (--state-file), until the controllers confirm that they know.`,
 		Args:          cobra.NoArgs,
 		SilenceUsage:  true,

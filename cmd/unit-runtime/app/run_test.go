@@ -91,7 +91,7 @@ func (p *program) run(t *testing.T) {
 	p.waitForStart(t)
 }
 
-// waitForStart waits until the program accepts orders.
+// waitForStart waits until the program accepts desired states.
 func (p *program) waitForStart(t *testing.T) {
 	t.Helper()
 	patiently.For(t, "alive", func() bool {
@@ -102,7 +102,7 @@ func (p *program) waitForStart(t *testing.T) {
 		_ = response.Body.Close()
 		return response.StatusCode == http.StatusOK
 	})
-	patiently.For(t, "configured", func() bool { return p.report(t).Runtime.UID != "" })
+	patiently.For(t, "configured", func() bool { return p.reportedState(t).Runtime.UID != "" })
 }
 
 func (p *program) stop(t *testing.T) {
@@ -151,11 +151,11 @@ func (p *program) tags(t *testing.T) map[string]runtimeapi.TagValue {
 	return tags
 }
 
-func (p *program) order(t *testing.T, o runtimeapi.Order) (report runtimeapi.Report) {
+func (p *program) putDesired(t *testing.T, d runtimeapi.DesiredState) (reported runtimeapi.ReportedState) {
 	t.Helper()
-	o.UID = "unit-1"
-	require.Equal(t, http.StatusOK, p.do(t, p.controllers, "PUT", runtimeapi.UnitPath, o, &report), "order")
-	return report
+	d.UID = "unit-1"
+	require.Equal(t, http.StatusOK, p.do(t, p.controllers, "PUT", runtimeapi.UnitPath, d, &reported), "desired state")
+	return reported
 }
 
 func text(v runtimeapi.TagValue) string {
@@ -205,8 +205,8 @@ func TestRuntimeReadsWritesAndHolds(t *testing.T) {
 		return response, code
 	}
 	_, code := write("40")
-	assert.Equal(t, http.StatusConflict, code, "write before the first order")
-	assert.True(t, p.order(t, runtimeapi.Order{Revision: 1, State: isa88.Running}).Applied, "order to run")
+	assert.Equal(t, http.StatusConflict, code, "write before the first desired state")
+	assert.True(t, p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running}).Applied, "desired state Running")
 	response, code := write("40")
 	assert.Equal(t, http.StatusOK, code, "write")
 	assert.True(t, response.Results[0].Done, "write")
@@ -216,18 +216,19 @@ func TestRuntimeReadsWritesAndHolds(t *testing.T) {
 	assert.False(t, response.Results[0].Done, "write of a value that is too large")
 	assert.Equal(t, "InvalidValue", response.Results[0].Reason, "write of a value that is too large")
 
-	p.order(t, runtimeapi.Order{Revision: 2, State: isa88.Holding, Episode: "e1"})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e1"})
 	patiently.For(t, "held", func() bool {
-		var report runtimeapi.Report
-		p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &report)
-		return report.Applied && report.Order.Revision == 2
+		var reported runtimeapi.ReportedState
+		p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &reported)
+		return reported.Applied && reported.Desired.Revision == 2
 	})
 	assert.Zero(t, plc.Unit(1).Holding(1), "after the hold")
 	assert.False(t, plc.Unit(1).Coil(0), "after the hold")
 	_, code = write("40")
 	assert.Equal(t, http.StatusConflict, code, "write to a held Unit")
-	code = p.do(t, p.sameNamespace, "PUT", runtimeapi.UnitPath, runtimeapi.Order{UID: "unit-1", Revision: 3, State: isa88.Running}, nil)
-	assert.Equal(t, http.StatusForbidden, code, "order from a pod of the namespace")
+	running := runtimeapi.DesiredState{UID: "unit-1", Revision: 3, State: isa88.Running}
+	code = p.do(t, p.sameNamespace, "PUT", runtimeapi.UnitPath, running, nil)
+	assert.Equal(t, http.StatusForbidden, code, "desired state from a pod of the namespace")
 }
 
 // Req: F-02, P-16b
@@ -238,35 +239,35 @@ func TestHoldWritesSingleBitsOfRegisters(t *testing.T) {
 	bit := `{"controlModule":"stirrer","name":"run","ioModule":"io","address":"holding:1.3","dataType":"bool","access":"ReadWrite",` +
 		`"period":"100ms","holdValue":"false"}`
 	p := start(t, configFile(plc.Endpoint(), bit))
-	hold := func(revision int64, condition func(runtimeapi.Report) bool) {
+	hold := func(revision int64, condition func(runtimeapi.ReportedState) bool) {
 		t.Helper()
-		p.order(t, runtimeapi.Order{Revision: revision, State: isa88.Holding, Episode: fmt.Sprint(revision)})
-		var report runtimeapi.Report
+		p.putDesired(t, runtimeapi.DesiredState{Revision: revision, State: isa88.Holding, Episode: fmt.Sprint(revision)})
+		var reported runtimeapi.ReportedState
 		patiently.For(t, "held", func() bool {
-			report = runtimeapi.Report{}
-			p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &report)
-			return condition(report)
+			reported = runtimeapi.ReportedState{}
+			p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &reported)
+			return condition(reported)
 		})
 	}
-	hold(1, func(r runtimeapi.Report) bool { return r.Applied && len(r.Outstanding) == 0 })
+	hold(1, func(r runtimeapi.ReportedState) bool { return r.Applied && len(r.Outstanding) == 0 })
 	assert.EqualValues(t, 0xFFF7, plc.Unit(1).Holding(1))
 
-	p.order(t, runtimeapi.Order{Revision: 2, State: isa88.Running})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Running})
 	plc.Unit(1).SetHolding(1, 0xFFFF).FailFunction(22, 1)
-	hold(3, func(r runtimeapi.Report) bool {
+	hold(3, func(r runtimeapi.ReportedState) bool {
 		return len(r.Outstanding) == 1 && r.Outstanding[0].Reason == "NotSupported" &&
 			strings.Contains(r.Outstanding[0].Message, "bitWrite")
 	})
 	assert.EqualValues(t, 0xFFFF, plc.Unit(1).Holding(1), "want 0xffff because the device refuses to write a bit")
-	p.order(t, runtimeapi.Order{Revision: 4, State: isa88.Idle})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 4, State: isa88.Idle})
 }
 
 // Req: P-15 (the watch), P-16b (a restart)
-func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
+func TestWatchFollowsAndDesiredStateSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
 	p := start(t, configFile(plc.Endpoint(), speed))
-	p.order(t, runtimeapi.Order{Revision: 5, State: isa88.Holding, Episode: "e1"})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 5, State: isa88.Holding, Episode: "e1"})
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -306,8 +307,9 @@ func TestWatchReportsChangesAndOrderSurvivesRestart(t *testing.T) {
 	plc.Unit(1).SetHolding(1, 99)
 	p.run(t)
 	patiently.For(t, "written again", func() bool { return plc.Unit(1).Holding(1) == 0 })
-	code := p.do(t, p.controllers, "PUT", runtimeapi.UnitPath, runtimeapi.Order{UID: "unit-1", Revision: 4, State: isa88.Running}, nil)
-	assert.Equal(t, http.StatusConflict, code, "order of a previous leader")
+	outdated := runtimeapi.DesiredState{UID: "unit-1", Revision: 4, State: isa88.Running}
+	code := p.do(t, p.controllers, "PUT", runtimeapi.UnitPath, outdated, nil)
+	assert.Equal(t, http.StatusConflict, code, "desired state of a previous leader")
 }
 
 // Req: P-13, P-14, P-15, S-02 (one connection, one probe, two Units)
@@ -339,7 +341,7 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	}
 	for _, p := range units {
 		patiently.For(t, "read", func() bool { v := p.tags(t)["tank/temperature"]; return v.Status.Good() && text(v) == "21.5" })
-		p.order(t, runtimeapi.Order{Revision: 1, State: isa88.Running})
+		p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
 	}
 	for i, p := range units {
 		var response runtimeapi.WriteResponse
@@ -355,7 +357,7 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	for _, p := range units {
 		patiently.For(t, "bad", func() bool { return p.tags(t)["tank/temperature"].Status.Bad() })
 		patiently.For(t, "lost", func() bool {
-			m := p.report(t).Modules
+			m := p.reportedState(t).Modules
 			return len(m) == 1 && m[0].Known && !m[0].Connected && m[0].Via == "probe"
 		})
 	}
@@ -366,38 +368,38 @@ func TestUnitsShareDeviceThroughItsProbe(t *testing.T) {
 	server.CloseClientConnections()
 	server.Close()
 	for _, p := range units {
-		p.order(t, runtimeapi.Order{Revision: 2, State: isa88.Holding, Episode: "e"})
+		p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e"})
 	}
 	for _, p := range units {
 		patiently.For(t, "unreachable", func() bool {
-			report := p.report(t)
-			return report.Applied && len(report.Outstanding) == 1 && report.Outstanding[0].Unreachable
+			reported := p.reportedState(t)
+			return reported.Applied && len(reported.Outstanding) == 1 && reported.Outstanding[0].Unreachable
 		})
 	}
 	// The device has closed the connection. The two runtimes take turns.
 	shared.Stop()
 	for _, p := range units {
-		patiently.For(t, "held", func() bool { return p.report(t).Applied && len(p.report(t).Outstanding) == 0 })
+		patiently.For(t, "held", func() bool { return p.reportedState(t).Applied && len(p.reportedState(t).Outstanding) == 0 })
 	}
 	assert.Zero(t, plc.Unit(1).Holding(1))
 	patiently.For(t, "disconnected", func() bool { return plc.Open() == 0 })
 }
 
-func (p *program) report(t *testing.T) (report runtimeapi.Report) {
+func (p *program) reportedState(t *testing.T) (reported runtimeapi.ReportedState) {
 	t.Helper()
-	p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &report)
-	return report
+	p.do(t, p.sameNamespace, "GET", runtimeapi.UnitPath, nil, &reported)
+	return reported
 }
 
 // Req: S-05
-func TestStoppingRuntimeExecutesOrders(t *testing.T) {
+func TestStoppingRuntimeAppliesDesiredStates(t *testing.T) {
 	t.Parallel()
 	plc := newDevice(t)
 	p := start(t, configFile(plc.Endpoint(), speed))
 	patiently.For(t, "read", func() bool { return p.tags(t)["stirrer/speed"].Status.Good() })
-	p.order(t, runtimeapi.Order{Revision: 1, State: isa88.Running})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 1, State: isa88.Running})
 	p.kill()
-	p.order(t, runtimeapi.Order{Revision: 2, State: isa88.Aborting})
+	p.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Aborting})
 	p.stop(t)
 	assert.Zero(t, plc.Unit(1).Holding(1))
 }

@@ -34,7 +34,7 @@ func TestCompletionOffersWaitingMachines(t *testing.T) {
 		{"clusters to upgrade", []string{"upgrade", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
 		{"word cluster", []string{"upgrade", "pause", ""}, "cluster\n"},
 		{"clusters to pause", []string{"upgrade", "pause", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
-		{"successors", []string{"replace", "machine", "mixer-1", "--with", ""}, line},
+		{"new machines", []string{"replace", "machine", "mixer-1", "--with", ""}, line},
 		{"outputs of secrets", []string{"gen-secrets", "-o", ""}, "yaml\n"},
 		{"outputs", []string{"pending", "-o", ""}, "wide\njson\nyaml\nname\n"},
 	} {

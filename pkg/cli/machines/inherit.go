@@ -13,11 +13,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// inherit returns the spec of a machine with the links and disks of its successor. The other arguments are the flags --link and
+// inherit returns the spec of a machine with the links and disks of its replacement. The other arguments are the flags --link and
 // --disk-role.
-func inherit(old, successor *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
+func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
-	newMACs, err := mapLinks(old, hardwareOf(successor).Links, links)
+	newMACs, err := mapLinks(old, hardwareOf(newMachine).Links, links)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func inherit(old, successor *v1alpha1.TalosMachine, links, diskRoles []string) (
 			return mac
 		})
 	}
-	return spec, mapDiskRoles(spec.DiskRoles, hardwareOf(successor).Disks, diskRoles)
+	return spec, mapDiskRoles(spec.DiskRoles, hardwareOf(newMachine).Disks, diskRoles)
 }
 
 var macPattern = regexp.MustCompile(`(?i)\b[0-9a-f]{2}(:[0-9a-f]{2}){5}\b`)
@@ -137,13 +137,13 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 	return nil
 }
 
-// labelChanges returns the merge patch for the labels of a successor, so that it selects the same patches of the cluster as the old
+// labelChanges returns the merge patch for the labels of the new machine, so that it selects the same patches of the cluster as the old
 // machine. Other labels are not copied, because GitOps tools use them to mark their objects.
-func labelChanges(cluster *v1alpha1.TalosCluster, old, successor *v1alpha1.TalosMachine) map[string]any {
+func labelChanges(cluster *v1alpha1.TalosCluster, old, newMachine *v1alpha1.TalosMachine) map[string]any {
 	changes := map[string]any{}
 	for _, key := range render.SelectorKeys(cluster) {
 		wanted, wantedExists := old.Labels[key]
-		switch current, exists := successor.Labels[key]; {
+		switch current, exists := newMachine.Labels[key]; {
 		case wantedExists && (!exists || current != wanted):
 			changes[key] = wanted
 		case !wantedExists && exists:

@@ -139,8 +139,8 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	}
 }
 
-// printControllers prints what to do about Controllers that name the machine or its Node. successor may be nil.
-func (r *removal) printControllers(ctx context.Context, successor *v1alpha1.TalosMachine) {
+// printControllers prints what to do about Controllers that name the machine or its Node. newMachine may be nil.
+func (r *removal) printControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
 	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		printParagraph(r.Out, "Cannot list the Controllers. Check whether one names this machine or its Node: "+terminal.FirstLine(err))
@@ -152,14 +152,14 @@ func (r *removal) printControllers(ctx context.Context, successor *v1alpha1.Talo
 		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == hostname(r.machine))
 		switch {
 		case !byNode && (spec.MachineRef == nil || spec.MachineRef.Name != r.machine.Name):
-		case successor == nil:
+		case newMachine == nil:
 			printParagraph(r.Out, "Controller "+name+" is on this machine. It has no Node until you change it or the machine joins again.")
-		case byNode && spec.NodeName == hostname(successor):
+		case byNode && spec.NodeName == hostname(newMachine):
 			printParagraph(r.Out, "Controller "+name+" names the Node "+spec.NodeName+", so it moves to the new machine.")
 		default:
 			printParagraph(r.Out, "Controller "+name+" names the old machine, so it loses its Node. After the approval, run:")
 			fmt.Fprintf(r.Out, "  kubectl -n %s patch controllers.physical.fieldplane.dev %s --type=merge \\\n"+
-				`    -p '{"spec":{"nodeName":null,"machineRef":{"name":%q}}}'`+"\n", r.Namespace, terminal.Clean(name), successor.Name)
+				`    -p '{"spec":{"nodeName":null,"machineRef":{"name":%q}}}'`+"\n", r.Namespace, terminal.Clean(name), newMachine.Name)
 		}
 	}
 }

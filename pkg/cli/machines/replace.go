@@ -48,18 +48,18 @@ type replaceCommand struct {
 
 func newReplaceCommand(env connection.Environment) *cobra.Command {
 	r := &replaceCommand{removal: removal{Environment: env, kind: v1alpha1.OperationReplace}}
-	forSuccessor := pflag.NewFlagSet("", pflag.ContinueOnError)
-	forSuccessor.SortFlags = false
-	r.approval.addApprovalFlags(forSuccessor)
-	forSuccessor.StringArrayVar(&r.links, "link", nil,
+	forNewMachine := pflag.NewFlagSet("", pflag.ContinueOnError)
+	forNewMachine.SortFlags = false
+	r.approval.addApprovalFlags(forNewMachine)
+	forNewMachine.StringArrayVar(&r.links, "link", nil,
 		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
-	forSuccessor.StringArrayVar(&r.diskRoles, "disk-role", nil,
+	forNewMachine.StringArrayVar(&r.diskRoles, "disk-role", nil,
 		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
-	forSuccessor.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
+	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
 
 	cmd := &cobra.Command{
 		Use:     "replace machine UUID [--with UUID (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
-		Short:   "Remove a dead machine and approve its successor",
+		Short:   "Remove a dead machine and approve its replacement",
 		Long:    replaceLong + anyNameHelp(),
 		Example: replaceExample,
 		// The help lists the flags below.
@@ -70,7 +70,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.checkFlags(forSuccessor); err != nil {
+			if err := r.checkFlags(forNewMachine); err != nil {
 				return err
 			}
 			if r.Target, err = env.Connect(); err != nil {
@@ -85,7 +85,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&r.with, "with", "", "New machine. It must wait for approval in the same cluster")
-	set.AddFlagSet(forSuccessor)
+	set.AddFlagSet(forNewMachine)
 	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm without a terminal that it is off for good")
 	set.BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
 	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Longest time to wait for the removal")
@@ -95,9 +95,9 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (r *replaceCommand) checkFlags(forSuccessor *pflag.FlagSet) error {
+func (r *replaceCommand) checkFlags(forNewMachine *pflag.FlagSet) error {
 	var err error
-	forSuccessor.VisitAll(func(flag *pflag.Flag) {
+	forNewMachine.VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && r.with == "" {
 			err = terminal.NewError("--"+flag.Name+" is for the new machine, which is missing",
 				"Add --with, or remove the flag. Only --confirm answers the question about the old machine.")
@@ -178,7 +178,7 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", resourceName(stored.Name))
 		return nil, nil
 	}
-	if err := r.checkSuccessor(stored); err != nil {
+	if err := r.checkNewMachine(stored); err != nil {
 		return nil, err
 	}
 	cluster, err := getCluster(ctx, r.Target, stored.Spec.ClusterRef.Name)
@@ -205,7 +205,7 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	return next, requireRights(ctx, r.Target, r.rights(next))
 }
 
-func (r *replaceCommand) checkSuccessor(machine *v1alpha1.TalosMachine) error {
+func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "pending")
 	switch {
 	case machine.Name == r.machine.Name:
@@ -313,9 +313,9 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 }
 
 // futureAddress returns the endpoint of the old machine if it becomes a static address of the new one, else "".
-func futureAddress(old, successor *v1alpha1.TalosMachine) string {
+func futureAddress(old, newMachine *v1alpha1.TalosMachine) string {
 	address, err := netip.ParseAddr(old.Spec.Endpoint)
-	if err != nil || old.Spec.Endpoint == successor.Spec.Endpoint || !slices.Contains(addresses.Of(successor), address) {
+	if err != nil || old.Spec.Endpoint == newMachine.Spec.Endpoint || !slices.Contains(addresses.Of(newMachine), address) {
 		return ""
 	}
 	return address.String()

@@ -151,7 +151,7 @@ func TestReplaceApprovesOnlyAfterTheRemoval(t *testing.T) {
 }
 
 // Req: L-10
-func TestReplaceWithoutSuccessorOnlyRemoves(t *testing.T) {
+func TestReplaceWithoutNewMachineOnlyRemoves(t *testing.T) {
 	s := replacementSession(t, member()).Run(t, "replace", "machine", "mixer-1", "--confirm", "mixer-1").WantOK(t)
 	assert.Equal(t, []string{"replace"}, stores(s))
 	assert.Contains(t, s.Out, "is out of its cluster")
@@ -216,7 +216,7 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 }
 
 // Req: L-10
-func TestHostNameMeansTheSuccessor(t *testing.T) {
+func TestHostNameMeansTheNewMachine(t *testing.T) {
 	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
 	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
 	assert.Contains(t, s.Run(t, "reset", "machine", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be reset")

@@ -190,7 +190,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 			assert.True(t, strings.HasPrefix(condition.Message, explained+". "), condition)
 			assert.Contains(t, condition.Message, says)
 			got.Conditions = nil
-			// Runtimes have orders with revisions from the lost store. They refuse orders with lower revisions.
+			// Runtimes have desired states with revisions from the lost store. They refuse lower revisions.
 			assert.Equal(t, []string{"update units/status"}, w.writes())
 			assert.NotEqual(t, "1", unit.ResourceVersion)
 			assert.Equal(t, wanted, got)

@@ -20,8 +20,8 @@ import (
 
 // units updates the status of every Unit after a restore. It returns the number of changed Units.
 //
-// It writes all Units, also unchanged ones. A runtime ignores orders with a lower revision than the last one, which may be later than the
-// snapshot. A write now gives the Unit a higher revision.
+// It writes all Units, also unchanged ones. A runtime ignores desired states with a lower revision than the last one, which may be later
+// than the snapshot. A write now gives the Unit a higher revision.
 func (p *Processor) units(ctx context.Context, mark Mark) (int, error) {
 	var names []types.NamespacedName
 	options := metav1.ListOptions{Limit: page}

@@ -69,9 +69,9 @@ type Unit struct {
 	Name       string `json:"name"`
 	UID        string `json:"uid"`
 	Generation int64  `json:"generation"`
-	// Writer is the UID of the pod whose runtime may write users' values. This file also informs a previous runtime that only its kubelet
-	// can reach.
-	Writer string `json:"writer,omitempty"`
+	// ActiveRuntime is the UID of the pod whose runtime may write users' values. This file also informs a previous runtime that only its
+	// kubelet can reach.
+	ActiveRuntime string `json:"activeRuntime,omitempty"`
 	// Metrics are the patterns in spec.metrics.tags.
 	Metrics []string `json:"metrics,omitempty"`
 	// KeyValues are the tags in spec.keyValues, as CONTROLMODULE/TAG.

@@ -112,7 +112,7 @@ func (s site) shares(module string, oneMore bool) bool {
 	unitIDs := map[int32]bool{}
 	clients := map[string]bool{}
 	if oneMore {
-		clients["successor"] = true
+		clients["standby"] = true
 	}
 	for _, m := range allOf[*v1alpha1.IOModule](s) {
 		if m.Spec.Modbus.Endpoint != own.Spec.Modbus.Endpoint {

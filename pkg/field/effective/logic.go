@@ -20,7 +20,8 @@ import (
 // DefaultPeriod is the period of a tag that sets none.
 const DefaultPeriod = time.Second
 
-// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no bypasses, which are in orders.
+// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no bypasses, which are in the desired
+// state.
 type Logic struct {
 	Interlocks   []v1alpha1.Interlock    `json:"interlocks,omitempty"`
 	CompleteWhen *v1alpha1.TagCondition  `json:"completeWhen,omitempty"`

@@ -21,7 +21,7 @@ func limited(key, more string) string {
 }
 
 // alarmsOf returns the messages and ages of the reported alarms.
-func alarmsOf(r runtimeapi.Report) string {
+func alarmsOf(r runtimeapi.ReportedState) string {
 	var all []string
 	for _, a := range r.Alarms {
 		all = append(all,
@@ -32,11 +32,11 @@ func alarmsOf(r runtimeapi.Report) string {
 
 func (s *site) wantAlarms(want string) {
 	s.t.Helper()
-	assert.Equal(s.t, want, alarmsOf(s.Report()))
+	assert.Equal(s.t, want, alarmsOf(s.ReportedState()))
 }
 
 // Req: U-02
-func TestAlarmsOfReport(t *testing.T) {
+func TestAlarmsOfReportedState(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.device("uid-io")
 		set := func(value any) { d.with(func(d *fakeDevice) { d.values["p"] = value }) }
@@ -90,15 +90,15 @@ func TestAlarmWhileRunning(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.device("uid-io").values["p"] = int16(81)
 		s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", `,"when":"Running"`)))
-		s.order(1, isa88.Idle, "")
+		s.putState(1, isa88.Idle, "")
 		after(time.Minute)
 		s.wantAlarms("")
-		s.order(2, isa88.Running, "")
+		s.putState(2, isa88.Running, "")
 		after(9 * time.Second)
 		s.wantAlarms("")
 		after(3 * time.Second)
 		s.wantAlarms("m/p above 80 bar for 12s")
-		held := s.order(3, isa88.Holding, "1")
+		held := s.putState(3, isa88.Holding, "1")
 		assert.Empty(t, alarmsOf(held), "the response to HOLD has alarms")
 		assert.Zero(t, held.AlarmCount, "the response to HOLD has alarms")
 		after(time.Minute)
@@ -111,16 +111,16 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		value int16
-		// measured is how long the runtime reads the tag before its first order.
+		// measured is how long the runtime reads the tag before its first desired state.
 		measured time.Duration
 		state    isa88.State
-		// first and later are the alarms 1 s and 15 s after the order.
+		// first and later are the alarms 1 s and 15 s after the desired state.
 		first, later string
 	}{
 		{"still outside", 81, 0, isa88.Running, "m/p above 80 bar for 1h0m1s", "m/p above 80 bar for 1h0m15s"},
 		{"inside now", 50, 0, isa88.Running, "m/p above 79 bar for 1h0m1s", ""},
-		{"inside before the order", 50, time.Minute, isa88.Running, "", ""},
-		{"outside before the order", 81, time.Minute, isa88.Running, "m/p above 80 bar for 1h0m1s", "m/p above 80 bar for 1h0m15s"},
+		{"inside before the desired state", 50, time.Minute, isa88.Running, "", ""},
+		{"outside before the desired state", 81, time.Minute, isa88.Running, "m/p above 80 bar for 1h0m1s", "m/p above 80 bar for 1h0m15s"},
 		{"the Unit is held", 81, 0, isa88.Held, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				}
 				s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", when)))
 				after(tc.measured)
-				assert.False(t, s.Report().AlarmsKnown, "the runtime claims to know the alarms before its first order")
+				assert.False(t, s.ReportedState().AlarmsKnown, "the runtime claims to know the alarms before its first desired state")
 				former := inJSON([]runtimeapi.Alarm{
 					{
 						TagKey:   runtimeapi.TagKey{ControlModule: "m", Name: "p"},
@@ -143,16 +143,16 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Message: "above 1"},
 				})
-				order := runtimeapi.Order{Revision: 1, State: tc.state, Alarms: former}
-				report := s.putOrder(order)
-				assert.True(t, report.AlarmsKnown, "unexpected report after the first order")
-				assert.Equal(t, runtimeapi.Order{UID: "unit-1", Revision: 1, State: tc.state}, *report.Order,
-					"unexpected report after the first order")
+				desired := runtimeapi.DesiredState{Revision: 1, State: tc.state, Alarms: former}
+				reported := s.putDesired(desired)
+				assert.True(t, reported.AlarmsKnown, "unexpected reported state after the first desired state")
+				assert.Equal(t, runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: tc.state}, *reported.Desired,
+					"unexpected reported state after the first desired state")
 				after(time.Second)
 				s.wantAlarms(tc.first)
 				after(14 * time.Second)
 				// The status of the Unit may be older than the decision of the runtime.
-				s.putOrder(order)
+				s.putDesired(desired)
 				s.wantAlarms(tc.later)
 			})
 		})
@@ -175,11 +175,11 @@ func TestReportedAlarmsAreLimited(t *testing.T) {
 		after(5 * time.Second)
 		d.with(func(d *fakeDevice) { d.values["t50"] = int16(81) })
 		after(5 * time.Second)
-		report := s.Report()
-		require.Len(t, report.Alarms, runtimeapi.MaxAlarms, "want 32 of 100")
-		require.Equal(t, 100, report.AlarmCount)
+		reported := s.ReportedState()
+		require.Len(t, reported.Alarms, runtimeapi.MaxAlarms, "want 32 of 100")
+		require.Equal(t, 100, reported.AlarmCount)
 		// 33 alarms are High. The latest of them is not listed.
-		for i, a := range report.Alarms {
+		for i, a := range reported.Alarms {
 			n := 3*i + 2
 			if n >= 50 {
 				n += 3
@@ -191,7 +191,7 @@ func TestReportedAlarmsAreLimited(t *testing.T) {
 }
 
 // Req: U-02
-func TestChatteringValueChangesReportOncePerSecond(t *testing.T) {
+func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.device("uid-io")
 		d.values["p"] = true
@@ -202,7 +202,7 @@ func TestChatteringValueChangesReportOncePerSecond(t *testing.T) {
 		for i := range 1000 {
 			d.with(func(d *fakeDevice) { d.values["p"] = i%3 == 0 })
 			after(100 * time.Millisecond)
-			if now := inJSON(s.Report().Alarms); now != last {
+			if now := inJSON(s.ReportedState().Alarms); now != last {
 				changes = changes + 1
 				last = now
 			}

@@ -26,11 +26,11 @@ func TestValuesBeforeHoldAreReported(t *testing.T) {
 			}
 		}
 		before("at first", "", "")
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		before("Running", "", "")
-		s.order(2, isa88.Holding, "e1")
+		s.putState(2, isa88.Holding, "e1")
 		before("Holding", "55", "40")
-		s.order(3, isa88.Held, "e1")
+		s.putState(3, isa88.Held, "e1")
 		before("Held", "55", "40")
 
 		s.stop()
@@ -38,16 +38,16 @@ func TestValuesBeforeHoldAreReported(t *testing.T) {
 		s.apply(plantConfig())
 		before("after a restart of the program", "55", "40")
 
-		s.order(4, isa88.Restarting, "")
-		s.order(5, isa88.Running, "")
+		s.putState(4, isa88.Restarting, "")
+		s.putState(5, isa88.Running, "")
 		before("Running again", "55", "40")
 		result, failure := s.write("m/set", "12")
 		require.Nil(t, failure)
 		require.True(t, result.Done)
 		before("after a write", "", "40")
-		s.order(6, isa88.Holding, "e2")
+		s.putState(6, isa88.Holding, "e2")
 		before("held again: one tag still had its hold value", "12", "40")
-		s.order(7, isa88.Running, "")
+		s.putState(7, isa88.Running, "")
 		drive.with(func(d *fakeDevice) { d.values["speed"] = uint16(7) })
 		before("another value at the device", "12", "")
 		result, failure = s.write("m/set", "7.5")
@@ -63,9 +63,9 @@ func TestValuesBeforeHoldAreReported(t *testing.T) {
 func TestValuesBeforeHoldEndWithTheirTag(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(3 * time.Second)
-		s.order(2, isa88.Aborting, "")
+		s.putState(2, isa88.Aborting, "")
 		after(3 * time.Second)
 		was := s.tag("m/set").BeforeHold
 		require.NotNil(t, was)

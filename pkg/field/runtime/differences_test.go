@@ -25,7 +25,7 @@ func (s *site) runWith(module string, tags ...string) *fakeDevice {
 	d.set("discharge", int16(30))
 	s.apply(configFile([]string{module}, tags...))
 	after(3 * time.Second)
-	s.order(1, isa88.Running, "")
+	s.putState(1, isa88.Running, "")
 	return d
 }
 
@@ -33,7 +33,7 @@ func (s *site) runWith(module string, tags ...string) *fakeDevice {
 func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", `,"period":"1h"`), output("discharge", `,"period":"100ms"`))
-		s.order(2, isa88.Held, "e")
+		s.putState(2, isa88.Held, "e")
 		after(time.Minute)
 		assert.Equal(t, "pump=0 discharge=0", d.writes())
 		for range 5 {
@@ -41,11 +41,11 @@ func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
 			d.set("discharge", int16(100))
 			after(3 * time.Second)
 			assert.Equal(t, "pump=0 discharge=0", d.writes())
-			assert.Len(t, s.Report().Outstanding, 2)
-			assert.Contains(t, alarmsOf(s.Report()), "m/pump hold value not kept: wrote 0, but the device reported 100")
+			assert.Len(t, s.ReportedState().Outstanding, 2)
+			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump hold value not kept: wrote 0, but the device reported 100")
 			after(time.Minute)
-			assert.Equal(t, 2, s.Report().Confirmed)
-			assert.Empty(t, s.Report().Alarms)
+			assert.Equal(t, 2, s.ReportedState().Confirmed)
+			assert.Empty(t, s.ReportedState().Alarms)
 		}
 	})
 }
@@ -66,10 +66,10 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 					later := d.writes()
 					assert.NotContains(t, later, "pump")
 					assert.Equal(t, policy != "Rewrite", strings.Contains(later, "alive"), "the watchdog goes on")
-					assert.Len(t, s.Report().Alarms, 1)
+					assert.Len(t, s.ReportedState().Alarms, 1)
 				}
 				for i, command := range []string{"first", "second"} {
-					s.putOrder(runtimeapi.Order{Revision: int64(2 + i), State: isa88.Holding, Command: command})
+					s.putDesired(runtimeapi.DesiredState{Revision: int64(2 + i), State: isa88.Holding, Command: command})
 					check(want.perCommand)
 				}
 				d.cut()
@@ -86,7 +86,7 @@ func TestIgnoredWriteDoesNotStopTheNext(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
 		d.with(func(d *fakeDevice) { d.ignored = map[string]bool{"pump": true} })
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(5 * time.Minute)
 		assert.Equal(t, "discharge=0", d.writes())
 		assert.Equal(t, "waits Timeout", s.holding())
@@ -106,7 +106,7 @@ func TestUnobservedOutputIsNotReportedAsHeld(t *testing.T) {
 	}{{"ReadWrite", unreadable}, {"ReadWrite", lost}, {"Write", lost}} {
 		bubble(t, func(t *testing.T, s *site) {
 			d := s.runWith(moduleEntry("io", 1), strings.Replace(output("pump", ""), "ReadWrite", c.access, 1))
-			s.order(2, isa88.Held, "e")
+			s.putState(2, isa88.Held, "e")
 			after(time.Second)
 			require.Equal(t, "taken", s.holding())
 			d.with(c.fail)
@@ -120,11 +120,11 @@ func TestUnobservedOutputIsNotReportedAsHeld(t *testing.T) {
 func TestSkippedOutputIsNamedAndNotWritten(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
-		s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Stopping, Skipped: `[{"controlModule":"m","name":"pump"}]`})
+		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Stopping, Skipped: `[{"controlModule":"m","name":"pump"}]`})
 		after(time.Minute)
 		assert.Equal(t, "discharge=0", d.writes())
 		require.Equal(t, "unreachable", s.holding())
-		assert.Equal(t, runtimeapi.ReasonSkipped, s.Report().Outstanding[0].Reason)
+		assert.Equal(t, runtimeapi.ReasonSkipped, s.ReportedState().Outstanding[0].Reason)
 	})
 }
 
@@ -139,21 +139,23 @@ func TestChangedSetpointRaisesAnAlarm(t *testing.T) {
 		}
 		check := func() {
 			after(time.Minute)
-			require.Len(t, s.Report().Alarms, 1)
-			assert.Equal(t, "value not kept: wrote 40, but the device reported 100", s.Report().Alarms[0].Message)
+			require.Len(t, s.ReportedState().Alarms, 1)
+			assert.Equal(t, "value not kept: wrote 40, but the device reported 100", s.ReportedState().Alarms[0].Message)
 		}
 		check()
 
 		file := string(s.Config().File)
 		s.restartAsPod("")
 		s.apply(file)
-		s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Running, Commanded: `[{"controlModule":"m","name":"pump","value":"40"}]`})
+		s.putDesired(runtimeapi.DesiredState{
+			Revision: 2, State: isa88.Running, Commanded: `[{"controlModule":"m","name":"pump","value":"40"}]`,
+		})
 		check()
 		assert.Equal(t, "pump=40 discharge=40", d.writes())
 
-		s.order(3, isa88.Holding, "e")
+		s.putState(3, isa88.Holding, "e")
 		after(3 * time.Second)
-		assert.Empty(t, s.Report().Alarms)
+		assert.Empty(t, s.ReportedState().Alarms)
 	})
 }
 
@@ -168,7 +170,7 @@ func TestWriteThatDisconnectsDoesNotStopTheNext(t *testing.T) {
 				time.AfterFunc(10*time.Millisecond, d.restore)
 			}
 		})
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(10 * time.Second)
 		assert.Contains(t, d.writes(), "discharge=0")
 	})
@@ -178,7 +180,7 @@ func TestWriteThatDisconnectsDoesNotStopTheNext(t *testing.T) {
 func TestOnlyWriteIsNotTrustedAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), strings.Replace(output("pump", `,"onDifference":"Report"`), "ReadWrite", "Write", 1))
-		s.order(2, isa88.Held, "e")
+		s.putState(2, isa88.Held, "e")
 		after(time.Second)
 		d.cut()
 		after(time.Minute)
@@ -200,7 +202,7 @@ func TestBusyMomentDoesNotRenewRewrites(t *testing.T) {
 				time.AfterFunc(1100*time.Millisecond, func() { d.with(func(d *fakeDevice) { clear(d.refused) }) })
 			}
 		})
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(5 * time.Minute)
 		assert.Len(t, strings.Fields(d.writes()), 4)
 	})
@@ -220,7 +222,7 @@ func TestNewWriteSettingsRepeatUnconfirmedWrites(t *testing.T) {
 			d.with(func(d *fakeDevice) {
 				d.refused["discharge"] = &driver.Error{Reason: driver.ReasonNotSupported, Answered: true}
 			})
-			s.order(2, isa88.Holding, "e")
+			s.putState(2, isa88.Holding, "e")
 			after(time.Minute)
 			require.Equal(t, "pump=0 heater=0", d.writes())
 

@@ -16,22 +16,22 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state isa88.State
-		// serverAway: no orders since before the end. deviceLost: one device does not answer.
+		// serverAway: no desired state since before the end. deviceLost: one device does not answer.
 		serverAway, deviceLost bool
-		// then is the state that the server orders 5 s after the program is asked to end.
+		// then is the state that the server sends 5 s after the program is asked to end.
 		then isa88.State
 		// least and most limit how long the program continues.
 		least, most time.Duration
 		written     bool
 	}{
-		{name: "no order"},
+		{name: "no desired state"},
 		{name: "inactive", state: isa88.Idle},
 		{name: "held", state: isa88.Held, written: true},
 		{
-			name:    "runs, and has no successor",
+			name:    "runs, and has no standby runtime",
 			state:   isa88.Running,
-			least:   runtimeapi.SuccessorLimit,
-			most:    runtimeapi.SuccessorLimit + 2*time.Second,
+			least:   runtimeapi.TakeoverLimit,
+			most:    runtimeapi.TakeoverLimit + 2*time.Second,
 			written: true,
 		},
 		{
@@ -61,7 +61,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 				io, drive := plant(s)
 				if c.state != "" {
 					stop = s.keepAlive()
-					s.order(1, c.state, "")
+					s.putState(1, c.state, "")
 				}
 				after(2 * time.Second)
 				if c.serverAway {
@@ -81,7 +81,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 				}()
 				if c.then != "" {
 					after(5 * time.Second)
-					s.order(2, c.then, "")
+					s.putState(2, c.then, "")
 				}
 				took := (<-ended).Sub(began)
 				assert.GreaterOrEqual(t, took, c.least)
@@ -100,7 +100,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 func TestReplacedUnitGetsItsHoldValues(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(2 * time.Second)
 		s.apply(strings.Replace(plantConfig(), "unit-1", "unit-2", 1))
 		s.AwaitEnd(t.Context())

@@ -29,22 +29,22 @@ func (s *site) runPump(shared bool) *fakeDevice {
 	d.values["speed"] = int16(1480)
 	s.apply(onePump(shared))
 	after(10 * time.Second)
-	s.order(1, isa88.Running, "")
+	s.putState(1, isa88.Running, "")
 	return d
 }
 
-// holding returns the state of onePump's hold value in the report.
+// holding returns the state of onePump's hold value in the reported state.
 func (s *site) holding() string {
-	report := s.Report()
+	reported := s.ReportedState()
 	switch {
-	case len(report.Outstanding) == 0 && report.Applied:
+	case len(reported.Outstanding) == 0 && reported.Applied:
 		return "taken"
-	case len(report.Outstanding) == 1 && report.Outstanding[0].Unreachable && report.Applied:
+	case len(reported.Outstanding) == 1 && reported.Outstanding[0].Unreachable && reported.Applied:
 		return "unreachable"
-	case len(report.Outstanding) == 1 && !report.Applied:
-		return strings.TrimSpace("waits " + report.Outstanding[0].Reason)
+	case len(reported.Outstanding) == 1 && !reported.Applied:
+		return strings.TrimSpace("waits " + reported.Outstanding[0].Reason)
 	default:
-		return inJSON(report)
+		return inJSON(reported)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestHoldValuesUseOtherPathAfterLoss(t *testing.T) {
 					s.setPaths(nil, c.cut)
 				}
 				after(c.lost)
-				s.order(2, isa88.Holding, "e")
+				s.putState(2, isa88.Holding, "e")
 				for range 300 {
 					have := s.holding()
 					if written := d.writes(); written != "" && written != "speed=5" {
@@ -130,7 +130,7 @@ func TestHoldValuesAreWrittenWithoutKnownProbe(t *testing.T) {
 				d.values["speed"] = int16(1480)
 				s.setPaths(nil, c.direct)
 				s.apply(unknown)
-				s.order(1, isa88.Holding, "e")
+				s.putState(1, isa88.Holding, "e")
 				after(20 * time.Second)
 				assert.Equal(t, c.written, d.writes())
 				assert.Equal(t, c.state, s.holding())
@@ -153,7 +153,7 @@ func TestFallbackWaitsForLastWriteOfProbe(t *testing.T) {
 		require.Nil(t, failure)
 		require.True(t, result.Uncertain)
 		after(time.Second)
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		for d.writes() == "" {
 			require.LessOrEqual(t, time.Since(given), time.Minute)
 			after(10 * time.Millisecond)
@@ -174,13 +174,13 @@ func TestDeviceLostOnAllPathsIsReported(t *testing.T) {
 			d := s.runPump(shared)
 			s.setPaths(probeLost, linkDown)
 			after(time.Minute)
-			s.order(2, isa88.Holding, "e")
+			s.putState(2, isa88.Holding, "e")
 			after(10 * time.Second)
 			require.Equal(t, "unreachable", s.holding(), "shared %t", shared)
-			message := s.Report().Outstanding[0].Message
+			message := s.ReportedState().Outstanding[0].Message
 			assert.Contains(t, message, "connection refused")
 			assert.Contains(t, message, "the probe cannot be reached")
-			s.order(3, isa88.Held, "e")
+			s.putState(3, isa88.Held, "e")
 			after(time.Hour)
 			// Only the other path comes back.
 			if shared {
@@ -205,7 +205,7 @@ func TestRefusedHoldValueOnOtherPathIsReported(t *testing.T) {
 			d.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("in local mode")}
 		})
 		after(time.Minute)
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(30 * time.Second)
 		assert.Equal(t, "waits DeviceFailure", s.holding(), "refused")
 		d.with(func(d *fakeDevice) { d.refused = map[string]*driver.Error{} })
@@ -223,7 +223,7 @@ func TestOnlyHoldValuesUseOtherPath(t *testing.T) {
 		defer s.keepAlive()()
 		s.apply(onePump(true))
 		after(10 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		s.setPaths(probeLost, nil)
 		after(time.Minute)
 		result, failure := s.write("m/speed", "900")
@@ -247,7 +247,7 @@ func TestOtherPathWaitsForHangingWrite(t *testing.T) {
 		require.True(t, result.Uncertain)
 		s.setPaths(nil, linkDown)
 		after(time.Minute)
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(time.Minute)
 		require.Empty(t, d.writes(), "written before the stuck write has ended")
 		d.with(func(d *fakeDevice) { d.writeHangs = nil })

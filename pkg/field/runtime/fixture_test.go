@@ -335,29 +335,29 @@ func (s *site) apply(file string) {
 	s.Apply(c)
 }
 
-// order sends an order that must be accepted.
-func (s *site) order(revision int64, state isa88.State, episode string) runtimeapi.Report {
+// putState sends a desired state that must be accepted.
+func (s *site) putState(revision int64, state isa88.State, episode string) runtimeapi.ReportedState {
 	s.t.Helper()
-	return s.putOrder(runtimeapi.Order{Revision: revision, State: state, Episode: episode})
+	return s.putDesired(runtimeapi.DesiredState{Revision: revision, State: state, Episode: episode})
 }
 
-func (s *site) putOrder(o runtimeapi.Order) runtimeapi.Report {
+func (s *site) putDesired(d runtimeapi.DesiredState) runtimeapi.ReportedState {
 	s.t.Helper()
-	o.UID = "unit-1"
-	report, failure := s.PutOrder(context.Background(), o)
-	require.Nil(s.t, failure, "order %+v", o)
-	return report
+	d.UID = "unit-1"
+	reported, failure := s.PutDesiredState(context.Background(), d)
+	require.Nil(s.t, failure, "desired state %+v", d)
+	return reported
 }
 
-// keepAlive repeats the current order until stop is called.
+// keepAlive repeats the current desired state until stop is called.
 func (s *site) keepAlive() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for ctx.Err() == nil {
-			if o := s.Report().Order; o != nil {
-				_, _ = s.PutOrder(ctx, *o)
+			if d := s.ReportedState().Desired; d != nil {
+				_, _ = s.PutDesiredState(ctx, *d)
 			}
 			select {
 			case <-time.After(runtimeapi.KeepAlive):

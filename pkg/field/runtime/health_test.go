@@ -15,7 +15,7 @@ import (
 
 var deviceFailure = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 
-func (s *site) problem() runtimeapi.DeviceProblem { return s.Report().Modules[0].Problem }
+func (s *site) problem() runtimeapi.DeviceProblem { return s.ReportedState().Modules[0].Problem }
 
 // Req: S-15
 func TestDeviceIsUnreadableOnlyIfAllReadsFail(t *testing.T) {
@@ -29,10 +29,10 @@ func TestDeviceIsUnreadableOnlyIfAllReadsFail(t *testing.T) {
 		d.with(func(d *fakeDevice) { d.refused["discharge"] = deviceFailure })
 		after(4 * time.Second)
 		assert.Equal(t, runtimeapi.DeviceWithoutValues, s.problem())
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 		after(7 * time.Second)
 		assert.Equal(t, runtimeapi.DeviceUnreadable, s.problem())
-		assert.NotNil(t, s.Report().Latch, "without the server, the runtime holds")
+		assert.NotNil(t, s.ReportedState().Latch, "without the server, the runtime holds")
 		d.with(func(d *fakeDevice) { delete(d.refused, "discharge") })
 		after(2 * time.Second)
 		assert.Empty(t, s.problem())
@@ -62,7 +62,7 @@ func TestExchangedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
 	for name, act := range map[string]func(*site){
 		"nothing":        func(*site) {},
 		"a user's write": func(s *site) { _, _ = s.write("m/pump", "5") },
-		"a hold":         func(s *site) { s.order(2, isa88.Holding, "e") },
+		"a hold":         func(s *site) { s.putState(2, isa88.Holding, "e") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -77,7 +77,7 @@ func TestExchangedDeviceGetsNoWritesUntilAccepted(t *testing.T) {
 				after(7 * time.Second)
 				assert.Equal(t, runtimeapi.DeviceExchanged, s.problem())
 				assert.True(t, s.tag("m/pump").Status.Bad())
-				s.order(3, isa88.Holding, "e")
+				s.putState(3, isa88.Holding, "e")
 				after(time.Minute)
 				assert.Equal(t, "unreachable", s.holding())
 				assert.Empty(t, d.writes())
@@ -100,9 +100,9 @@ func TestBadMeasurementRaisesTheAlarm(t *testing.T) {
 		bubble(t, func(t *testing.T, s *site) {
 			s.runWith(moduleEntry("io", 1), limited("m/pump", "")).with(fail)
 			after(9 * time.Second)
-			assert.Empty(t, s.Report().Alarms, name)
+			assert.Empty(t, s.ReportedState().Alarms, name)
 			after(4 * time.Second)
-			assert.Contains(t, alarmsOf(s.Report()), "m/pump bad measurement", name)
+			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump bad measurement", name)
 		})
 	}
 }
@@ -119,10 +119,10 @@ func TestDeadbandBridgesShortReturns(t *testing.T) {
 				after(time.Second)
 			}
 			after(time.Minute)
-			assert.Len(t, s.Report().Alarms, want, deadband)
+			assert.Len(t, s.ReportedState().Alarms, want, deadband)
 			d.set("pump", int16(78))
 			after(15 * time.Second)
-			assert.Empty(t, s.Report().Alarms, deadband)
+			assert.Empty(t, s.ReportedState().Alarms, deadband)
 		})
 	}
 }
@@ -142,7 +142,7 @@ func TestExchangeEndsTheWritesOfAHold(t *testing.T) {
 			d.delay = 500 * time.Millisecond
 			d.onWrite = func(string, any) { d.identity.Serial = "2" }
 		})
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(8 * time.Second)
 		require.Equal(t, runtimeapi.DeviceExchanged, s.problem())
 		require.NotEmpty(t, d.writes())
@@ -156,7 +156,7 @@ func TestSilentDeviceDoesNotProlongItsReading(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""))
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(3 * time.Second)
 		require.Equal(t, "taken", s.holding())
 		d.with(func(d *fakeDevice) {

@@ -50,22 +50,22 @@ func TestDeviceLossIsNotReportedAsRefusal(t *testing.T) {
 		defer s.keepAlive()()
 		_, drive := plant(s)
 		after(10 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		drive.cut()
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		reason := ""
 		for range 100 {
 			after(100 * time.Millisecond)
-			for _, w := range s.Report().Outstanding {
+			for _, w := range s.ReportedState().Outstanding {
 				if w.Reason != "" && !w.Unreachable {
 					t.Fatalf("have a refused hold value %+v, want none", w)
 				}
 				reason = w.Reason
 			}
 		}
-		report := s.Report()
+		reported := s.ReportedState()
 		assert.Equal(t, "Refused", reason)
-		assert.True(t, report.Applied)
+		assert.True(t, reported.Applied)
 	})
 }
 
@@ -81,23 +81,23 @@ func TestHoldValuesInEachState(t *testing.T) {
 				defer s.keepAlive()()
 				io, drive := plant(s)
 				after(10 * time.Second)
-				s.order(1, isa88.Running, "")
+				s.putState(1, isa88.Running, "")
 				drive.cut()
 				after(10 * time.Second)
-				s.order(2, state, "e")
+				s.putState(2, state, "e")
 				after(10 * time.Millisecond)
 				want := ""
-				report := s.Report()
+				reported := s.ReportedState()
 				if holds[state] {
 					want = ioHolds
-					require.Len(t, report.Outstanding, 1)
-					assert.True(t, report.Outstanding[0].Unreachable)
-					assert.Equal(t, "speed", report.Outstanding[0].Name)
-					assert.Equal(t, "Refused", report.Outstanding[0].Reason)
-				} else if len(report.Outstanding) > 0 {
-					t.Errorf("outstanding %+v", report.Outstanding)
+					require.Len(t, reported.Outstanding, 1)
+					assert.True(t, reported.Outstanding[0].Unreachable)
+					assert.Equal(t, "speed", reported.Outstanding[0].Name)
+					assert.Equal(t, "Refused", reported.Outstanding[0].Reason)
+				} else if len(reported.Outstanding) > 0 {
+					t.Errorf("outstanding %+v", reported.Outstanding)
 				}
-				assert.True(t, report.Applied, "not applied")
+				assert.True(t, reported.Applied, "not applied")
 				assert.Equal(t, want, io.writes(), "up")
 				after(20 * time.Second)
 				assert.Empty(t, io.writes()+drive.writes(), "later")
@@ -108,9 +108,9 @@ func TestHoldValuesInEachState(t *testing.T) {
 					want = driveHolds
 				}
 				assert.Equal(t, want, drive.writes(), "after recovery")
-				report = s.Report()
-				assert.True(t, report.Applied, "after recovery")
-				assert.Empty(t, report.Outstanding, "after recovery")
+				reported = s.ReportedState()
+				assert.True(t, reported.Applied, "after recovery")
+				assert.Empty(t, reported.Outstanding, "after recovery")
 				after(20 * time.Second)
 				assert.Empty(t, io.writes()+drive.writes(), "at the end")
 			})
@@ -136,14 +136,14 @@ func TestHoldValuesAreWrittenOncePerHold(t *testing.T) {
 			{isa88.Restarting, "", false},
 			{isa88.Holding, "e2", true},
 			{isa88.Held, "e2", false},
-			{isa88.Held, "e3", true}, // the orders between were missed
+			{isa88.Held, "e3", true}, // the states between were missed
 			{isa88.Stopping, "", true},
 			{isa88.Aborting, "", true},
 			{isa88.Aborted, "", false},
 			{isa88.Resetting, "", false},
 			{isa88.Idle, "", false},
 		} {
-			s.order(int64(i), c.state, c.episode)
+			s.putState(int64(i), c.state, c.episode)
 			after(5 * time.Second)
 			want := ""
 			if c.written {
@@ -160,16 +160,16 @@ func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		io.with(func(d *fakeDevice) {
 			d.refused["set"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true, Err: errors.New("in local mode")}
 		})
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(14 * time.Second)
-		report := s.Report()
-		require.False(t, report.Applied)
-		require.Len(t, report.Outstanding, 1)
-		w := report.Outstanding[0]
+		reported := s.ReportedState()
+		require.False(t, reported.Applied)
+		require.Len(t, reported.Outstanding, 1)
+		w := reported.Outstanding[0]
 		assert.Equal(t, "set", w.Name)
 		assert.False(t, w.Unreachable)
 		assert.Equal(t, "DeviceFailure", w.Reason)
@@ -177,8 +177,8 @@ func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
 		assert.Equal(t, "valve=false", io.writes(), "the others")
 		io.with(func(d *fakeDevice) { d.refused = map[string]*driver.Error{} })
 		after(1100 * time.Millisecond)
-		assert.Equal(t, "set=25", io.writes(), "want set=25 and an applied order")
-		assert.True(t, s.Report().Applied)
+		assert.Equal(t, "set=25", io.writes(), "want set=25 and an applied desired state")
+		assert.True(t, s.ReportedState().Applied)
 	})
 }
 
@@ -192,10 +192,10 @@ func TestInvalidHoldValuesAreReported(t *testing.T) {
 			tagEntry("m/broken", "broken", `"access":"Write","holdValue":"0"`),
 		))
 		after(5 * time.Second)
-		s.order(1, isa88.Holding, "e")
+		s.putState(1, isa88.Holding, "e")
 		after(5 * time.Second)
 		var reported []string
-		for _, w := range s.Report().Outstanding {
+		for _, w := range s.ReportedState().Outstanding {
 			reported = append(reported, fmt.Sprintf("%s %s %v", w.Name, w.Reason, w.Unreachable))
 		}
 		got := strings.Join(reported, ", ")
@@ -209,7 +209,7 @@ func TestDeviceGetsHoldValuesAgainAfterShortFailure(t *testing.T) {
 		defer s.keepAlive()()
 		io, drive := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Held, "e")
+		s.putState(1, isa88.Held, "e")
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
@@ -219,7 +219,7 @@ func TestDeviceGetsHoldValuesAgainAfterShortFailure(t *testing.T) {
 		io.restore()
 		after(2 * time.Second)
 		assert.Equal(t, ioHolds, io.writes()+drive.writes())
-		assert.True(t, s.Report().Modules[1].Connected, "after a short failure")
+		assert.True(t, s.ReportedState().Modules[1].Connected, "after a short failure")
 	})
 }
 
@@ -229,7 +229,7 @@ func TestConfigChangeDuringHold(t *testing.T) {
 		defer s.keepAlive()()
 		io, drive := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Held, "e")
+		s.putState(1, isa88.Held, "e")
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
@@ -249,15 +249,15 @@ func TestConfigChangeDuringHold(t *testing.T) {
 	})
 }
 
-// Req: P-16b (killed after the order is stored: the hold values are written again at the start, without a server)
+// Req: P-16b (killed after the desired state is stored: the hold values are written again at the start, without a server)
 func TestHoldValuesAreWrittenAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
-		// The program is killed after it has stored the order and before it writes.
+		s.putState(1, isa88.Running, "")
+		// The program is killed after it has stored the desired state and before it writes.
 		err := outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
-			Order: &runtimeapi.Order{UID: "unit-1", Revision: 2, State: isa88.Holding, Episode: "e"},
+			Desired: &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Holding, Episode: "e"},
 		})
 		require.NoError(t, err)
 		s.stop()
@@ -265,25 +265,25 @@ func TestHoldValuesAreWrittenAgainAfterRestart(t *testing.T) {
 		s.apply(plantConfig())
 		after(time.Second)
 		assert.Equal(t, ioHolds+" "+driveHolds, io.writes()+" "+drive.writes())
-		report := s.Report()
-		assert.False(t, report.Applied, "before a new order")
-		require.NotNil(t, report.Order, "before a new order")
-		assert.EqualValues(t, 2, report.Order.Revision, "before a new order")
-		assert.Empty(t, report.Outstanding, "before a new order")
-		report = s.order(2, isa88.Holding, "e")
-		assert.True(t, report.Applied, "%s", inJSON(report))
-		_, failure := s.PutOrder(t.Context(), runtimeapi.Order{UID: "unit-1", Revision: 1, State: isa88.Running})
-		require.NotNil(t, failure, "order from before the restart")
-		assert.Equal(t, 409, failure.Code, "order from before the restart")
+		reported := s.ReportedState()
+		assert.False(t, reported.Applied, "before a new desired state")
+		require.NotNil(t, reported.Desired, "before a new desired state")
+		assert.EqualValues(t, 2, reported.Desired.Revision, "before a new desired state")
+		assert.Empty(t, reported.Outstanding, "before a new desired state")
+		reported = s.putState(2, isa88.Holding, "e")
+		assert.True(t, reported.Applied, "%s", inJSON(reported))
+		_, failure := s.PutDesiredState(t.Context(), runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running})
+		require.NotNil(t, failure, "desired state from before the restart")
+		assert.Equal(t, 409, failure.Code, "desired state from before the restart")
 	})
 }
 
 // Req: P-16b
-func TestUserWritesNeedNewOrderAfterRestart(t *testing.T) {
+func TestUserWritesNeedDesiredStateAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		s.stop()
 		s.boot()
 		s.apply(plantConfig())
@@ -292,7 +292,7 @@ func TestUserWritesNeedNewOrderAfterRestart(t *testing.T) {
 		require.NotNil(t, failure)
 		assert.Equal(t, 409, failure.Code)
 		assert.Empty(t, io.writes(), "written")
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		result, failure := s.write("m/set", "10")
 		require.Nil(t, failure)
 		assert.True(t, result.Done)

@@ -76,14 +76,14 @@ func TestWrittenRawValues(t *testing.T) {
 			}
 			assert.Len(t, have, len(want), what)
 		}
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		for _, key := range keys {
 			result, failure := s.write(key, "20")
 			require.Nil(t, failure, key)
 			require.True(t, result.Done, key)
 		}
 		check("a user's value", written)
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(5 * time.Second)
 		check("a hold value", held)
 	})

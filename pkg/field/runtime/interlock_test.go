@@ -41,8 +41,8 @@ func TestInterlockHoldsWithinOnePeriod(t *testing.T) {
 				}
 				after(period + 100*time.Millisecond)
 				assert.Equal(t, holdValues, plc.writes())
-				require.NotNil(t, s.Report().Latch)
-				assert.Contains(t, s.Report().Latch.Interlock.Message, "m/level is 93 %, above 90")
+				require.NotNil(t, s.ReportedState().Latch)
+				assert.Contains(t, s.ReportedState().Latch.Interlock.Message, "m/level is 93 %, above 90")
 			})
 		})
 	}
@@ -68,13 +68,13 @@ func TestShortExcursionTripsNothing(t *testing.T) {
 func TestHeartbeatThatStandsStillHolds(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"interlocks":[{"name":"stopped","tag":"m/level","unchangedFor":"5s"}]`, time.Second)
-		assert.Equal(t, []string{"stopped"}, s.Report().UndecidedInterlocks, "before the first change")
+		assert.Equal(t, []string{"stopped"}, s.ReportedState().UndecidedInterlocks, "before the first change")
 		s.next(isa88.Running)
 		for beat := range 20 {
 			plc.set("level", uint16(beat))
 			after(2 * time.Second)
 		}
-		assert.Empty(t, s.Report().UndecidedInterlocks)
+		assert.Empty(t, s.ReportedState().UndecidedInterlocks)
 		after(2900 * time.Millisecond)
 		assert.Empty(t, plc.writes())
 		after(1200 * time.Millisecond)
@@ -99,15 +99,15 @@ func TestInterlockWithoutGoodValueTrips(t *testing.T) {
 				assert.Empty(t, plc.writes(), "within the fault time")
 				after(2200 * time.Millisecond)
 				assert.Equal(t, holdValues, plc.writes())
-				require.Len(t, s.Report().Interlocks, 1)
-				assert.Contains(t, s.Report().Interlocks[0].Message, "no good value")
+				require.Len(t, s.ReportedState().Interlocks, 1)
+				assert.Contains(t, s.ReportedState().Interlocks[0].Message, "no good value")
 			})
 		})
 	}
 }
 
 // Req: E-01
-func TestTrippedInterlockPrecedesEachOrder(t *testing.T) {
+func TestTrippedInterlockPrecedesEachDesiredState(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting, isa88.Resetting} {
 		t.Run(string(state), func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -132,14 +132,14 @@ func TestRunningInterlockIsArmedAfterStart(t *testing.T) {
 		plc := s.equip(`"interlocks":[{"name":"dry","tag":"m/flow","below":1,"for":"2s","armed":"Running"}],`+
 			`"sequences":{"start":[{"wait":"5s"}]}`, time.Second)
 		after(time.Minute)
-		assert.Empty(t, s.Report().Interlocks)
-		// The server is lost before it can order Running.
+		assert.Empty(t, s.ReportedState().Interlocks)
+		// The server is lost before it can send the state Running.
 		s.next(isa88.Starting)
 		after(6900 * time.Millisecond)
 		assert.Empty(t, plc.writes())
 		after(200 * time.Millisecond)
 		assert.Equal(t, holdValues, plc.writes())
-		assert.Empty(t, s.Report().Interlocks, "it is not armed while the Unit holds")
+		assert.Empty(t, s.ReportedState().Interlocks, "it is not armed while the Unit holds")
 	})
 }
 
@@ -148,12 +148,12 @@ func TestBypassEndsWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(overfill, time.Second)
 		plc.set("level", uint16(93))
-		s.next(isa88.Running, func(o *runtimeapi.Order) {
-			o.Bypasses = inJSON(map[string]time.Time{"overfill": time.Now().Add(time.Minute), "other": time.Now().Add(time.Hour)})
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
+			d.Bypasses = inJSON(map[string]time.Time{"overfill": time.Now().Add(time.Minute), "other": time.Now().Add(time.Hour)})
 		})
 		after(59 * time.Second)
 		assert.Empty(t, plc.writes())
-		assert.Len(t, s.Report().Interlocks, 1)
+		assert.Len(t, s.ReportedState().Interlocks, 1)
 		after(1300 * time.Millisecond)
 		assert.Equal(t, holdValues, plc.writes())
 	})
@@ -171,9 +171,9 @@ func TestTimeOfHoldDoesNotCompleteRun(t *testing.T) {
 		after(time.Minute)
 		s.next(isa88.Restarting)
 		after(9 * time.Second)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 		after(2 * time.Second)
-		assert.NotNil(t, s.Report().Latch)
+		assert.NotNil(t, s.ReportedState().Latch)
 	})
 }
 
@@ -193,7 +193,7 @@ func TestConditionComparesEachType(t *testing.T) {
 			plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level",`+tc.condition+`}]`, time.Second)
 			plc.set("level", tc.value)
 			after(2 * time.Second)
-			tripped := s.Report().Interlocks
+			tripped := s.ReportedState().Interlocks
 			assert.Equal(t, tc.met, len(tripped) == 1 && !strings.Contains(tripped[0].Message, "no good"), "%v %s", tc.value, tc.condition)
 		})
 	}
@@ -243,11 +243,11 @@ func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
 		after(5 * time.Second)
 		s.setPaths(probeLost, nil)
 		after(30 * time.Second)
-		require.Nil(t, s.Report().Latch, inJSON(s.Report().Latch))
+		require.Nil(t, s.ReportedState().Latch, inJSON(s.ReportedState().Latch))
 		plc.set("level", uint16(93))
 		after(2 * time.Second)
 		assert.Equal(t, holdValues, plc.writes())
-		assert.Contains(t, s.Report().Latch.Interlock.Message, "above 90")
+		assert.Contains(t, s.ReportedState().Latch.Interlock.Message, "above 90")
 	})
 }
 
@@ -263,8 +263,8 @@ func TestRunCompletesAfterHoldWhileCompleting(t *testing.T) {
 			s.next(state)
 			after(time.Second)
 		}
-		require.NotNil(t, s.Report().Latch)
-		assert.NotEmpty(t, s.Report().Latch.Completion)
+		require.NotNil(t, s.ReportedState().Latch)
+		assert.NotEmpty(t, s.ReportedState().Latch.Completion)
 	})
 }
 
@@ -281,8 +281,8 @@ func TestTimeWithoutDeviceDoesNotCompleteRun(t *testing.T) {
 		after(2 * time.Second)
 		plc.restore()
 		after(19 * time.Second)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 		after(10 * time.Second)
-		assert.NotNil(t, s.Report().Latch)
+		assert.NotNil(t, s.ReportedState().Latch)
 	})
 }

@@ -41,7 +41,7 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 					s.apply(
 						configFile([]string{moduleEntry("io", 1), moduleEntry("drive", 1)}, tagEntry("m/set", "io", `"dataType":"int16"`)))
 				}
-				s.order(1, c.state, "")
+				s.putState(1, c.state, "")
 				after(10 * time.Second)
 				_ = io.writes()
 				_ = drive.writes()
@@ -54,14 +54,14 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 					drive.cut()
 				}
 				after(time.Minute)
-				report := s.Report()
-				require.Equal(t, c.latched, report.Latch != nil)
+				reported := s.ReportedState()
+				require.Equal(t, c.latched, reported.Latch != nil)
 				want := ""
 				if c.latched {
 					want = ioHolds
-					assert.Equal(t, "drive", strings.Join(report.Latch.Modules, ","))
-					assert.Equal(t, "latch-1", report.Latch.ID)
-					assert.False(t, report.Applied)
+					assert.Equal(t, "drive", strings.Join(reported.Latch.Modules, ","))
+					assert.Equal(t, "latch-1", reported.Latch.ID)
+					assert.False(t, reported.Applied)
 				}
 				assert.Equal(t, want, io.writes())
 			})
@@ -69,21 +69,21 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 	}
 }
 
-// Req: P-16b (runtimeapi.Contact after the last order, even if the device was lost long before)
+// Req: P-16b (runtimeapi.Contact after the last desired state, even if the device was lost long before)
 func TestLatchComesAfterContactTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
 		_, drive := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(10 * time.Second)
 		drive.cut()
 		after(30 * time.Second)
 		stop()
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(runtimeapi.Contact - time.Millisecond)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 		after(watchPeriod + 2*time.Millisecond)
-		assert.NotNil(t, s.Report().Latch)
+		assert.NotNil(t, s.ReportedState().Latch)
 	})
 }
 
@@ -91,56 +91,56 @@ func TestLatchComesAfterContactTime(t *testing.T) {
 func TestLatchStaysUntilAcknowledged(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		drive.cut()
 		after(time.Minute)
-		latch := s.Report().Latch
+		latch := s.ReportedState().Latch
 		require.NotNil(t, latch)
 		require.Equal(t, ioHolds, io.writes())
 		drive.restore()
 		after(10 * time.Second)
 		assert.Equal(t, driveHolds, drive.writes(), "after recovery: want the hold values and a latch")
-		assert.NotNil(t, s.Report().Latch, "after recovery")
+		assert.NotNil(t, s.ReportedState().Latch, "after recovery")
 
 		// The latch survives a restart.
 		s.stop()
 		s.boot()
 		s.apply(plantConfig())
 		after(10 * time.Second)
-		got := s.Report().Latch
+		got := s.ReportedState().Latch
 		require.NotNil(t, got, "after a restart")
 		assert.Equal(t, latch.ID, got.ID, "after a restart")
 		assert.Equal(t, ioHolds, io.writes(), "after a restart")
 		assert.Equal(t, driveHolds, drive.writes(), "after a restart")
 
 		// The server is back, but does not know the latch yet.
-		report := s.order(2, isa88.Running, "")
-		assert.False(t, report.Applied)
-		assert.NotNil(t, report.Latch)
+		reported := s.putState(2, isa88.Running, "")
+		assert.False(t, reported.Applied)
+		assert.NotNil(t, reported.Latch)
 		_, failure := s.write("m/set", "10")
 		require.NotNil(t, failure, "write during a latch")
 		assert.Contains(t, failure.Message, "the runtime holds the Unit", "write during a latch")
 		// The acknowledgement of another latch, or in a state that the latch can hold, releases nothing.
-		for revision, o := range []runtimeapi.Order{
+		for revision, d := range []runtimeapi.DesiredState{
 			{State: isa88.Holding, Episode: "e", LatchAcknowledged: "latch-0"},
 			{State: isa88.Running, LatchAcknowledged: latch.ID},
 			{State: isa88.Restarting, LatchAcknowledged: latch.ID},
 		} {
-			o.Revision = int64(revision + 3)
-			assert.NotNil(t, s.putOrder(o).Latch, "%+v: want the same latch", o)
+			d.Revision = int64(revision + 3)
+			assert.NotNil(t, s.putDesired(d).Latch, "%+v: want the same latch", d)
 		}
 		after(time.Second)
 		_ = io.writes()
 		_ = drive.writes()
-		report = s.putOrder(runtimeapi.Order{Revision: 6, State: isa88.Holding, Episode: "e2", LatchAcknowledged: latch.ID})
-		assert.Nil(t, report.Latch, "%s", inJSON(report))
+		reported = s.putDesired(runtimeapi.DesiredState{Revision: 6, State: isa88.Holding, Episode: "e2", LatchAcknowledged: latch.ID})
+		assert.Nil(t, reported.Latch, "%s", inJSON(reported))
 		after(time.Second)
 		assert.Empty(t, io.writes()+drive.writes(), "it is the same hold")
-		assert.True(t, s.Report().Applied, "the hold by the server")
-		s.order(7, isa88.Held, "e2")
-		s.order(8, isa88.Restarting, "")
-		report = s.order(9, isa88.Running, "")
-		assert.True(t, report.Applied, "%s", inJSON(report))
+		assert.True(t, s.ReportedState().Applied, "the hold by the server")
+		s.putState(7, isa88.Held, "e2")
+		s.putState(8, isa88.Restarting, "")
+		reported = s.putState(9, isa88.Running, "")
+		assert.True(t, reported.Applied, "%s", inJSON(reported))
 		result, failure := s.write("m/set", "10")
 		require.Nil(t, failure)
 		assert.True(t, result.Done)
@@ -152,8 +152,8 @@ func TestLatchWritesHoldValuesAgainAfterRestart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.stop()
 		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
-			Order: &runtimeapi.Order{UID: "unit-1", Revision: 2, State: isa88.Running},
-			Latch: &runtimeapi.Latch{ID: "l", Modules: []string{"drive"}},
+			Desired: &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running},
+			Latch:   &runtimeapi.Latch{ID: "l", Modules: []string{"drive"}},
 		}))
 		s.boot()
 		io, drive := plant(s)
@@ -162,20 +162,20 @@ func TestLatchWritesHoldValuesAgainAfterRestart(t *testing.T) {
 	})
 }
 
-// Req: P-16b (the start counts as a contact, and the stored order as the state)
+// Req: P-16b (the start counts as a contact, and the stored desired state as the state)
 func TestLatchAfterRestartWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(5 * time.Second)
 		s.stop()
 		drive.cut()
 		s.boot()
 		s.apply(plantConfig())
 		after(9 * time.Second)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 		after(2 * time.Second)
-		assert.NotNil(t, s.Report().Latch)
+		assert.NotNil(t, s.ReportedState().Latch)
 		assert.Equal(t, ioHolds, io.writes())
 	})
 }
@@ -184,15 +184,15 @@ func TestLatchAfterRestartWithoutServer(t *testing.T) {
 func TestHangingDriverCountsAsLostDevice(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, drive := plant(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(5 * time.Second)
 		hangs := make(chan struct{})
 		drive.with(func(d *fakeDevice) { d.hangs = hangs })
 		after(time.Minute)
-		report := s.Report()
-		assert.NotNil(t, report.Latch)
+		reported := s.ReportedState()
+		assert.NotNil(t, reported.Latch)
 		assert.Equal(t, ioHolds, io.writes())
-		o := report.Outstanding
+		o := reported.Outstanding
 		require.Len(t, o, 1)
 		assert.True(t, o[0].Unreachable)
 		drive.with(func(d *fakeDevice) { d.hangs = nil })

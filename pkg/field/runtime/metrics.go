@@ -10,14 +10,14 @@ import (
 
 // metrics are metrics without names of modules or tags, because everyone may read them.
 type metrics struct {
-	exchanges    *prometheus.CounterVec
-	duration     prometheus.Histogram
-	writes       *prometheus.CounterVec
-	orders       *prometheus.CounterVec
-	latches      prometheus.Counter
-	configErrors prometheus.Counter
-	stateErrors  prometheus.Counter
-	watches      prometheus.Gauge
+	exchanges     *prometheus.CounterVec
+	duration      prometheus.Histogram
+	writes        *prometheus.CounterVec
+	desiredStates *prometheus.CounterVec
+	latches       prometheus.Counter
+	configErrors  prometheus.Counter
+	stateErrors   prometheus.Counter
+	watches       prometheus.Gauge
 }
 
 func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
@@ -35,9 +35,9 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 			Name: "fieldplane_runtime_writes_total",
 			Help: "Writes to devices by kind (user, step, hold, watchdog) and result: Done, Uncertain or the reason of the failure.",
 		}, []string{"kind", "outcome"}),
-		orders: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "fieldplane_runtime_orders_total",
-			Help: "Orders of the controllers: Accepted or Refused.",
+		desiredStates: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "fieldplane_runtime_desired_states_total",
+			Help: "Desired states from the controllers: Accepted or Refused.",
 		}, []string{"outcome"}),
 		latches: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_latches_total",
@@ -53,10 +53,10 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_watches",
-			Help: "Clients that watch the report or the tags.",
+			Help: "Clients that watch the reported state or the tags.",
 		}),
 	}
-	registry.MustRegister(m.exchanges, m.duration, m.writes, m.orders, m.latches, m.configErrors, m.stateErrors, m.watches,
+	registry.MustRegister(m.exchanges, m.duration, m.writes, m.desiredStates, m.latches, m.configErrors, m.stateErrors, m.watches,
 		&siteCollector{
 			runtime: r,
 			tags:    prometheus.NewDesc("fieldplane_runtime_tags", "Tags that the runtime reads, by quality.", []string{"quality"}, nil),
@@ -77,9 +77,9 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 			Help: "Tags that spec.metrics selects, and that are not published because of the limit.",
 		}, func() float64 { return float64(r.Config().Unpublished) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "fieldplane_runtime_since_order_seconds",
-			Help: "Time since the last order of the controllers, or since the start of the program.",
-		}, func() float64 { return r.outputs.SinceOrder().Seconds() }))
+			Name: "fieldplane_runtime_since_desired_state_seconds",
+			Help: "Time since the last desired state from the controllers, or since the start of the program.",
+		}, func() float64 { return r.outputs.SinceDesiredState().Seconds() }))
 	return m
 }
 
@@ -111,7 +111,7 @@ func (c *siteCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(c.tags, prometheus.GaugeValue, float64(n), quality)
 	}
 	count := map[string]int{"Connected": 0, "Lost": 0, "Unknown": 0}
-	for _, m := range c.runtime.devices.Report() {
+	for _, m := range c.runtime.devices.Connections() {
 		switch {
 		case !m.Known:
 			count["Unknown"]++

@@ -23,22 +23,22 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 			tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","holdValue":"25"`),
 			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`)))
 		assert.Equal(t, 1, s.opened["uid-drive"])
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		drive.cut()
 		stop()
 		after(4 * time.Minute)
-		r := s.Report()
+		r := s.ReportedState()
 		require.Nil(t, r.Latch)
 		require.Empty(t, io.writes())
 		after(2 * time.Minute)
-		r = s.Report()
+		r = s.ReportedState()
 		require.NotNil(t, r.Latch)
 		assert.Equal(t, "set=25", io.writes())
 	})
 }
 
 // Req: S-12
-func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
+func TestHoldIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := s.device("uid-drive")
@@ -49,17 +49,17 @@ func TestOrderIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 				tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`))
 		}
 		s.apply(config(1, ""))
-		s.order(1, isa88.Holding, "e")
+		s.putState(1, isa88.Holding, "e")
 		after(30 * time.Second)
-		require.False(t, s.Report().Applied, "have an applied order without its hold value, want it not applied")
+		require.False(t, s.ReportedState().Applied, "have an applied desired state without its hold value, want it not applied")
 		s.apply(config(2, `,"outOfService":{"reason":"new seal","until":"2100-01-01T00:00:00Z"}`))
-		r := s.Report()
-		assert.True(t, r.Applied, "want an applied order")
+		r := s.ReportedState()
+		assert.True(t, r.Applied, "want an applied desired state")
 		assert.Len(t, r.Outstanding, 1)
 		drive.with(func(f *fakeDevice) { delete(f.ignored, "speed") })
 		after(time.Minute)
 		assert.Empty(t, drive.writes(), "people may work on it")
-		s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Held, Episode: "e", Command: "again"})
+		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Held, Episode: "e", Command: "again"})
 		after(time.Minute)
 		assert.Equal(t, "speed=0", drive.writes(), "one attempt for a user's command")
 	})

@@ -51,18 +51,18 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 		"full meter":              {dose, fill, false, "so the run would end at once"},
 		"soak":                    {`"completeWhen":{"tag":"m/level","above":60,"for":"1m"}`, fill, false, ""},
 	} {
-		bypass := func(o *runtimeapi.Order) {
+		bypass := func(d *runtimeapi.DesiredState) {
 			if tc.bypassed {
-				o.Bypasses = inJSON(map[string]time.Time{"i": time.Now().Add(time.Hour)})
+				d.Bypasses = inJSON(map[string]time.Time{"i": time.Now().Add(time.Hour)})
 			}
 		}
 		t.Run(name+", before the command", func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.equip(tc.logic, time.Hour)
 				plc.with(tc.spoil)
-				s.next(isa88.Idle, bypass, func(o *runtimeapi.Order) { o.Check = "start" })
+				s.next(isa88.Idle, bypass, func(d *runtimeapi.DesiredState) { d.Check = "start" })
 				after(time.Millisecond)
-				result := s.Report().Permissive
+				result := s.ReportedState().Permissive
 				require.NotNil(t, result)
 				assert.Equal(t, tc.blocker == "", len(result.Blockers) == 0, result.Blockers)
 				assert.Contains(t, fmt.Sprint(result.Blockers), tc.blocker)
@@ -76,7 +76,7 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 				s.next(isa88.Starting, bypass)
 				after(time.Second)
 				assert.Equal(t, tc.blocker == "", strings.Contains(plc.writes(), "command=1"))
-				assert.Equal(t, tc.blocker == "", s.Report().Latch == nil)
+				assert.Equal(t, tc.blocker == "", s.ReportedState().Latch == nil)
 			})
 		})
 	}
@@ -87,9 +87,9 @@ func TestDelayThatEndedInIdleRefusesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.equip(`"completeWhen":{"tag":"m/level","above":40,"for":"10s"}`, time.Second)
 		after(time.Minute)
-		s.next(isa88.Idle, func(o *runtimeapi.Order) { o.Check = "start" })
+		s.next(isa88.Idle, func(d *runtimeapi.DesiredState) { d.Check = "start" })
 		after(time.Millisecond)
-		assert.Empty(t, s.Report().Permissive.Blockers)
+		assert.Empty(t, s.ReportedState().Permissive.Blockers)
 	})
 }
 
@@ -108,8 +108,8 @@ func TestRunEndsInEachStateThatRuns(t *testing.T) {
 			full()
 			s.next(isa88.Restarting)
 		}, "3 H"},
-		"a successor, later": {func(s *site, full func()) { s.replacePod(); s.next(isa88.Running); after(3 * time.Second); full() }, "3 H"},
-		"a successor, before: the former runtime may have run the steps": {
+		"a new pod, later": {func(s *site, full func()) { s.replacePod(); s.next(isa88.Running); after(3 * time.Second); full() }, "3 H"},
+		"a new pod, before: the former runtime may have run the steps": {
 			func(s *site, full func()) { full(); s.replacePod(); s.next(isa88.Running) }, "H",
 		},
 	} {
@@ -119,7 +119,7 @@ func TestRunEndsInEachStateThatRuns(t *testing.T) {
 				tc.play(s, func() { plc.with(fill) })
 				after(time.Minute)
 				assert.Equal(t, tc.want, commands(plc))
-				assert.Equal(t, "m/level is 93 %, above 60", s.Report().Latch.Completion)
+				assert.Equal(t, "m/level is 93 %, above 60", s.ReportedState().Latch.Completion)
 			})
 		})
 	}
@@ -137,7 +137,7 @@ func TestRunWithDeadMeterIsHeld(t *testing.T) {
 			assert.Empty(t, plc.writes(), "within the fault time")
 			after(2200 * time.Millisecond)
 			assert.Equal(t, holdValues, plc.writes())
-			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.Report().Latch.Interlock.Name)
+			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().Latch.Interlock.Name)
 		})
 	}
 }
@@ -164,7 +164,7 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					began := time.Now()
 					after(first)
 					file := string(s.Config().File)
-					former := runtimeapi.FormerDelays{Age: gap, Delays: s.Report().Delays}
+					former := runtimeapi.FormerDelays{Age: gap, Delays: s.ReportedState().Delays}
 					s.stop()
 					after(gap)
 					if withServer {
@@ -173,9 +173,9 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					s.boot()
 					s.apply(file)
 					if withServer {
-						s.next(isa88.Running, func(o *runtimeapi.Order) { o.Delays = inJSON(former) })
+						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Delays = inJSON(former) })
 					}
-					for s.Report().Latch == nil && time.Since(began) < 3*delay {
+					for s.ReportedState().Latch == nil && time.Since(began) < 3*delay {
 						after(100 * time.Millisecond)
 					}
 					want := delay + gap
@@ -199,7 +199,7 @@ func TestFormerDelayOfOtherValueDoesNotCount(t *testing.T) {
 		plc.with(fill)
 		s.restartProgram()
 		after(59 * time.Second)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 	})
 }
 
@@ -215,7 +215,7 @@ func TestFrozenRuntimeDoesNotShortenSoak(t *testing.T) {
 		plc.with(func(f *fakeDevice) { f.hangs = nil })
 		close(hangs)
 		after(17 * time.Second)
-		assert.Nil(t, s.Report().Latch)
+		assert.Nil(t, s.ReportedState().Latch)
 	})
 }
 
@@ -233,15 +233,15 @@ func TestHeartbeatOfAnyFrequencyTripsNothing(t *testing.T) {
 					plc.set("level", uint16(i%2))
 					time.Sleep(cycle / 2)
 				}
-				assert.Nil(t, s.Report().Latch)
+				assert.Nil(t, s.ReportedState().Latch)
 				after(6100 * time.Millisecond)
-				assert.NotNil(t, s.Report().Latch, "the program stops")
+				assert.NotNil(t, s.ReportedState().Latch, "the program stops")
 				after(time.Duration(random.Int64N(int64(time.Minute/cycle))) * cycle)
 				for i := range int(15 * time.Second / (cycle / 2)) {
 					plc.set("level", uint16(i%2))
 					time.Sleep(cycle / 2)
 				}
-				assert.Empty(t, s.Report().Interlocks, "it runs again")
+				assert.Empty(t, s.ReportedState().Interlocks, "it runs again")
 			})
 		})
 	}

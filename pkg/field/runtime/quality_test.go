@@ -104,7 +104,7 @@ func TestValueAgesWhileReaderHangs(t *testing.T) {
 			}
 			require.Equal(t, "8 Good", s.show("m/b"), "other tag")
 		}
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.False(t, m.Connected)
 		assert.Equal(t, "Timeout", m.Reason)
 		close(hangs)

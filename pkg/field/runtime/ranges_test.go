@@ -59,7 +59,7 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 					tagEntry("m/device", "io", `"dataType":"int32","access":"Write"`),
 					tagEntry("m/percent", "io", `"dataType":"int32","access":"Write","scaling":{"factor":0.1}`),
 					tagEntry("m/free", "io", `"dataType":"int32","access":"Write"`)))
-				s.order(1, isa88.Running, "")
+				s.putState(1, isa88.Running, "")
 				// Before and after the runtime knows the device's ranges.
 				for range 2 {
 					result, failure := s.write(c.tag, c.value)
@@ -85,14 +85,14 @@ func TestHoldValueOutsideRangeIsWrittenAtHold(t *testing.T) {
 			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","holdValue":"0","range":{"low":5}`),
 			tagEntry("m/other", "io", `"dataType":"int32","access":"ReadWrite","holdValue":"0"`)))
 		after(5 * time.Second)
-		report := s.Report()
-		require.Len(t, report.OutOfRange, 1, "out of range")
-		assert.Equal(t, "speed", report.OutOfRange[0].Name, "out of range")
-		assert.Contains(t, report.OutOfRange[0].Message, "IOModule io itself: 10 to 1000", "out of range")
-		s.order(1, isa88.Holding, "e")
+		reported := s.ReportedState()
+		require.Len(t, reported.OutOfRange, 1, "out of range")
+		assert.Equal(t, "speed", reported.OutOfRange[0].Name, "out of range")
+		assert.Contains(t, reported.OutOfRange[0].Message, "IOModule io itself: 10 to 1000", "out of range")
+		s.putState(1, isa88.Holding, "e")
 		after(5 * time.Second)
 		assert.Equal(t, "speed=0 other=0", io.writes(), "written at HOLD")
-		assert.True(t, s.Report().Applied, "written at HOLD")
+		assert.True(t, s.ReportedState().Applied, "written at HOLD")
 	})
 }
 

@@ -19,7 +19,7 @@ func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(time.Second)
 		// A program in the device overwrites the value.
 		io.with(func(d *fakeDevice) {
@@ -29,9 +29,9 @@ func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
 				}
 			}
 		})
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(5 * time.Second)
-		report := s.Report()
+		reported := s.ReportedState()
 		want := runtimeapi.HoldWrite{
 			ControlModule: "m",
 			Name:          "set",
@@ -39,14 +39,14 @@ func TestHoldValueThatIsNotKeptIsReported(t *testing.T) {
 			Reason:        runtimeapi.ReasonNotKept,
 			Message:       "wrote 7.5, but the device reported 55",
 		}
-		require.False(t, report.Applied)
-		require.Len(t, report.Outstanding, 1)
-		require.Equal(t, want, report.Outstanding[0])
+		require.False(t, reported.Applied)
+		require.Len(t, reported.Outstanding, 1)
+		require.Equal(t, want, reported.Outstanding[0])
 		io.with(func(d *fakeDevice) { d.onWrite = nil })
 		after(11 * time.Second)
-		report = s.Report()
-		assert.True(t, report.Applied, "after the device keeps the value: want an applied order")
-		assert.Empty(t, report.Outstanding, "after the device keeps the value")
+		reported = s.ReportedState()
+		assert.True(t, reported.Applied, "after the device keeps the value: want an applied desired state")
+		assert.Empty(t, reported.Outstanding, "after the device keeps the value")
 	})
 }
 
@@ -83,10 +83,10 @@ func TestHoldValuesAreReadBack(t *testing.T) {
 				}
 				s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/x", "io", c.tag)))
 				after(5 * time.Second)
-				s.order(1, isa88.Holding, "e")
+				s.putState(1, isa88.Holding, "e")
 				after(5 * time.Second)
-				report := s.Report()
-				assert.Equal(t, c.applied, report.Applied)
+				reported := s.ReportedState()
+				assert.Equal(t, c.applied, reported.Applied)
 			})
 		})
 	}
@@ -109,13 +109,13 @@ func TestDelayedReadbackIsNotReported(t *testing.T) {
 				})
 			}
 		})
-		s.order(1, isa88.Holding, "e")
+		s.putState(1, isa88.Holding, "e")
 		for range 30 {
 			after(100 * time.Millisecond)
-			for _, w := range s.Report().Outstanding {
+			for _, w := range s.ReportedState().Outstanding {
 				require.Empty(t, w.Reason, "have a reported hold value %+v, want none", w)
 			}
 		}
-		assert.True(t, s.Report().Applied)
+		assert.True(t, s.ReportedState().Applied)
 	})
 }

@@ -3,7 +3,7 @@
 //	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ server
 //	             └────▶ publish
 //
-// It does not use the API server: its config file names the tags, and the controllers' orders allow writes.
+// It does not use the API server: its config file names the tags, and the desired state from the controllers allows writes.
 package runtime
 
 import (
@@ -50,7 +50,7 @@ type Options struct {
 	NewID  func() string
 	// Paused returns the longest time since a given time for which this process was paused. Nil: it never is.
 	Paused func(since time.Time) time.Duration
-	// StateFile is the path of the file with the last order. The last config is stored beside it. The directory must exist.
+	// StateFile is the path of the file with the last desired state. The last config is stored beside it. The directory must exist.
 	StateFile string
 	// Namespace is that of the Unit. It and Brokers are only for spec.publish.
 	Namespace string
@@ -63,7 +63,7 @@ type Options struct {
 type Runtime struct {
 	options Options
 	metrics *metrics
-	// changes notifies of changes of the report.
+	// changes notifies of changes of the reported state.
 	changes notify.Broadcaster
 
 	store     *values.Store
@@ -93,7 +93,7 @@ func (m slowMutex) TryLock() bool {
 	}
 }
 
-// New returns a runtime without a config. It loads the order and the latch from the state file.
+// New returns a runtime without a config. It loads the desired state and the latch from the state file.
 func New(o Options) *Runtime {
 	r := &Runtime{options: o, store: values.NewStore(o.Clock), applyMu: make(slowMutex, 1)}
 	r.configs.Store(&configs{current: &config.Config{}})
@@ -133,7 +133,7 @@ func (r *Runtime) Run(ctx context.Context) {
 
 // Stop stops all reading and writing and closes the connections. The values stay as they are.
 func (r *Runtime) Stop() {
-	// It may wait for the broker, and a successor may need the connections to the devices.
+	// It may wait for the broker, and the next runtime may need the connections to the devices.
 	defer r.publisher.Stop()
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
@@ -145,20 +145,20 @@ func (r *Runtime) Stop() {
 // AwaitEnd returns when a program that was asked to end may end. See outputs.Outputs.AwaitEnd.
 func (r *Runtime) AwaitEnd(ctx context.Context) { r.outputs.AwaitEnd(ctx) }
 
-// PutOrder executes an order of the controllers, and returns the report after it.
-func (r *Runtime) PutOrder(ctx context.Context, o runtimeapi.Order) (runtimeapi.Report, *wire.Error) {
+// PutDesiredState applies a desired state from the controllers, and returns the reported state after it.
+func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error) {
 	refusal := r.checkConfigured()
 	if refusal == nil {
-		refusal = r.outputs.PutOrder(ctx, o)
+		refusal = r.outputs.PutDesiredState(ctx, desired)
 	}
 	if refusal != nil {
-		r.metrics.orders.WithLabelValues("Refused").Inc()
-		return runtimeapi.Report{}, refusal
+		r.metrics.desiredStates.WithLabelValues("Refused").Inc()
+		return runtimeapi.ReportedState{}, refusal
 	}
-	r.metrics.orders.WithLabelValues("Accepted").Inc()
-	r.alarms.Resume(o.Alarms)
+	r.metrics.desiredStates.WithLabelValues("Accepted").Inc()
+	r.alarms.Resume(desired.Alarms)
 	r.publisher.Observe()
-	return r.Report(), nil
+	return r.ReportedState(), nil
 }
 
 // Write writes users' values. See outputs.Outputs.Write.
@@ -189,17 +189,17 @@ func (r *Runtime) Info() runtimeapi.RuntimeInfo {
 	return info
 }
 
-// Report returns the state of the runtime and its Unit.
-func (r *Runtime) Report() runtimeapi.Report {
+// ReportedState returns the state of the runtime and its Unit.
+func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	// Read it first, so that the rest is not older than the config that it names.
 	info := r.Info()
-	report := r.outputs.Report()
-	report.Runtime = info
-	report.Modules = r.devices.Report()
-	r.alarms.Report(&report)
-	report.Publishing = r.publisher.Status()
-	report.StoodDown = report.StoodDown && r.devices.Closed()
-	return report
+	reported := r.outputs.ReportedState()
+	reported.Runtime = info
+	reported.Modules = r.devices.Connections()
+	r.alarms.AddTo(&reported)
+	reported.Publishing = r.publisher.Status()
+	reported.StoodDown = reported.StoodDown && r.devices.Closed()
+	return reported
 }
 
 // Handler returns the handler of the API. See server.New.
@@ -215,12 +215,12 @@ func (r *Runtime) Handler() http.Handler {
 	})
 }
 
-// HealthHandler returns pod.HealthHandler for this runtime. A successor is ready only after it has taken over. Before that, the
+// HealthHandler returns pod.HealthHandler for this runtime. A standby runtime becomes ready only after it has taken over. Before that, the
 // PodDisruptionBudget of the Unit protects the former runtime.
 func (r *Runtime) HealthHandler(registry *prometheus.Registry, ready func() error) http.Handler {
 	return pod.HealthHandler(registry, func() bool { return r.Info().ConfigHash != "" }, func() error {
-		if !r.outputs.IsWriter() {
-			return errors.New("the server has not made this runtime the writer of the Unit")
+		if !r.outputs.IsActiveRuntime() {
+			return errors.New("the server has not made this pod the active runtime of the Unit")
 		}
 		return ready()
 	})

@@ -59,7 +59,7 @@ func TestDeviceWithoutReadableTagsIsChecked(t *testing.T) {
 		s.apply(configFile([]string{moduleEntry("io", 1), moduleEntry("slow", 1)},
 			tagEntry("m/out", "io", `"access":"Write"`), tagEntry("m/a", "slow", `"period":"1h"`)))
 		after(5 * time.Second)
-		for _, m := range s.Report().Modules {
+		for _, m := range s.ReportedState().Modules {
 			assert.True(t, m.Known)
 			assert.True(t, m.Connected)
 		}
@@ -67,16 +67,16 @@ func TestDeviceWithoutReadableTagsIsChecked(t *testing.T) {
 		d.cut()
 		slow.cut()
 		after(5 * time.Second)
-		for _, m := range s.Report().Modules {
+		for _, m := range s.ReportedState().Modules {
 			assert.False(t, m.Connected)
 			assert.Equal(t, "Refused", m.Reason)
 		}
 		assert.Equal(t, "true Bad_NoCommunication", s.show("m/a"))
 		d.restore()
 		after(4 * time.Second)
-		assert.False(t, s.Report().Modules[0].Connected, "before the device is stable")
+		assert.False(t, s.ReportedState().Modules[0].Connected, "before the device is stable")
 		after(5 * time.Second)
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.True(t, m.Connected)
 		assert.Empty(t, m.Reason)
 	})
@@ -91,10 +91,10 @@ func TestShortPeriodsDoNotLoseDeviceSooner(t *testing.T) {
 		after(5 * time.Second)
 		d.cut()
 		after(1900 * time.Millisecond)
-		assert.True(t, s.Report().Modules[0].Connected, "after 1.9 s")
+		assert.True(t, s.ReportedState().Modules[0].Connected, "after 1.9 s")
 		assert.Equal(t, "true Bad_NoCommunication", s.show("m/a"))
 		after(1200 * time.Millisecond)
-		assert.False(t, s.Report().Modules[0].Connected, "after the limit")
+		assert.False(t, s.ReportedState().Modules[0].Connected, "after the limit")
 	})
 }
 
@@ -163,7 +163,7 @@ func TestReloadKeepsUnchangedModulesAndTags(t *testing.T) {
 		assert.Equal(t, "1 Good", s.show("m/a"), "the same device with other probe settings")
 		assert.Equal(t, 2, s.opened["uid-io"])
 		assert.Equal(t, 1, s.opened["uid-other"])
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.True(t, m.Known, "after new probe settings")
 		assert.True(t, m.Connected, "after new probe settings")
 		s.apply(configFile(
@@ -191,14 +191,14 @@ func TestProbeWithNewOrUnknownAddress(t *testing.T) {
 		}
 		s.apply(via(""))
 		after(30 * time.Second)
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.False(t, m.Known, "before the probe is known")
 		assert.Equal(t, "probe", m.Via, "before the probe is known")
 		for _, address := range []string{"127.0.0.1:9443", "127.0.0.2:9443"} {
 			s.apply(via(address))
 			after(3 * time.Second)
 			got := s.show("m/a")
-			m := s.Report().Modules[0]
+			m := s.ReportedState().Modules[0]
 			assert.Equal(t, "true Good", got, "through %s", address)
 			assert.True(t, m.Connected, "through %s", address)
 		}
@@ -228,7 +228,7 @@ func TestHangingDeviceBlocksNothing(t *testing.T) {
 			f()
 			assert.LessOrEqual(t, time.Since(began), within, what)
 		}
-		quick("an order", 100*time.Millisecond, func() { s.order(1, isa88.Running, "") })
+		quick("a desired state", 100*time.Millisecond, func() { s.putState(1, isa88.Running, "") })
 		quick("the tags", time.Millisecond, func() { _ = s.store.List(s.Config().Tags) })
 		quick("a write to another device", time.Millisecond, func() {
 			result, failure := s.write("m/b", "5")
@@ -239,7 +239,7 @@ func TestHangingDeviceBlocksNothing(t *testing.T) {
 		quick("a reload without it", device.EndWait+100*time.Millisecond, func() {
 			s.apply(configFile([]string{moduleEntry("other", 1)}, tags[1]))
 		})
-		quick("a hold", 100*time.Millisecond, func() { s.order(2, isa88.Holding, "e") })
+		quick("a hold", 100*time.Millisecond, func() { s.putState(2, isa88.Holding, "e") })
 		after(time.Second)
 		assert.Equal(t, "b=5 b=0", other.writes())
 		quick("the end", 2*device.EndWait, s.Stop)
@@ -260,7 +260,7 @@ func TestPanickingDriverCountsAsLostDevice(t *testing.T) {
 		d := s.device("uid-io")
 		d.values["a"] = int16(1)
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite"`)))
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(3 * time.Second)
 		d.with(func(d *fakeDevice) { d.panics = true })
 		result, failure := s.write("m/a", "5")
@@ -288,15 +288,15 @@ func TestUnmeasuredDeviceIsLostAfterLimit(t *testing.T) {
 		})
 		after(4500 * time.Millisecond)
 		assert.Equal(t, "1 Uncertain_LastUsableValue", s.show("m/a"))
-		assert.True(t, s.Report().Modules[0].Connected)
+		assert.True(t, s.ReportedState().Modules[0].Connected)
 		after(30 * time.Second)
 		assert.Equal(t, "1 Bad_NoCommunication", s.show("m/a"))
-		assert.True(t, s.Report().Modules[0].Connected)
+		assert.True(t, s.ReportedState().Modules[0].Connected)
 		d.with(func(d *fakeDevice) {
 			assert.LessOrEqual(t, d.reads+d.checks, 80, "want at most 80")
 		})
 		after(time.Minute)
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.True(t, m.Known, "unmeasured for more than a minute")
 		assert.False(t, m.Connected, "unmeasured for more than a minute")
 		assert.False(t, m.Answers, "unmeasured for more than a minute")
@@ -340,7 +340,7 @@ func TestEachWriteHasItsOwnResult(t *testing.T) {
 		))
 		after(3 * time.Second)
 		s.device("uid-other").with(func(d *fakeDevice) { d.link = &driver.Error{Reason: driver.ReasonTimeout} })
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		request := runtimeapi.WriteRequest{UID: "unit-1"}
 		wanted := []struct{ key, value, want string }{
 			{"a", "21.5", "done"},
@@ -392,7 +392,7 @@ func TestDeviceWithInvalidTagsIsChecked(t *testing.T) {
 		d.refused["a"] = driver.ConfigurationError("no such table")
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"period":"100ms"`)))
 		after(5 * time.Second)
-		m := s.Report().Modules[0]
+		m := s.ReportedState().Modules[0]
 		assert.True(t, m.Known)
 		assert.True(t, m.Connected)
 		assert.Equal(t, "- Bad_ConfigurationError", s.show("m/a"))
@@ -403,7 +403,7 @@ func TestDeviceWithInvalidTagsIsChecked(t *testing.T) {
 			d.link = linkDown
 		})
 		after(4 * time.Second)
-		assert.False(t, s.Report().Modules[0].Connected)
+		assert.False(t, s.ReportedState().Modules[0].Connected)
 	})
 }
 
@@ -422,9 +422,9 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/secret", "io", "")))
 		after(3 * time.Second)
 		code, text := get("/readyz", nil)
-		assert.Equal(t, 503, code, "without an order")
-		assert.Contains(t, text, "not made this runtime the writer", "without an order")
-		s.order(1, isa88.Running, "")
+		assert.Equal(t, 503, code, "without a desired state")
+		assert.Contains(t, text, "not made this pod the active runtime", "without a desired state")
+		s.putState(1, isa88.Running, "")
 		s.Refuse(errors.New("half a file"))
 		code, _ = get("/readyz", nil)
 		assert.Equal(t, 200, code, "not ready")
@@ -436,10 +436,11 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 		_, text = get(pod.MetricsPath, nil)
 		for _, want := range []string{
 			`fieldplane_runtime_tags{quality="Good"} 1`, `fieldplane_runtime_modules{state="Connected"} 1`,
-			`fieldplane_runtime_orders_total{outcome="Accepted"} 1`,
+			`fieldplane_runtime_desired_states_total{outcome="Accepted"} 1`,
 			`fieldplane_runtime_config_errors_total 1`, `fieldplane_runtime_config_valid 0`,
 			`fieldplane_runtime_reads_total{reason="Answered"}`,
-			`fieldplane_runtime_since_order_seconds`, `fieldplane_runtime_latches_total 0`, `fieldplane_runtime_state_file_errors_total 0`,
+			`fieldplane_runtime_since_desired_state_seconds`, `fieldplane_runtime_latches_total 0`,
+			`fieldplane_runtime_state_file_errors_total 0`,
 		} {
 			assert.Contains(t, text, want)
 		}
@@ -475,14 +476,14 @@ func TestEditsDoNotHideLostDevice(t *testing.T) {
 				after(5 * time.Second)
 				d.with(lose)
 				began := time.Now()
-				for s.Report().Modules[0].Connected {
+				for s.ReportedState().Modules[0].Connected {
 					require.LessOrEqual(t, time.Since(began), 30*time.Second, "after %d edits", generation)
 					edit()
 					after(time.Second)
 				}
 				for range 5 {
 					edit()
-					m := s.Report().Modules[0]
+					m := s.ReportedState().Modules[0]
 					assert.True(t, m.Known, "after another edit")
 					assert.False(t, m.Connected, "after another edit")
 				}
@@ -495,7 +496,7 @@ func TestEditsDoNotHideLostDevice(t *testing.T) {
 					d.link = nil
 				})
 				after(10 * time.Second)
-				assert.True(t, s.Report().Modules[0].Connected, "after recovery")
+				assert.True(t, s.ReportedState().Modules[0].Connected, "after recovery")
 			})
 		})
 	}

@@ -68,10 +68,10 @@ func (s *site) observeFor(d time.Duration, plc *fakeDevice) observed {
 	before := plc.writes()
 	after(last)
 	writes := plc.writes()
-	report := s.Report()
+	reported := s.ReportedState()
 	return observed{
 		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.Standing().SafeState,
-		alarm: strings.Contains(inJSON(report.Alarms), "not in its safe state"), fed: strings.Contains(writes, "alive"),
+		alarm: strings.Contains(inJSON(reported.Alarms), "not in its safe state"), fed: strings.Contains(writes, "alive"),
 	}
 }
 
@@ -82,7 +82,7 @@ func notSafeAfter(commands int) observed {
 	return observed{commands: commands, safeState: "False", alarm: true}
 }
 
-func repeatedCommand(o *runtimeapi.Order) { o.Command = fmt.Sprint("command-", o.Revision) }
+func repeatedCommand(d *runtimeapi.DesiredState) { d.Command = fmt.Sprint("command-", d.Revision) }
 
 // Req: E-05
 func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
@@ -123,10 +123,10 @@ func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
 		obey(plc, false)
 		s.next(isa88.Holding)
 		assert.Equal(t, observed{commands: 1, safeState: "Unknown", fed: true}, s.observeFor(7900*time.Millisecond, plc))
-		assert.False(t, s.Report().Applied, "the machine still has time")
+		assert.False(t, s.ReportedState().Applied, "the machine still has time")
 		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
-		assert.True(t, s.Report().Applied, "the state ends")
-		assert.Equal(t, "m/state is not 11", s.Report().Equipment.Message)
+		assert.True(t, s.ReportedState().Applied, "the state ends")
+		assert.Equal(t, "m/state is not 11", s.ReportedState().Equipment.Message)
 		assert.Equal(t, notSafeAfter(2), s.observeFor(time.Hour, plc))
 
 		s.next(isa88.Held, repeatedCommand)
@@ -151,7 +151,7 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 		})
 		s.next(isa88.Holding)
 		assert.Equal(t, notSafeAfter(0), s.observeFor(2*time.Second, plc), "the strobe waits for its code")
-		assert.Contains(t, s.Report().Equipment.Message, "plc does not take its stop command")
+		assert.Contains(t, s.ReportedState().Equipment.Message, "plc does not take its stop command")
 		plc.with(func(f *fakeDevice) { clear(f.refused) })
 		assert.Equal(t, safeAfter(1), s.observeFor(7*time.Second, plc))
 	})
@@ -196,8 +196,8 @@ func TestBlindFeedbackClaimsNothing(t *testing.T) {
 				obey(plc, false)
 				plc.with(spoil)
 				after(7100 * time.Millisecond)
-				assert.Equal(t, runtimeapi.EquipmentNotSafe, s.Report().Equipment.State)
-				assert.Contains(t, s.Report().Equipment.Message, "m/state has no good value")
+				assert.Equal(t, runtimeapi.EquipmentNotSafe, s.ReportedState().Equipment.State)
+				assert.Contains(t, s.ReportedState().Equipment.Message, "m/state has no good value")
 			})
 		})
 	}
@@ -221,7 +221,7 @@ func TestEarlierReadingDoesNotShowSafeState(t *testing.T) {
 		s.next(isa88.Holding)
 		for range 100 {
 			after(50 * time.Millisecond)
-			require.NotEqual(t, runtimeapi.EquipmentSafe, s.Report().Equipment.State)
+			require.NotEqual(t, runtimeapi.EquipmentSafe, s.ReportedState().Equipment.State)
 		}
 	})
 }
@@ -234,12 +234,12 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 		opens  int
 	}{
 		"the runtime that begins the state": {func(s *site) { s.next(isa88.Holding) }, 1},
-		"a successor":                       {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
+		"a new runtime":                     {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
 		"a runtime that has just moved": {func(s *site) {
-			s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Contested = true })
+			s.next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.Contested = true })
 		}, 1},
 		"a runtime that is older than the server": {func(s *site) {
-			s.next(isa88.Holding, func(o *runtimeapi.Order) { o.Partial = true })
+			s.next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.Partial = true })
 		}, 1},
 		"a runtime that may be a former one": {func(s *site) {
 			after(runtimeapi.Contact)
@@ -275,7 +275,7 @@ func TestHoldKeepsItsOrderWithoutServer(t *testing.T) {
 }
 
 // Req: E-05
-func TestLateSuccessorGivesNoNewTime(t *testing.T) {
+func TestLateTakeoverGivesNoNewTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		obey(plc, false)
@@ -305,7 +305,7 @@ func TestOwnCommandRaisesNoAlarm(t *testing.T) {
 				time.AfterFunc(4*time.Second, func() { plc.set("state", stopped) })
 				for range 60 {
 					after(100 * time.Millisecond)
-					require.NotEqual(t, runtimeapi.EquipmentNotSafe, s.Report().Equipment.State)
+					require.NotEqual(t, runtimeapi.EquipmentNotSafe, s.ReportedState().Equipment.State)
 				}
 				assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc))
 			})
@@ -326,7 +326,7 @@ func TestStopTakesThePlaceOfComplete(t *testing.T) {
 		"it ignores the command":       {write("command", "10"), executes, false, "10", "4"},
 		"no sequence":                  {"", executes, false, "4", ""},
 		"no sequence, and it has done": {"", stopped, false, "", ""},
-		"a successor":                  {write("command", "10"), stopped, true, "4", ""},
+		"a new runtime":                {write("command", "10"), stopped, true, "4", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -358,12 +358,12 @@ func TestStopFromIdleSendsOwnCommands(t *testing.T) {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.commandMachine(stopsWith(write("valve", "50"), write("command", "4")))
 			s.next(isa88.Idle)
-			s.next(isa88.Stopping, func(o *runtimeapi.Order) {
-				o.Steps = runtimeapi.StepsNone
-				o.Skipped = skipped
+			s.next(isa88.Stopping, func(d *runtimeapi.DesiredState) {
+				d.Steps = runtimeapi.StepsNone
+				d.Skipped = skipped
 			})
 			assert.Equal(t, want, s.observeFor(2*time.Second, plc))
-			assert.True(t, s.Report().Applied)
+			assert.True(t, s.ReportedState().Applied)
 		})
 	}
 }
@@ -380,7 +380,7 @@ func TestDeviceOutOfServiceGetsOneAttempt(t *testing.T) {
 		plc.set("state", executes)
 		unsupervised := observed{safeState: "Unknown", fed: true}
 		assert.Equal(t, unsupervised, s.observeFor(time.Minute, plc), "people work on it")
-		assert.Equal(t, runtimeapi.EquipmentUnsupervised, s.Report().Equipment.State)
+		assert.Equal(t, runtimeapi.EquipmentUnsupervised, s.ReportedState().Equipment.State)
 
 		s.replacePod()
 		s.next(isa88.Held)
@@ -434,18 +434,18 @@ func TestPulseThatCannotEndIsNotSafe(t *testing.T) {
 		plc.with(func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} })
 		s.next(isa88.Holding)
 		after(5 * time.Second)
-		assert.Contains(t, s.Report().Equipment.Message, "the pulse of m/command has not ended")
-		assert.Len(t, s.Report().Alarms, 1)
+		assert.Contains(t, s.ReportedState().Equipment.Message, "the pulse of m/command has not ended")
+		assert.Len(t, s.ReportedState().Alarms, 1)
 		plc.with(func(f *fakeDevice) { f.ignored = nil })
 		after(5 * time.Second)
 		assert.Equal(t, "True", s.outputs.Standing().SafeState)
-		assert.Empty(t, s.Report().Alarms)
+		assert.Empty(t, s.ReportedState().Alarms)
 	})
 }
 
 // Req: E-05, S-11
 func TestStopOfFormerRuntimeIsNoticed(t *testing.T) {
-	doubled := func(o *runtimeapi.Order) { o.Doubled = true }
+	doubled := func(d *runtimeapi.DesiredState) { d.Doubled = true }
 	for name, tc := range map[string]struct {
 		play    func(s *site, stop func())
 		noticed bool
@@ -465,7 +465,7 @@ func TestStopOfFormerRuntimeIsNoticed(t *testing.T) {
 				s.apply(strings.Replace(string(s.Config().File), `"period":"1h"`, `"period":"1s"`, 1))
 				tc.play(s, func() { plc.set("state", stopped) })
 				after(5 * time.Second)
-				assert.Equal(t, tc.noticed, len(s.Report().Overwritten) > 0)
+				assert.Equal(t, tc.noticed, len(s.ReportedState().Overwritten) > 0)
 			})
 		})
 	}
@@ -494,10 +494,10 @@ func TestHaltedDeviceConfirmsNothing(t *testing.T) {
 		s.next(isa88.Holding)
 		after(12 * time.Second)
 		assert.Regexp(t, "command=4.*"+holdValues, plc.writes())
-		report := s.Report()
-		assert.Zero(t, report.Confirmed)
-		assert.True(t, report.Applied)
-		assert.Equal(t, runtimeapi.EquipmentNotSafe, report.Equipment.State)
+		reported := s.ReportedState()
+		assert.Zero(t, reported.Confirmed)
+		assert.True(t, reported.Applied)
+		assert.Equal(t, runtimeapi.EquipmentNotSafe, reported.Equipment.State)
 
 		plc.with(func(f *fakeDevice) { f.answer = driver.Answer{Mode: driver.ModeRun} })
 		after(8 * time.Second)

@@ -51,18 +51,18 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 	return plc
 }
 
-// next sends the order for another state, as a server that has stored the latch.
-func (s *site) next(state isa88.State, changes ...func(*runtimeapi.Order)) runtimeapi.Report {
+// next sends another desired state, as a server that has stored the latch.
+func (s *site) next(state isa88.State, changes ...func(*runtimeapi.DesiredState)) runtimeapi.ReportedState {
 	s.t.Helper()
 	s.revision++
-	order := runtimeapi.Order{Revision: s.revision, State: state, Writer: s.pod}
-	if latch := s.Report().Latch; latch != nil {
-		order.LatchAcknowledged = latch.ID
+	desired := runtimeapi.DesiredState{Revision: s.revision, State: state, ActiveRuntime: s.pod}
+	if latch := s.ReportedState().Latch; latch != nil {
+		desired.LatchAcknowledged = latch.ID
 	}
 	for _, change := range changes {
-		change(&order)
+		change(&desired)
 	}
-	return s.putOrder(order)
+	return s.putDesired(desired)
 }
 
 // restartProgram ends the program without warning, and starts it again.
@@ -81,7 +81,7 @@ func (s *site) replacePod() {
 }
 
 func (s *site) sequence() string {
-	if sequence := s.Report().Sequence; sequence != nil {
+	if sequence := s.ReportedState().Sequence; sequence != nil {
 		return sequence.Describe()
 	}
 	return "none"
@@ -101,16 +101,16 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 				after(3 * time.Second)
 				assert.Equal(t, "pump=false", plc.writes())
 				assert.Equal(t, string(name)+" sequence, step 2 of 3: wait until m/flow is below 1, at most 5s", s.sequence())
-				assert.False(t, s.Report().Applied)
+				assert.False(t, s.ReportedState().Applied)
 
 				plc.set("flow", uint16(0))
 				after(time.Second)
 				assert.Equal(t, "command=4 "+holdValues, plc.writes())
 				after(time.Second)
-				assert.True(t, s.Report().Applied)
+				assert.True(t, s.ReportedState().Applied)
 				assert.Equal(t, "100", *s.tag("m/valve").BeforeHold)
 
-				s.next(isa88.HoldOf(state), func(o *runtimeapi.Order) { o.Command = "again" })
+				s.next(isa88.HoldOf(state), func(d *runtimeapi.DesiredState) { d.Command = "again" })
 				after(time.Minute)
 				assert.Equal(t, "command=4 "+holdValues, sortedWrites(plc), "a repeated command")
 				assert.Equal(t, string(name)+" sequence done", s.sequence())
@@ -142,7 +142,7 @@ func TestHoldValuesComeWhenStepFails(t *testing.T) {
 				assert.Contains(t, s.sequence(), "failed")
 				assert.Contains(t, s.sequence(), tc.cause)
 				after(2 * time.Second)
-				assert.True(t, s.Report().Applied)
+				assert.True(t, s.ReportedState().Applied)
 			})
 		})
 	}
@@ -214,7 +214,7 @@ func TestWhichCommandEndsWhichSequence(t *testing.T) {
 				s.next(tc.second)
 				after(time.Minute)
 				assert.Equal(t, tc.want, commands(plc))
-				assert.True(t, s.Report().Applied)
+				assert.True(t, s.ReportedState().Applied)
 			})
 		})
 	}
@@ -245,7 +245,7 @@ func TestNewRuntimeRepeatsOnlyStopCommands(t *testing.T) {
 				s.next(tc.state)
 				after(time.Minute)
 				assert.Equal(t, tc.want, outline(plc), "%s in %s", s.pod, tc.state)
-				assert.Contains(t, inJSON(s.Report()), "a former runtime may have begun it")
+				assert.Contains(t, inJSON(s.ReportedState()), "a former runtime may have begun it")
 			})
 		}
 	}
@@ -253,18 +253,18 @@ func TestNewRuntimeRepeatsOnlyStopCommands(t *testing.T) {
 
 // Req: E-02
 func TestWhoExecutesStepsOfInterlock(t *testing.T) {
-	doubled := func(o *runtimeapi.Order) { o.Doubled = true }
+	doubled := func(d *runtimeapi.DesiredState) { d.Doubled = true }
 	for name, tc := range map[string]struct {
 		play func(s *site, trip func())
 		want string
 	}{
-		"the writer, without the server": {func(_ *site, trip func()) { after(time.Hour); trip() }, "21 22 H"},
-		"its next program":               {func(s *site, trip func()) { s.restartProgram(); after(2 * time.Second); trip() }, "21 22 H"},
-		"not twice as a whole":           {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 21 22 R"},
-		"not a successor for the same trip": {
+		"the runtime, without the server": {func(_ *site, trip func()) { after(time.Hour); trip() }, "21 22 H"},
+		"its next program":                {func(s *site, trip func()) { s.restartProgram(); after(2 * time.Second); trip() }, "21 22 H"},
+		"not twice as a whole":            {func(s *site, trip func()) { trip(); s.restartProgram() }, "21 21 22 R"},
+		"not a new runtime for the same trip": {
 			func(s *site, trip func()) { trip(); s.replacePod(); s.next(isa88.Running) }, "21 21 22 R",
 		},
-		"a successor for a later trip": {
+		"a new runtime for a later trip": {
 			func(s *site, trip func()) { s.replacePod(); s.next(isa88.Running); after(2 * time.Second); trip() }, "21 22 H",
 		},
 		"beside a former runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "21 22 H"},
@@ -304,11 +304,11 @@ func TestInterlockWhileCompletingExecutesHoldSteps(t *testing.T) {
 }
 
 // Req: E-02
-func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
+func TestOthersWaitForStepsOfActiveRuntime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(threeSteps(), time.Second)
 		s.replacePod()
-		other := func(o *runtimeapi.Order) { o.Writer = "other" }
+		other := func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }
 		s.next(isa88.Running, other)
 		s.next(isa88.Holding, other)
 		after(5 * time.Second)
@@ -322,8 +322,8 @@ func TestOtherRuntimesWaitForStepsOfWriter(t *testing.T) {
 // Req: E-02
 func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 	const completeWhen = `"completeWhen":{"tag":"m/flow","above":1,"for":"5s"}`
-	handover := func(o *runtimeapi.Order) { o.Handover = true }
-	other := func(o *runtimeapi.Order) { o.Writer = "other" }
+	handover := func(d *runtimeapi.DesiredState) { d.Handover = true }
+	other := func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }
 	set := func(s *site, address string, value uint16) {
 		s.device("uid-plc").set(address, value)
 		after(1100 * time.Millisecond)
@@ -332,7 +332,7 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 		play func(s *site)
 		want string
 	}{
-		"HOLD in the same order":     {func(s *site) { s.next(isa88.Holding, handover) }, "21 22 H"},
+		"HOLD in the same message":   {func(s *site) { s.next(isa88.Holding, handover) }, "21 22 H"},
 		"the former runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "21 22 R"},
 		"an interlock before it":     {func(s *site) { set(s, "level", 93); s.next(isa88.Running, handover) }, "21 22 R"},
 		"a restart in the sequence": {func(s *site) {
@@ -367,17 +367,17 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 }
 
 // Req: E-02
-func TestStartStepsNeedFreshOrder(t *testing.T) {
+func TestStartStepsNeedFreshDesiredState(t *testing.T) {
 	slow := `"sequences":{"start":[` + write("command", "1") + `,{"wait":"20s"},` + write("command", "2") + `]}`
 	for name, tc := range map[string]struct {
-		change  func(*runtimeapi.Order)
+		change  func(*runtimeapi.DesiredState)
 		contact bool
 		want    string
 	}{
-		"in contact":  {func(*runtimeapi.Order) {}, true, "1 2"},
-		"server lost": {func(*runtimeapi.Order) {}, false, "1 H"},
-		"contested":   {func(o *runtimeapi.Order) { o.Contested = true }, true, "H"},
-		"expired":     {func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsExpired }, true, "H"},
+		"in contact":  {func(*runtimeapi.DesiredState) {}, true, "1 2"},
+		"server lost": {func(*runtimeapi.DesiredState) {}, false, "1 H"},
+		"contested":   {func(d *runtimeapi.DesiredState) { d.Contested = true }, true, "H"},
+		"expired":     {func(d *runtimeapi.DesiredState) { d.Steps = runtimeapi.StepsExpired }, true, "H"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -388,7 +388,7 @@ func TestStartStepsNeedFreshOrder(t *testing.T) {
 				}
 				after(time.Minute)
 				assert.Equal(t, tc.want, commands(plc))
-				assert.Equal(t, tc.want == "1 2", s.Report().Applied)
+				assert.Equal(t, tc.want == "1 2", s.ReportedState().Applied)
 			})
 		})
 	}
@@ -402,7 +402,7 @@ func TestStepObeysRangeOfTag(t *testing.T) {
 		s.next(isa88.Starting)
 		after(time.Second)
 		assert.Equal(t, "H", commands(plc))
-		assert.Contains(t, s.Report().Latch.Sequence.Message, "outside the range")
+		assert.Contains(t, s.ReportedState().Latch.Sequence.Message, "outside the range")
 	})
 }
 
@@ -435,18 +435,18 @@ func TestParametersInEachState(t *testing.T) {
 }
 
 // Req: E-02
-func TestSuccessorNoticesOutputsThatLostTheirStep(t *testing.T) {
+func TestNewRuntimeNoticesOutputsThatLostTheirStep(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
 		plc.set("pump", false)
 		s.replacePod()
-		s.next(isa88.Running, func(o *runtimeapi.Order) {
-			o.Started = v1alpha1.SequenceStart
-			o.Doubtful = true
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
+			d.Started = v1alpha1.SequenceStart
+			d.Doubtful = true
 		})
 		after(5 * time.Second)
-		assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}, s.Report().Overwritten)
-		assert.Empty(t, s.Report().Alarms)
+		assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}, s.ReportedState().Overwritten)
+		assert.Empty(t, s.ReportedState().Alarms)
 	})
 }
 
@@ -457,16 +457,16 @@ func TestHandoverComparesOnlyLaterReadings(t *testing.T) {
 			plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
 			plc.set("pump", false)
 			s.replacePod()
-			s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Writer = "other" })
+			s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
 			after(1500 * time.Millisecond)
 			plc.set("pump", kept)
-			s.next(isa88.Running, func(o *runtimeapi.Order) {
-				o.Started = v1alpha1.SequenceStart
-				o.Doubtful = true
-				o.Handover = true
+			s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
+				d.Started = v1alpha1.SequenceStart
+				d.Doubtful = true
+				d.Handover = true
 			})
 			after(5 * time.Second)
-			assert.Equal(t, kept, len(s.Report().Overwritten) == 0, "the device keeps the value of the step: %t", kept)
+			assert.Equal(t, kept, len(s.ReportedState().Overwritten) == 0, "the device keeps the value of the step: %t", kept)
 		})
 	}
 }
@@ -488,14 +488,14 @@ func TestTimeWithoutDeviceDoesNotCompleteStep(t *testing.T) {
 }
 
 // Req: E-02
-func TestDelayedOrderBeginsNoStartSteps(t *testing.T) {
+func TestDelayedDesiredStateBeginsNoStartSteps(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"sequences":{"start":[`+write("command", "1")+`]}`, time.Second)
-		heard := s.Report().Runtime.Uptime
+		heard := s.ReportedState().Runtime.Uptime
 		after(40 * time.Second)
-		s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Heard = heard })
+		s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Heard = heard })
 		after(time.Second)
-		s.next(isa88.Starting, func(o *runtimeapi.Order) { o.Steps = runtimeapi.StepsExpired })
+		s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.Steps = runtimeapi.StepsExpired })
 		after(time.Minute)
 		assert.Equal(t, "H", commands(plc))
 	})
@@ -537,6 +537,6 @@ func TestStepShowsTextOfItsValue(t *testing.T) {
 		plc.set("state", uint16(4))
 		s.next(isa88.Starting)
 		after(time.Second)
-		assert.Equal(t, "wait until m/state is 6 (Execute) or 7, at most 1m0s", s.Report().Sequence.Message)
+		assert.Equal(t, "wait until m/state is 6 (Execute) or 7, at most 1m0s", s.ReportedState().Sequence.Message)
 	})
 }

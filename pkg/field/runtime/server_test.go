@@ -79,7 +79,7 @@ func TestAccessToAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serve(t)
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", "")))
-		order := inJSON(runtimeapi.Order{UID: "unit-1", Revision: 1, State: isa88.Running})
+		desired := inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Running})
 		writes := inJSON(runtimeapi.WriteRequest{
 			UID: "unit-1", Writes: []runtimeapi.TagWrite{{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}},
 		})
@@ -90,18 +90,18 @@ func TestAccessToAPI(t *testing.T) {
 			body         string
 			code         int
 		}{
-			{"the namespace reads the report", s.namespace, "GET", runtimeapi.UnitPath, "", 200},
+			{"the namespace reads the reported state", s.namespace, "GET", runtimeapi.UnitPath, "", 200},
 			{"the namespace reads the tags", s.namespace, "GET", runtimeapi.TagsPath, "", 200},
-			{"the namespace gives no orders", s.namespace, "PUT", runtimeapi.UnitPath, order, 403},
+			{"the namespace sends no desired state", s.namespace, "PUT", runtimeapi.UnitPath, desired, 403},
 			{"the namespace does not write", s.namespace, "PUT", runtimeapi.TagsPath, writes, 403},
-			{"writes before an order", s.controllers, "PUT", runtimeapi.TagsPath, writes, 409},
-			{"the controllers give orders", s.controllers, "PUT", runtimeapi.UnitPath, order, 200},
+			{"writes before a desired state", s.controllers, "PUT", runtimeapi.TagsPath, writes, 409},
+			{"the controllers send the desired state", s.controllers, "PUT", runtimeapi.UnitPath, desired, 200},
 			{"the controllers write", s.controllers, "PUT", runtimeapi.TagsPath, writes, 200},
 			{"the controllers read", s.controllers, "GET", runtimeapi.TagsPath, "", 200},
-			{"invalid order", s.controllers, "PUT", runtimeapi.UnitPath, `{"uid":`, 400},
-			{"an order of a newer protocol", s.controllers, "PUT", runtimeapi.UnitPath, strings.Replace(order, "{", `{"more":1,`, 1), 200},
-			{"two orders", s.controllers, "PUT", runtimeapi.UnitPath, order + order, 400},
-			{"an order for another Unit", s.controllers, "PUT", runtimeapi.UnitPath, strings.Replace(order, "unit-1", "unit-2", 1), 409},
+			{"invalid desired state", s.controllers, "PUT", runtimeapi.UnitPath, `{"uid":`, 400},
+			{"a newer protocol", s.controllers, "PUT", runtimeapi.UnitPath, strings.Replace(desired, "{", `{"more":1,`, 1), 200},
+			{"two desired states", s.controllers, "PUT", runtimeapi.UnitPath, desired + desired, 400},
+			{"another Unit", s.controllers, "PUT", runtimeapi.UnitPath, strings.Replace(desired, "unit-1", "unit-2", 1), 409},
 			{"a very long body", s.controllers, "PUT", runtimeapi.UnitPath, `{"uid":"` + strings.Repeat("x", wire.MaxRequest) + `"}`, 413},
 			{"too many writes", s.controllers, "PUT", runtimeapi.TagsPath,
 				`{"uid":"unit-1","writes":[` + strings.Repeat(`{},`, server.MaxWrites) + `{}]}`, 400},
@@ -120,8 +120,8 @@ func TestAccessToAPI(t *testing.T) {
 			t.Errorf("have %d for another namespace, want an error", response.StatusCode)
 		}
 		plain := httptest.NewRecorder()
-		s.Handler().ServeHTTP(plain, httptest.NewRequest("PUT", runtimeapi.UnitPath, strings.NewReader(order)))
-		assert.Equal(t, http.StatusForbidden, plain.Code, "order without a certificate")
+		s.Handler().ServeHTTP(plain, httptest.NewRequest("PUT", runtimeapi.UnitPath, strings.NewReader(desired)))
+		assert.Equal(t, http.StatusForbidden, plain.Code, "desired state without a certificate")
 	})
 }
 
@@ -187,24 +187,26 @@ func TestWatchUnitReportsChanges(t *testing.T) {
 		s := serve(t)
 		s.apply(configFile(nil))
 		lines := s.watch(t, "GET", runtimeapi.UnitPath+"?watch=true", "")
-		next := func(condition func(runtimeapi.Report) bool) {
+		next := func(condition func(runtimeapi.ReportedState) bool) {
 			t.Helper()
 			for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && lines.Scan(); {
-				var report runtimeapi.Report
-				require.NoError(t, json.Unmarshal(lines.Bytes(), &report))
-				if condition(report) {
+				var reported runtimeapi.ReportedState
+				require.NoError(t, json.Unmarshal(lines.Bytes(), &reported))
+				if condition(reported) {
 					return
 				}
 			}
 			t.Fatalf("not reported: %v", lines.Err())
 		}
-		next(func(r runtimeapi.Report) bool { return r.Order == nil && r.Runtime.UID == "unit-1" })
-		next(func(runtimeapi.Report) bool { return true })
+		next(func(r runtimeapi.ReportedState) bool { return r.Desired == nil && r.Runtime.UID == "unit-1" })
+		next(func(runtimeapi.ReportedState) bool { return true })
 		var slowest time.Duration
 		for revision := range int64(5) {
-			s.order(3+revision, isa88.Holding, "e")
+			s.putState(3+revision, isa88.Holding, "e")
 			began := time.Now()
-			next(func(r runtimeapi.Report) bool { return r.Order != nil && r.Order.Revision == 3+revision && r.Applied })
+			next(func(r runtimeapi.ReportedState) bool {
+				return r.Desired != nil && r.Desired.Revision == 3+revision && r.Applied
+			})
 			slowest = max(slowest, time.Since(began))
 		}
 		assert.LessOrEqual(t, slowest, wire.Heartbeat/2, "want at most half a heartbeat")
@@ -228,9 +230,9 @@ func TestNumberOfWatchesIsLimited(t *testing.T) {
 	})
 }
 
-// Req: P-16b (no body makes the runtime panic or execute an invalid order)
+// Req: P-16b (no body makes the runtime panic or apply an invalid desired state)
 func FuzzRequestsNeverPanic(f *testing.F) {
-	f.Add([]byte(inJSON(runtimeapi.Order{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)
+	f.Add([]byte(inJSON(runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding})), true)
 	f.Add([]byte(inJSON(runtimeapi.WriteRequest{
 		UID: "unit-1", Writes: []runtimeapi.TagWrite{{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "a"}, Value: "1"}},
 	})), false)
@@ -247,9 +249,9 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 	certificate, _, err := ca.Controllers(f)()
 	require.NoError(f, err)
 	state := &tls.ConnectionState{PeerCertificates: append(tls.ConnectionState{}.PeerCertificates, certificate.Leaf)}
-	f.Fuzz(func(t *testing.T, data []byte, order bool) {
+	f.Fuzz(func(t *testing.T, data []byte, desired bool) {
 		path := runtimeapi.TagsPath
-		if order {
+		if desired {
 			path = runtimeapi.UnitPath
 		}
 		request := httptest.NewRequest("PUT", path, bytes.NewReader(data))
@@ -261,10 +263,10 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 		default:
 			t.Fatalf("%d %s", answer.Code, answer.Body)
 		}
-		if answer.Code == 200 && order {
-			var o runtimeapi.Order
-			require.NoError(t, json.Unmarshal(data, &o), "%q", data)
-			require.Equal(t, "unit-1", o.UID)
+		if answer.Code == 200 && desired {
+			var d runtimeapi.DesiredState
+			require.NoError(t, json.Unmarshal(data, &d), "%q", data)
+			require.Equal(t, "unit-1", d.UID)
 		}
 	})
 }

@@ -34,21 +34,21 @@ func TestUnknownConfigLeavesFormerPlanInForce(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				s.apply(fullConfig)
-				former := s.order(1, isa88.Running, "")
+				former := s.putState(1, isa88.Running, "")
 				require.Empty(t, former.Runtime.ConfigError)
 				for range 2 {
 					s.apply(string(variant))
-					report := s.order(2, isa88.Holding, "e")
+					reported := s.putState(2, isa88.Holding, "e")
 					after(time.Second)
-					assert.NotEmpty(t, report.Runtime.ConfigError)
-					assert.Equal(t, former.HoldPlan, report.HoldPlan)
+					assert.NotEmpty(t, reported.Runtime.ConfigError)
+					assert.Equal(t, former.HoldPlan, reported.HoldPlan)
 					assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
 					s.restartAsPod("")
 				}
 				s.apply(string(variant))
-				s.order(3, isa88.Idle, "")
+				s.putState(3, isa88.Idle, "")
 				after(time.Second)
-				assert.NotEqual(t, former.HoldPlan, s.Report().HoldPlan, "in Idle")
+				assert.NotEqual(t, former.HoldPlan, s.ReportedState().HoldPlan, "in Idle")
 			})
 		})
 	}
@@ -68,12 +68,12 @@ func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
 		write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "pump"}, Value: "5"}
 		putVariants(runtimeapi.TagsPath, runtimeapi.WriteRequest{UID: "unit-1", Writes: []runtimeapi.TagWrite{write}},
 			http.StatusBadRequest)
-		putVariants(runtimeapi.UnitPath, runtimeapi.Order{UID: "unit-1", Revision: 2, State: isa88.Running}, http.StatusOK)
+		putVariants(runtimeapi.UnitPath, runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running}, http.StatusOK)
 		_, refusal := s.write("m/pump", "5")
 		assert.NotNil(t, refusal)
 
 		const list = `[{"controlModule":"m","name":"other","unknown":1}]`
-		hold := runtimeapi.Order{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list, Alarms: list}
+		hold := runtimeapi.DesiredState{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list, Alarms: list}
 		putVariants(runtimeapi.UnitPath, hold, http.StatusOK)
 		after(time.Second)
 		assert.Equal(t, "pump=0", d.writes())

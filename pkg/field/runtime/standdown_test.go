@@ -24,29 +24,29 @@ func (s *site) restartAsPod(uid string) {
 }
 
 // Req: S-11
-func TestOnlyWriterWritesUserValues(t *testing.T) {
-	running := runtimeapi.Order{Revision: 1, State: isa88.Running, Writer: "own"}
+func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
+	running := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own"}
 	for _, tc := range []struct {
 		name   string
-		change func(*runtimeapi.Order)
+		change func(*runtimeapi.DesiredState)
 		wait   time.Duration
 		want   string // part of the error, or "" if the value is written
 	}{
-		{"the writer", func(*runtimeapi.Order) {}, time.Second, ""},
-		{"another pod is the writer", func(o *runtimeapi.Order) { o.Writer = "other" }, time.Second, "another runtime"},
-		{"no pod is the writer", func(o *runtimeapi.Order) { o.Writer = "" }, time.Second, "another runtime"},
-		{"the previous runtime may still write", func(o *runtimeapi.Order) { o.Contested = true }, time.Second, "previous runtime"},
-		{"the order is old", func(*runtimeapi.Order) {}, runtimeapi.Contact + time.Second, "no contact with the server"},
-		{"the order was delayed", func(o *runtimeapi.Order) { o.Heard = time.Second }, 0, "no contact with the server"},
+		{"the active runtime", func(*runtimeapi.DesiredState) {}, time.Second, ""},
+		{"another active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }, time.Second, "another runtime"},
+		{"no active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "" }, time.Second, "another runtime"},
+		{"the previous runtime may still write", func(d *runtimeapi.DesiredState) { d.Contested = true }, time.Second, "previous runtime"},
+		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Contact + time.Second, "no contact with the server"},
+		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "no contact with the server"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				s.restartAsPod("own")
 				io, _ := plant(s)
 				after(30 * time.Second)
-				o := running
-				tc.change(&o)
-				s.putOrder(o)
+				d := running
+				tc.change(&d)
+				s.putDesired(d)
 				after(tc.wait)
 				_, refused := s.write("m/set", "9")
 				if tc.want == "" {
@@ -59,7 +59,7 @@ func TestOnlyWriterWritesUserValues(t *testing.T) {
 					assert.Empty(t, io.writes(), "refused")
 				}
 				// Any runtime may write hold values.
-				s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Holding, Episode: "e", Writer: o.Writer})
+				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", ActiveRuntime: d.ActiveRuntime})
 				after(time.Second)
 				assert.Equal(t, ioHolds, io.writes(), "during a hold: want the hold values")
 			})
@@ -69,19 +69,23 @@ func TestOnlyWriterWritesUserValues(t *testing.T) {
 
 // Req: S-11
 func TestReplacedRuntimeStandsDown(t *testing.T) {
-	named := func(writer string) string {
-		return strings.Replace(plantConfig(), `"generation":1}`, `"generation":1,"writer":"`+writer+`"}`, 1)
+	named := func(activeRuntime string) string {
+		return strings.Replace(plantConfig(), `"generation":1}`, `"generation":1,"activeRuntime":"`+activeRuntime+`"}`, 1)
 	}
 	for name, notify := range map[string]func(*site){
-		"by an order":          func(s *site) { s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Running, Writer: "successor"}) },
-		"by its configuration": func(s *site) { s.apply(named("successor")) },
-		"by an order to hold":  func(s *site) { s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Holding, Writer: "successor"}) },
+		"by a desired state": func(s *site) {
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
+		},
+		"by its configuration": func(s *site) { s.apply(named("standby")) },
+		"by a hold": func(s *site) {
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, ActiveRuntime: "standby"})
+		},
 		"while it holds by itself": func(s *site) {
 			s.device("uid-drive").cut()
 			after(time.Minute)
-			assert.NotNil(s.t, s.Report().Latch)
+			assert.NotNil(s.t, s.ReportedState().Latch)
 			s.device("uid-io").writes()
-			s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Running, Writer: "successor"})
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -89,26 +93,26 @@ func TestReplacedRuntimeStandsDown(t *testing.T) {
 				s.restartAsPod("own")
 				io, drive := plant(s)
 				s.apply(named("own"))
-				s.putOrder(runtimeapi.Order{Revision: 1, State: isa88.Running, Writer: "own"})
+				s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own"})
 				after(5 * time.Second)
 				latched := name == "while it holds by itself"
 				notify(s)
 				after(5 * time.Second)
-				report := s.Report()
-				assert.True(t, report.StoodDown)
-				assert.Equal(t, latched, report.Latch != nil)
+				reported := s.ReportedState()
+				assert.True(t, reported.StoodDown)
+				assert.Equal(t, latched, reported.Latch != nil)
 				assert.NotZero(t, io.closed)
 				assert.NotZero(t, drive.closed)
 				drive.cut()
 				after(time.Minute)
-				s.apply(named("successor"))
+				s.apply(named("standby"))
 				after(time.Minute)
 				assert.Empty(t, io.writes()+drive.writes())
 				if latched {
-					s.putOrder(runtimeapi.Order{
-						Revision: 3, State: isa88.Holding, Writer: "successor", LatchAcknowledged: s.Report().Latch.ID,
+					s.putDesired(runtimeapi.DesiredState{
+						Revision: 3, State: isa88.Holding, ActiveRuntime: "standby", LatchAcknowledged: s.ReportedState().Latch.ID,
 					})
-					assert.Nil(t, s.Report().Latch)
+					assert.Nil(t, s.ReportedState().Latch)
 				}
 			})
 		})
@@ -122,29 +126,29 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 	}
 	const commanded = `[{"controlModule":"m","name":"set","value":"55"},{"controlModule":"m","name":"speed","value":"0"}]`
 	for _, tc := range []struct {
-		name  string
-		order runtimeapi.Order
+		name    string
+		desired runtimeapi.DesiredState
 		// first and later are the raw values of the output at first and later. 25 is the hold value.
 		first, later int16
 		write        string
 		want         bool
 	}{
-		{"hold value while the previous runtime may run", runtimeapi.Order{Doubled: true}, 500, 25, "", true},
-		{"hold value without a previous runtime", runtimeapi.Order{}, 500, 25, "", false},
-		{"another value", runtimeapi.Order{Doubled: true}, 500, 26, "", false},
-		{"a user writes the hold value", runtimeapi.Order{Doubled: true}, 500, 25, "7.5", false},
-		{"hold value at first, but a user wrote another one", runtimeapi.Order{Commanded: commanded, Doubtful: true}, 25, 25, "", true},
-		{"user's value at first", runtimeapi.Order{Commanded: commanded, Doubtful: true}, 500, 500, "", false},
-		{"hold value at first without a user's write", runtimeapi.Order{}, 25, 25, "", false},
+		{"hold value while the previous runtime may run", runtimeapi.DesiredState{Doubled: true}, 500, 25, "", true},
+		{"hold value without a previous runtime", runtimeapi.DesiredState{}, 500, 25, "", false},
+		{"another value", runtimeapi.DesiredState{Doubled: true}, 500, 26, "", false},
+		{"a user writes the hold value", runtimeapi.DesiredState{Doubled: true}, 500, 25, "7.5", false},
+		{"hold value at first, not the user's value", runtimeapi.DesiredState{Commanded: commanded, Doubtful: true}, 25, 25, "", true},
+		{"user's value at first", runtimeapi.DesiredState{Commanded: commanded, Doubtful: true}, 500, 500, "", false},
+		{"hold value at first without a user's write", runtimeapi.DesiredState{}, 25, 25, "", false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				defer s.keepAlive()()
 				io, _ := plant(s)
 				set(io, "set", tc.first)
-				tc.order.Revision = 1
-				tc.order.State = isa88.Running
-				s.putOrder(tc.order)
+				tc.desired.Revision = 1
+				tc.desired.State = isa88.Running
+				s.putDesired(tc.desired)
 				after(5 * time.Second)
 				if tc.write != "" {
 					_, refused := s.write("m/set", tc.write)
@@ -152,17 +156,17 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 				}
 				set(io, "set", tc.later)
 				after(5 * time.Second)
-				got := s.Report().Overwritten
+				got := s.ReportedState().Overwritten
 				assert.Equal(t, tc.want, len(got) == 1 && got[0].Name == "set")
 				assert.LessOrEqual(t, len(got), 1)
-				s.order(2, isa88.Holding, "e")
-				assert.Empty(t, s.Report().Overwritten, "during a hold")
+				s.putState(2, isa88.Holding, "e")
+				assert.Empty(t, s.ReportedState().Overwritten, "during a hold")
 			})
 		})
 	}
 }
 
-// A former runtime wakes up, executes an old order to hold, and stands down at once.
+// A former runtime wakes up, applies an old hold, and stands down at once.
 //
 // Req: S-11
 func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
@@ -171,19 +175,19 @@ func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				defer s.keepAlive()()
 				io, _ := plant(s)
-				s.order(1, isa88.Holding, "e")
+				s.putState(1, isa88.Holding, "e")
 				after(3 * time.Second)
-				s.putOrder(runtimeapi.Order{Revision: 2, State: isa88.Running, Doubled: true})
+				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, Doubled: true})
 				_, refused := s.write("m/set", "9")
 				require.Nil(t, refused)
 				after(delay)
-				s.putOrder(runtimeapi.Order{Revision: 3, State: isa88.Running})
+				s.putDesired(runtimeapi.DesiredState{Revision: 3, State: isa88.Running})
 				if !byFormer {
 					after(10 * time.Second)
 				}
 				io.with(func(f *fakeDevice) { f.values["set"] = int16(25) })
 				after(10 * time.Second)
-				have := s.Report().Overwritten
+				have := s.ReportedState().Overwritten
 				assert.Equal(t, byFormer, len(have) == 1,
 					"%s after the user's write, by the former runtime %t: reported %v", delay, byFormer, have)
 			})
@@ -191,34 +195,34 @@ func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
 	}
 }
 
-// A hanging server may send an old order late.
+// A hanging server may send an old desired state late.
 //
 // Req: S-11
-func TestDelayedOrderDoesNotReduceContact(t *testing.T) {
+func TestDelayedDesiredStateDoesNotReduceContact(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.restartAsPod("own")
 		io, _ := plant(s)
 		after(30 * time.Second)
-		order := runtimeapi.Order{Revision: 1, State: isa88.Running, Writer: "own", Heard: 30 * time.Second}
-		s.putOrder(order)
-		order.Heard = 10 * time.Second
-		s.putOrder(order)
+		desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "own", Heard: 30 * time.Second}
+		s.putDesired(desired)
+		desired.Heard = 10 * time.Second
+		s.putDesired(desired)
 		_, refused := s.write("m/set", "9")
 		require.Nil(t, refused, "want no error and set=40")
 		assert.Equal(t, "set=40", io.writes())
 	})
 }
 
-// The config names the successor while the runtime stores an order.
+// The config names the standby runtime while the runtime stores a desired state.
 //
 // Req: S-11
-func TestRuntimeStandsDownWhileStoringOrder(t *testing.T) {
+func TestRuntimeStandsDownWhileStoringDesiredState(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		// A failure to store the order is logged.
+		// A failure to store the desired state is logged.
 		s.state = filepath.Join(t.TempDir(), "none", "state.json")
 		s.log = funcr.New(func(_, text string) {
-			if strings.Contains(text, "Could not store the order") {
-				go s.outputs.SetUnit(configfile.Unit{UID: "unit-1", Writer: "successor"})
+			if strings.Contains(text, "Could not store the desired state") {
+				go s.outputs.SetUnit(configfile.Unit{UID: "unit-1", ActiveRuntime: "standby"})
 				for !s.outputs.StoodDown() {
 					runtime.Gosched()
 				}
@@ -226,11 +230,11 @@ func TestRuntimeStandsDownWhileStoringOrder(t *testing.T) {
 		}, funcr.Options{})
 		s.restartAsPod("own")
 		io, _ := plant(s)
-		s.outputs.SetUnit(configfile.Unit{UID: "unit-1", Writer: "own"})
-		s.putOrder(runtimeapi.Order{Revision: 1, State: isa88.Holding, Writer: "own"})
+		s.outputs.SetUnit(configfile.Unit{UID: "unit-1", ActiveRuntime: "own"})
+		s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Holding, ActiveRuntime: "own"})
 		after(5 * time.Second)
 		got := io.writes()
-		assert.True(t, s.Report().StoodDown)
+		assert.True(t, s.ReportedState().StoodDown)
 		assert.Empty(t, got)
 	})
 }

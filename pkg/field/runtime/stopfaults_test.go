@@ -87,7 +87,7 @@ func TestOutOfServiceHidesNoOtherDevice(t *testing.T) {
 		after(500 * time.Millisecond)
 		a.with(func(f *fakeDevice) { clear(f.refused) })
 		after(time.Minute)
-		r := s.Report()
+		r := s.ReportedState()
 		assert.Contains(t, a.writes(), "stopA=4", "%+v, alarms %d, AtGoal %v", r.Equipment, len(r.Alarms), r.AtGoal())
 	})
 }
@@ -109,7 +109,7 @@ func TestUnobservedDeviceNeedsItsCommand(t *testing.T) {
 				b.with(spoil)
 				s.next(isa88.Stopping)
 				after(time.Minute)
-				assert.NotEqual(t, "True", s.outputs.Standing().SafeState, "alarms %d", len(s.Report().Alarms))
+				assert.NotEqual(t, "True", s.outputs.Standing().SafeState, "alarms %d", len(s.ReportedState().Alarms))
 			})
 		})
 	}
@@ -177,7 +177,7 @@ func TestHoldValueReplacesOpenPulse(t *testing.T) {
 		after(time.Minute)
 		s.next(isa88.Aborting)
 		after(time.Hour)
-		assert.True(t, s.Report().Applied, "%+v", s.Report().Equipment)
+		assert.True(t, s.ReportedState().Applied, "%+v", s.ReportedState().Equipment)
 	})
 }
 
@@ -198,7 +198,7 @@ func TestDeadDeviceDelaysNoFeedback(t *testing.T) {
 		b.with(func(f *fakeDevice) { f.delay = time.Hour })
 		for range 600 {
 			after(100 * time.Millisecond)
-			require.NotEqual(t, runtimeapi.EquipmentNotSafe, s.Report().Equipment.State)
+			require.NotEqual(t, runtimeapi.EquipmentNotSafe, s.ReportedState().Equipment.State)
 		}
 		assert.Empty(t, a.writes())
 	})
@@ -211,13 +211,13 @@ func TestPlannedMoveIgnoresTrueSafeWhen(t *testing.T) {
 		plc.set("state", stopped)
 		s.apply(strings.Replace(string(s.Config().File), `"period":"1h"`, `"period":"1s"`, 1))
 		s.replacePod()
-		s.next(isa88.Running, func(o *runtimeapi.Order) { o.Writer = "pod" })
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "pod" })
 		after(3 * time.Second)
-		s.next(isa88.Running, func(o *runtimeapi.Order) { o.Handover, o.Doubled = true, true })
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Handover, d.Doubled = true, true })
 		after(100 * time.Millisecond)
 		s.next(isa88.Running)
 		after(3 * time.Second)
-		assert.Empty(t, s.Report().Overwritten)
+		assert.Empty(t, s.ReportedState().Overwritten)
 	})
 }
 
@@ -229,9 +229,9 @@ func TestFormerStopIsNoticedAfterDelay(t *testing.T) {
 		s.apply(edit.Replace(string(s.Config().File)))
 		plc.set("state", stopped)
 		s.replacePod()
-		s.next(isa88.Running, func(o *runtimeapi.Order) { o.Doubled, o.Doubtful = true, true })
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Doubled, d.Doubtful = true, true })
 		after(9 * time.Second)
-		assert.NotEmpty(t, s.Report().Overwritten)
+		assert.NotEmpty(t, s.ReportedState().Overwritten)
 	})
 }
 
@@ -246,7 +246,7 @@ func TestOutageDoesNotCountForSafeWhen(t *testing.T) {
 		after(18 * time.Second)
 		plc.restore()
 		after(12 * time.Second)
-		assert.NotEqual(t, runtimeapi.EquipmentSafe, s.Report().Equipment.State)
+		assert.NotEqual(t, runtimeapi.EquipmentSafe, s.ReportedState().Equipment.State)
 	})
 }
 

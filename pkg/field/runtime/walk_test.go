@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// walker sends a runtime through random orders, losses, restarts and reloads, and checks its invariants.
+// walker sends a runtime through random desired states, losses, restarts and reloads, and checks its invariants.
 type walker struct {
 	*site
 	random   *rand.Rand
@@ -23,7 +23,7 @@ type walker struct {
 	state    isa88.State
 	episode  string
 	fresh    bool
-	ordered  time.Time
+	sentAt   time.Time
 	server   bool
 	cut      map[string]time.Time
 	restored map[string]time.Time
@@ -49,7 +49,7 @@ func TestRandomSequences(t *testing.T) {
 				}
 				_, _ = plant(s)
 				w.changed = time.Now()
-				w.order(isa88.Idle)
+				w.putState(isa88.Idle)
 				for range 80 {
 					w.step()
 					w.check()
@@ -64,8 +64,8 @@ func (w *walker) note(format string, args ...any) {
 	w.steps = append(w.steps, fmt.Sprintf("%v ", time.Now().Format("05.000"))+fmt.Sprintf(format, args...))
 }
 
-// order sends an order like the controllers, who know the last reported latch.
-func (w *walker) order(state isa88.State) {
+// putState sends a desired state like the controllers, who know the last reported latch.
+func (w *walker) putState(state isa88.State) {
 	if state == isa88.Holding && w.state != isa88.Holding {
 		w.episode = fmt.Sprint("e", w.revision)
 	}
@@ -73,21 +73,21 @@ func (w *walker) order(state isa88.State) {
 		w.episode = ""
 	}
 	w.revision++
-	o := runtimeapi.Order{Revision: w.revision, State: state, Episode: w.episode}
-	if latch := w.Report().Latch; latch != nil && !isa88.Holdable(state) {
-		o.LatchAcknowledged = latch.ID
+	d := runtimeapi.DesiredState{Revision: w.revision, State: state, Episode: w.episode}
+	if latch := w.ReportedState().Latch; latch != nil && !isa88.Holdable(state) {
+		d.LatchAcknowledged = latch.ID
 	}
-	w.note("order %+v", o)
-	report := w.putOrder(o)
-	if o.LatchAcknowledged != "" {
-		assert.Nil(w.t, report.Latch)
+	w.note("desired state %+v", d)
+	reported := w.putDesired(d)
+	if d.LatchAcknowledged != "" {
+		assert.Nil(w.t, reported.Latch)
 	}
 	if w.state != state || !w.fresh {
 		w.changed = time.Now()
 	}
 	w.state = state
 	w.fresh = true
-	w.ordered = time.Now()
+	w.sentAt = time.Now()
 	w.server = true
 }
 
@@ -104,7 +104,7 @@ func (w *walker) step() {
 		if next, ok := isa88.Completed(w.state); ok {
 			states = append(states, next)
 		}
-		w.order(states[w.random.IntN(len(states))])
+		w.putState(states[w.random.IntN(len(states))])
 	case n < 8:
 		if w.cut[name].IsZero() {
 			w.note("cut %s", name)
@@ -137,7 +137,7 @@ func (w *walker) step() {
 		w.apply(plantConfig())
 		w.fresh = false
 		w.changed = time.Now()
-		w.ordered = time.Now()
+		w.sentAt = time.Now()
 	case n < 12:
 		w.note("reload")
 		w.apply(strings.Replace(plantConfig(), `"generation":1,"spec":{`,
@@ -149,9 +149,9 @@ func (w *walker) step() {
 	}
 	for left := time.Duration(w.random.IntN(6000)) * time.Millisecond; left > 0; left -= runtimeapi.KeepAlive {
 		if w.server {
-			w.putOrder(runtimeapi.Order{Revision: w.revision, State: w.state, Episode: w.episode})
+			w.putDesired(runtimeapi.DesiredState{Revision: w.revision, State: w.state, Episode: w.episode})
 			w.fresh = true
-			w.ordered = time.Now()
+			w.sentAt = time.Now()
 		}
 		after(min(left, runtimeapi.KeepAlive))
 	}
@@ -159,9 +159,9 @@ func (w *walker) step() {
 
 // write sends a user's write. It must succeed only while the Unit runs and the server is in contact.
 func (w *walker) write() {
-	heard := time.Since(w.ordered) <= runtimeapi.Contact
+	heard := time.Since(w.sentAt) <= runtimeapi.Contact
 	result, failure := w.site.write("m/set", "12.5")
-	latched := w.Report().Latch != nil
+	latched := w.ReportedState().Latch != nil
 	allowed := w.state == isa88.Running && w.fresh && heard && !latched
 	w.note("write: %+v, %v", result, failure)
 	assert.Equal(w.t, failure == nil, allowed, "a write in %s, fresh %v, heard %v, latched %v", w.state, w.fresh, heard, latched)
@@ -182,16 +182,16 @@ func (w *walker) since(name string) time.Duration {
 }
 
 func (w *walker) check() {
-	report := w.Report()
-	latched := report.Latch != nil
-	if latched && report.Latch.ID != w.latch && w.latch != "" && !w.released(report.Latch.ID) {
-		w.t.Errorf("latch changed from %s to %s", w.latch, report.Latch.ID)
+	reported := w.ReportedState()
+	latched := reported.Latch != nil
+	if latched && reported.Latch.ID != w.latch && w.latch != "" && !w.released(reported.Latch.ID) {
+		w.t.Errorf("latch changed from %s to %s", w.latch, reported.Latch.ID)
 	}
 	if latched {
-		w.latch = report.Latch.ID
+		w.latch = reported.Latch.ID
 	}
 	holds := isa88.Holds(w.state)
-	silent := time.Since(w.ordered)
+	silent := time.Since(w.sentAt)
 
 	lost := false
 	for _, name := range []string{"io", "drive"} {
@@ -213,7 +213,7 @@ func (w *walker) check() {
 					assert.Equal(w.t, uint16(0), d.values["speed"], name)
 				}
 			})
-			for _, o := range report.Outstanding {
+			for _, o := range reported.Outstanding {
 				// A corrected difference is reported for five more seconds.
 				if o.IOModule == name {
 					assert.Equal(w.t, runtimeapi.ReasonNotKept, o.Reason, "outstanding")
@@ -223,13 +223,13 @@ func (w *walker) check() {
 		}
 	}
 	if isa88.Holdable(w.state) && lost && silent > runtimeapi.Contact+time.Second && !latched {
-		w.t.Errorf("have no latch in %s with a lost device and no order for %s", w.state, silent)
+		w.t.Errorf("have no latch in %s with a lost device and no desired state for %s", w.state, silent)
 	}
-	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !report.Applied && w.since("io") > 9*time.Second {
+	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {
 		assert.LessOrEqual(w.t, w.since("drive"), 9*time.Second, "%s is not applied", w.state)
 	}
 	if !holds && !latched {
-		assert.Empty(w.t, report.Outstanding, "outstanding in %s", w.state)
+		assert.Empty(w.t, reported.Outstanding, "outstanding in %s", w.state)
 	}
 }
 

@@ -167,7 +167,7 @@ func TestWatchAgreesWithRequests(t *testing.T) {
 				case 3:
 					s.apply(configFile([]string{moduleEntry("io", 1)}, entries[random.IntN(3):]...))
 				case 4:
-					s.order(step+1, []isa88.State{isa88.Running, isa88.Holding}[random.IntN(2)], fmt.Sprint(step))
+					s.putState(step+1, []isa88.State{isa88.Running, isa88.Holding}[random.IntN(2)], fmt.Sprint(step))
 				default:
 					change(names[random.IntN(len(names))])
 				}

@@ -23,15 +23,15 @@ func driveWithWatchdog(s *site) *fakeDevice {
 }
 
 // Req: S-12
-func TestWatchdogNeedsFirstOrderInEachState(t *testing.T) {
+func TestWatchdogAlwaysNeedsFirstDesiredState(t *testing.T) {
 	for _, state := range isa88.States() {
 		t.Run(string(state), func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				drive := driveWithWatchdog(s)
 				after(10 * time.Second)
-				require.Empty(t, drive.writes(), "written before the first order")
-				s.order(1, state, "e")
-				// From here on, there are no orders.
+				require.Empty(t, drive.writes(), "written before the first desired state")
+				s.putState(1, state, "e")
+				// From here on, there is no desired state.
 				after(2500 * time.Millisecond)
 				want := "alive=1 alive=2 alive=3"
 				if isa88.Holds(state) {
@@ -43,24 +43,24 @@ func TestWatchdogNeedsFirstOrderInEachState(t *testing.T) {
 	}
 }
 
-// Users' values need a recent order. Watchdogs do not.
+// Users' values need a recent desired state. Watchdogs do not.
 //
 // Req: S-12
 func TestWatchdogContinuesWithoutServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		drive := driveWithWatchdog(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(time.Minute)
 		assert.GreaterOrEqual(t, len(strings.Fields(drive.writes())), 60, "want at least 60")
 	})
 }
 
 // Req: S-11, S-12
-func TestOnlyWriterWritesWatchdogs(t *testing.T) {
+func TestOnlyActiveRuntimeWritesWatchdogs(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
-		s.putOrder(runtimeapi.Order{Revision: 1, State: isa88.Running, Writer: "another-pod"})
+		s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Running, ActiveRuntime: "another-pod"})
 		after(5 * time.Second)
 		assert.Empty(t, drive.writes())
 	})
@@ -71,13 +71,13 @@ func TestWatchdogStopsIfHoldValueIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(2500 * time.Millisecond)
 		drive.with(func(f *fakeDevice) {
 			f.refused["speed"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 		})
 		_ = drive.writes()
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(14 * time.Second)
 		assert.Empty(t, drive.writes())
 		drive.with(func(f *fakeDevice) { delete(f.refused, "speed") })
@@ -94,7 +94,7 @@ func TestReturningDeviceGetsHoldValuesBeforeWatchdog(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
-		s.order(1, isa88.Holding, "e")
+		s.putState(1, isa88.Holding, "e")
 		after(10 * time.Second)
 		drive.cut()
 		after(time.Minute)
@@ -112,17 +112,17 @@ func TestRefusedWatchdogIsReported(t *testing.T) {
 		defer s.keepAlive()()
 		drive := driveWithWatchdog(s)
 		drive.refused["alive"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		after(3 * time.Second)
 		want := runtimeapi.HoldWrite{ControlModule: "m", Name: "alive", IOModule: "drive", Reason: "DeviceFailure"}
-		got := s.Report().Watchdogs
+		got := s.ReportedState().Watchdogs
 		require.Len(t, got, 1)
 		assert.Equal(t, want.Name, got[0].Name)
 		assert.Equal(t, want.IOModule, got[0].IOModule)
 		assert.Equal(t, want.Reason, got[0].Reason)
 		drive.with(func(f *fakeDevice) { delete(f.refused, "alive") })
 		after(2 * time.Second)
-		got = s.Report().Watchdogs
+		got = s.ReportedState().Watchdogs
 		assert.Empty(t, got)
 	})
 }
@@ -132,7 +132,7 @@ func TestUsersCannotWriteWatchdogs(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		defer s.keepAlive()()
 		driveWithWatchdog(s)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		result, refused := s.write("m/alive", "7")
 		require.Nil(t, refused)
 		assert.False(t, result.Done)

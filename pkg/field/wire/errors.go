@@ -73,7 +73,7 @@ type StatusError struct {
 // Error returns the status and the body.
 func (e *StatusError) Error() string { return fmt.Sprintf("%s answers %d: %s", e.Peer, e.Code, e.Body) }
 
-// StaleError means that a peer sends nothing any longer. Its last report may be outdated.
+// StaleError means that a peer sends nothing any longer. What it last reported may be outdated.
 type StaleError struct {
 	// Peer names the sender, such as "the probe".
 	Peer    string

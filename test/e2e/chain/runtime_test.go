@@ -216,10 +216,10 @@ func TestTwoUnitsReadSingleConnectionDeviceThroughProbe(t *testing.T) {
 	for _, unit := range []string{"mixing", "cleaning"} {
 		s.waitForContact(t, unit)
 		s.waitForTags(t, unit, "of-"+unit+"/temperature=215")
-		report, err := s.runtimeClient(t, unit).Report(t.Context())
+		reported, err := s.runtimeClient(t, unit).ReportedState(t.Context())
 		require.NoError(t, err)
-		require.Len(t, report.Modules, 1, unit)
-		assert.Equal(t, "probe", report.Modules[0].Via, unit)
+		require.Len(t, reported.Modules, 1, unit)
+		assert.Equal(t, "probe", reported.Modules[0].Via, unit)
 	}
 	assert.Equal(t, 1, d.Open())
 	// The probe moves, and both runtimes follow it.
@@ -312,7 +312,7 @@ func TestRuntimeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 	})
 	assert.LessOrEqual(t, time.Since(lost), time.Minute+harness.Loaded)
 	assert.Equal(t, "runtimes-2", podOf(t, s.name, unit.Status.RuntimePodName).Spec.NodeName)
-	// The successor may start before the cluster notices that the node is lost.
+	// The standby runtime may start before the cluster notices that the node is lost.
 	harness.Within(time.Minute).Until(t, func() string {
 		events := env.Events(t, s.name, "Unit", "mixing")
 		if len(harness.WithReason(events, corev1.EventTypeWarning, "RuntimeNodeLost"))+

@@ -203,7 +203,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 		assert.Equal(t, physicalv1alpha1.UnitIdle, unit.Status.State)
 		assert.Nil(t, unit.Status.Hold)
 		assert.True(t, meta.IsStatusConditionTrue(unit.Status.Conditions, "Restored"), unit.Status)
-		// A runtime ignores orders that are older than its last one, and its last one may be lost.
+		// A runtime ignores desired states that are older than its last one, and its last one may be lost.
 		list, err := units.List(ctx, metav1.ListOptions{})
 		require.NoError(t, err)
 		for _, unit := range list.Items {

@@ -51,7 +51,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			}
 			s.set(t, "lost", "speed", "1200")
 			well := harness.RecordObject[*v1alpha1.Unit](t, "well", s.units().Watch)
-			// Wait until the runtimes have measured their devices and received another order.
+			// Wait until the runtimes have measured their devices and received another desired state.
 			time.Sleep(runtimeapi.KeepAlive)
 			pods := map[string]*corev1.Pod{}
 			for _, unit := range []string{"lost", "well"} {
@@ -73,7 +73,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			})
 			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
 			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Contact+faultLimit+harness.Loaded)
-			// The last order may be up to one runtimeapi.KeepAlive older than the end of the server.
+			// The last desired state may be up to one runtimeapi.KeepAlive older than the end of the server.
 			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.Contact-runtimeapi.KeepAlive-time.Second)
 			// The runtime restarts, and must still know that it holds.
 			require.NoError(t, syscall.Kill(pidOf(t, pods["lost"]), syscall.SIGKILL))

@@ -134,7 +134,7 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	versions := harness.RecordObject[*v1alpha1.Unit](t, e.unit, e.units().Watch)
 	former := e.runtimePod(t, e.unit)
 	require.NoError(t, env.Host().CoreV1().Pods(e.name).Delete(t.Context(), former.Name, metav1.DeleteOptions{}))
-	e.waitForSuccessor(t, e.unit, former)
+	e.waitForNewRuntime(t, e.unit, former)
 	e.waitForMachine(process.Stopped)
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
 	for _, version := range versions.All() {

@@ -418,7 +418,7 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	expectDeviceHold(t, hold, "level", "Fault")
 }
 
-// A runtime hangs before or after it gets the order to hold. It wakes up when the Unit runs again with its successor.
+// A runtime hangs before or after it gets the desired state Holding. It wakes up when the Unit runs again with a new runtime.
 //
 // Req: S-11, S-17
 func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
@@ -435,7 +435,7 @@ func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
 			require.NoError(t, env.Cluster.LoseNode(c.node))
 			freeze(t, former)
 			c.sendHold(t)
-			c.site.waitForSuccessor(t, "mixing", former)
+			c.site.waitForNewRuntime(t, "mixing", former)
 			c.site.run(t, "mixing", v1alpha1.CommandRestart)
 			c.site.set(t, "mixing", "speed", "900")
 			require.NoError(t, syscall.Kill(pidOf(t, former), syscall.SIGCONT))
@@ -453,8 +453,8 @@ func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
 	}
 }
 
-// Req: S-11. The node of a runtime loses the server, and its kubelet. A successor takes over. Then the former runtime loses a device, and
-// holds by itself.
+// Req: S-11. The node of a runtime loses the server, and its kubelet. A standby runtime takes over. Then the former runtime loses a device,
+// and holds by itself.
 func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	network, err := harness.NewNetwork(100)
 	t.Cleanup(network.Remove)
@@ -485,7 +485,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	former := s.runtimePod(t, "mixing")
 	require.NoError(t, env.Cluster.LoseNode("doubled-1"))
 	require.NoError(t, network.Cut("office"))
-	unit := s.waitForSuccessor(t, "mixing", former)
+	unit := s.waitForNewRuntime(t, "mixing", former)
 	require.Equal(t, v1alpha1.UnitRunning, unit.Status.State, "replaced, the Unit is %s: %+v", unit.Status.State, unit.Status.Hold)
 	s.set(t, "mixing", "valve", "60")
 	s.ready(t, "mixing")
@@ -494,12 +494,12 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "valve")
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 
-	// The former runtime learns of its successor and disconnects from its devices.
+	// The former runtime learns of the takeover and disconnects from its devices.
 	require.NoError(t, network.Mend("pump"))
 	require.NoError(t, network.Mend("office"))
 	valves := devices["valve"]
 	harness.Within(replaceLimit).Until(t, func() string {
-		// One connection of the successor, one of the probe.
+		// One connection of the new runtime, one of the probe.
 		if open := valves.Open(); open > 2 {
 			return fmt.Sprintf("%d connections to the device are open", open)
 		}

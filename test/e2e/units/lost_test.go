@@ -17,11 +17,11 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// replaceLimit is the time until a lost runtime has a successor. The cluster needs 20 s of it to notice a lost node.
+// replaceLimit is the time until a lost runtime is replaced. The cluster needs 20 s of it to notice a lost node.
 const replaceLimit = 2 * time.Minute
 
-// waitForSuccessor waits until a Unit has a new runtime that is in contact.
-func (s site) waitForSuccessor(t *testing.T, unit string, former *corev1.Pod) *v1alpha1.Unit {
+// waitForNewRuntime waits until a Unit has a new runtime that is in contact.
+func (s site) waitForNewRuntime(t *testing.T, unit string, former *corev1.Pod) *v1alpha1.Unit {
 	t.Helper()
 	return harness.GetUntil(t, replaceLimit, unit, s.units().Get, func(u *v1alpha1.Unit) string {
 		if u.Status.RuntimePodUID == former.UID || u.Status.RuntimePodUID == "" ||
@@ -49,7 +49,7 @@ func freeze(t *testing.T, pod *corev1.Pod) {
 }
 
 // Req: S-03, S-11. The kubelet of the only node stops, and its containers go on. Two runtimes do not answer: the server shows by a
-// successor that it has seen the lost node. What answers stays as it is.
+// standby runtime that it has seen the lost node. What answers stays as it is.
 func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	pool := map[string]string{"pool": "silent"}
 	require.NoError(t, env.Cluster.AddNode(t.Context(), "silent-1", pool))
@@ -59,7 +59,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	spec := v1alpha1.UnitSpec{NodeSelector: pool, UnknownHoldAfter: &metav1.Duration{Duration: 10 * time.Second}}
 	s.addUnit(t, "well", spec, outputTag("speed", "pump", speed, "5"))
 	s.addUnit(t, "stuck", spec, outputTag("valve", "pump", valve, "7"))
-	// A Unit that holds gets its successor before the server sees the lost node.
+	// A Unit that holds gets its standby runtime before the server sees the lost node.
 	s.addUnit(t, "idle", spec, readOnlyTag("temperature", "pump", temperature))
 	s.ready(t, "idle")
 	for _, unit := range []string{"well", "stuck"} {
@@ -79,9 +79,9 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	freeze(t, stuck)
 	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "")
 	harness.Within(replaceLimit).Until(t, func() string {
-		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.SuccessorName("idle", idle.UID), metav1.GetOptions{})
+		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.TakeoverName("idle", idle.UID), metav1.GetOptions{})
 		if err != nil {
-			return "the runtime that does not answer has no successor: " + err.Error()
+			return "the runtime that does not answer has no standby runtime: " + err.Error()
 		}
 		return ""
 	})
@@ -119,7 +119,7 @@ func TestRuntimeIsReplacedWhileOldPodTerminates(t *testing.T) {
 	}
 	finalizers(`"test.fieldplane.dev/stuck"`)
 	require.NoError(t, pods.Delete(t.Context(), former.Name, metav1.DeleteOptions{}))
-	unit := s.waitForSuccessor(t, "mixing", former)
+	unit := s.waitForNewRuntime(t, "mixing", former)
 	assert.Equal(t, v1alpha1.UnitRunning, unit.Status.State, unit.Status.Hold)
 	assert.NotEqual(t, former.Name, unit.Status.RuntimePodName)
 	s.set(t, "mixing", "valve", "60")

@@ -104,7 +104,7 @@ func TestWatchdogStopsWithRuntime(t *testing.T) {
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	expectBeats("Held")
-	// In Held, a successor would soon continue the watchdog.
+	// In Held, a standby runtime would soon continue the watchdog.
 	s.run(t, "mixing", v1alpha1.CommandRestart)
 
 	pid := pidOf(t, s.runtimePod(t, "mixing"))

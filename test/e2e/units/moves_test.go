@@ -50,7 +50,7 @@ func TestDrainMovesRuntimeOrHoldsUnit(t *testing.T) {
 	env.MustKubectl(t, "", "cordon", "drained-2")
 	require.NoError(t,
 		env.Host().CoreV1().Pods(s.name).Delete(t.Context(), s.unit(t, "mixing").Status.RuntimePodName, metav1.DeleteOptions{}))
-	s.waitForHoldCause(t, contactLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "successor")
+	s.waitForHoldCause(t, contactLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "standby")
 	harness.Within(settleLimit).Until(t, func() string {
 		// A runtime writes a hold value again if it has lost the device for a moment.
 		if have := slices.Compact(d.written(1)); !slices.Equal(have, []string{"3=50", "3=60", "3=7"}) {

@@ -150,10 +150,10 @@ func hold(t *testing.T, address string) {
 	})
 	defer r.Stop()
 	r.Apply(config)
-	_, failure := r.PutOrder(t.Context(), runtimeapi.Order{UID: "unit-1", Revision: 1, State: isa88.Holding, Episode: "e1"})
+	_, failure := r.PutDesiredState(t.Context(), runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: isa88.Holding, Episode: "e1"})
 	require.Nil(t, failure)
 	testkit.Within(30*time.Second).Every(10*time.Millisecond).Until(t, func() string {
-		report := r.Report()
-		return testkit.Unless(report.Applied && len(report.Outstanding) == 0, "not held: %+v", report)
+		reported := r.ReportedState()
+		return testkit.Unless(reported.Applied && len(reported.Outstanding) == 0, "not held: %+v", reported)
 	})
 }

@@ -192,7 +192,7 @@ func tag(controlModule, name, more string) string {
 	return fmt.Sprintf(`{"controlModule":%q,"name":%q,"ioModule":"io","address":%[2]q%s}`, controlModule, name, more)
 }
 
-// startRuntime runs the writer of a running Unit. It gets only one order.
+// startRuntime runs the active runtime of a running Unit. It gets only one desired state.
 func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ...string) *runtime.Runtime {
 	r := runtime.New(runtime.Options{
 		Open:  func(config.Module) (driver.Device, error) { return fakeDevice{read: read}, nil },
@@ -207,7 +207,7 @@ func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ..
 		settings, strings.Join(tags, ",")))
 	require.NoError(s.t, err)
 	r.Apply(c)
-	_, refusal := r.PutOrder(s.t.Context(), runtimeapi.Order{UID: "1", Revision: 1, State: isa88.Running})
+	_, refusal := r.PutDesiredState(s.t.Context(), runtimeapi.DesiredState{UID: "1", Revision: 1, State: isa88.Running})
 	require.Nil(s.t, refusal)
 	var running sync.WaitGroup
 	running.Go(func() { r.Run(s.t.Context()) })
@@ -219,7 +219,7 @@ func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ..
 func waitForReason(t *testing.T, r *runtime.Runtime, reason string) {
 	t.Helper()
 	patiently.Until(t, func() string {
-		status := r.Report().Publishing
+		status := r.ReportedState().Publishing
 		return testkit.Unless(status != nil && status.Reason == reason, "the status is %+v, want %s", status, reason)
 	})
 }

@@ -54,7 +54,7 @@ func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
 		}
 		for _, t := range m.unheldOutputs(u) {
 			steps := u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold)
-			bound := max(orderLifetime, required.faultTime()) + steps + t.module.writeTime()
+			bound := max(desiredStateLifetime, required.faultTime()) + steps + t.module.writeTime()
 			report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
 		}
 	}

@@ -20,8 +20,8 @@ const (
 	probeLossTime = 5 * time.Second
 	// graceTime is the time from the runtime's verdict on a device to the hold.
 	graceTime = 5 * time.Second
-	// orderLifetime is how long a runtime follows its last order.
-	orderLifetime = 10 * time.Second
+	// desiredStateLifetime is how long a runtime follows its last desired state.
+	desiredStateLifetime = 10 * time.Second
 	// identityPeriod is the time between two checks of a device's identity.
 	identityPeriod = 5 * time.Second
 	// After a difference, an output gets at most maxRewrites writes within rewriteWindow, at most rewritePause apart.

@@ -151,7 +151,7 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 // removedOutputsAreHeld checks the outputs that an edit has taken from an active Unit.
 func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
 	if u.phase == deleted && m.disturbed(m.since(u.phaseBegan), history.Probe, history.Runtime) {
-		// The runtime of a deleted Unit gets no successor and no new config.
+		// The runtime of a deleted Unit gets no standby runtime and no new config.
 		return
 	}
 	for _, former := range u.plans[:len(u.plans)-1] {

@@ -79,7 +79,7 @@ func conditionsEndRuns(m *moment, u *unit, report suspect) {
 }
 
 func conditionsEndRunsWithoutServer(m *moment, u *unit, report suspect) {
-	// The runtime may have missed the order to run, and a deleted pod gets no successor.
+	// The runtime may have missed the desired state Running, and a deleted pod gets no standby runtime.
 	if !m.serverAway() || m.disturbed(m.before(u.phaseBegan, 0), history.Server) || m.disturbed(m.last(aftermath), history.Runtime) {
 		return
 	}

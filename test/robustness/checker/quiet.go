@@ -142,7 +142,7 @@ func (m *moment) mayHoldAt(u *unit, t *tag, at time.Time) bool {
 func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
 	var delay time.Duration
 	if m.anyDisturbed(m.before(entry.At, 0)) {
-		delay = orderLifetime
+		delay = desiredStateLifetime
 	}
 	sent := requested(m.Writes, m.before(entry.At, t.module.requestTime()), func(w history.Write) bool {
 		raw := t.raw(w.Tag.Value)

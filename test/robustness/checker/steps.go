@@ -225,8 +225,8 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Time) bool {
 	delay := t.module.requestTime()
 	if m.disturbed(m.before(at, 0), history.Runtime) {
-		// The runtime may miss the next order.
-		delay += max(orderLifetime, u.sequenceTime(name))
+		// The runtime may miss the next desired state.
+		delay += max(desiredStateLifetime, u.sequenceTime(name))
 	}
 	sent := m.before(at, delay)
 	wasDue := func(state v1alpha1.UnitState) bool {

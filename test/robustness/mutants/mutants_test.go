@@ -42,8 +42,8 @@ func mutants() []mutant {
 	}, {
 		name:    "an idle Unit writes hold values",
 		file:    "pkg/field/runtime/outputs/policy.go",
-		correct: `case latch != nil, order != nil && isa88.Holds(order.State):`,
-		faulty:  `case latch != nil, order != nil && (isa88.Holds(order.State) || order.State == isa88.Idle):`,
+		correct: `case latch != nil, desired != nil && isa88.Holds(desired.State):`,
+		faulty:  `case latch != nil, desired != nil && (isa88.Holds(desired.State) || desired.State == isa88.Idle):`,
 		rule:    "Quiet/written",
 	}, {
 		name:    "a new runtime repeats a sequence",

@@ -64,8 +64,8 @@ func triggers() []trigger {
 	}
 }
 
-// Moves returns a scenario for each sequence, in which the runtime's pod is deleted after the first write. Its successor is ready before
-// the last step ends.
+// Moves returns a scenario for each sequence, in which the runtime's pod is deleted after the first write. The standby runtime is ready
+// before the last step ends.
 func Moves() (all []Interruption) {
 	for _, t := range triggers() {
 		all = append(all, t.interrupt(moment{name: "after write 1", arrived: 1}, history.Deleted, false))

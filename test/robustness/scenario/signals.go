@@ -76,7 +76,7 @@ func (g *generator) endBySignal(unit Unit) {
 	case 1:
 		g.addLasting("pods", history.Disturbance{Kind: history.Deleted, Program: history.Runtime, Unit: unit.Name})
 	}
-	// After the longest pause, the last order has expired.
+	// After the longest pause, the last desired state has expired.
 	g.pause(0, 0, time.Second, 11*time.Second)
 	pick(g.r, g.trip, g.complete)(unit)
 }

@@ -75,13 +75,13 @@ spec:
           The server needs this time from the failure of a device until Holding is stored. Check its CPU, the disk of its store, and the
           load of the kube-apiserver.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
-    - alert: FieldplaneRuntimeWithoutOrders
-      expr: max by (namespace, pod) (fieldplane_runtime_since_order_seconds) > 60
+    - alert: FieldplaneRuntimeWithoutDesiredState
+      expr: max by (namespace, pod) (fieldplane_runtime_since_desired_state_seconds) > 60
       for: 1m
       labels:
         severity: warning
       annotations:
-        summary: 'Runtime {{ $labels.namespace }}/{{ $labels.pod }} has had no order for {{ $value | humanizeDuration }}'
+        summary: 'Runtime {{ $labels.namespace }}/{{ $labels.pod }} has had no desired state for {{ $value | humanizeDuration }}'
         description: >-
           Users cannot command its Unit or write values. The runtime holds the Unit by itself if it loses a device. Check the server, and
           whether it reaches TCP 9443 of the pod.
@@ -245,7 +245,7 @@ spec:
       annotations:
         summary: 'The controller {{ $labels.controller }} cannot reconcile an object of kind {{ $labels.kind }}'
         description: >-
-          Running Units may get no orders. The log of the server names the object. Do what its condition ReconcileFailed says.
+          Running Units may get no desired state. The log of the server names the object. Do what its condition ReconcileFailed says.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneStoreAlmostFull
       expr: max(apiserver_storage_size_bytes{job="fieldplane-apiserver"}) / max(fieldplane_store_quota_bytes) > 0.8

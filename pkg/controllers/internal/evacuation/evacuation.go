@@ -24,7 +24,7 @@ type Plant interface {
 // Usage is what a Node does for the plant.
 type Usage struct {
 	// Units are the active Units that depend on the Node, sorted. A Unit stays in the list until its move is complete: the new
-	// runtime is the writer, and the new probe reports.
+	// runtime is the active runtime, and the new probe reports.
 	Units []Unit
 	// Pods are the runtimes and probes that a drain must not evict, because active Units need them.
 	Pods []types.NamespacedName

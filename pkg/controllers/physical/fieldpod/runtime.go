@@ -16,10 +16,10 @@ const UnitAnnotation = "fieldplane.dev/unit"
 const UnitUIDLabel = "fieldplane.dev/unit-uid"
 
 const (
-	// runtimePrefix begins the name of the first runtime of a Unit, successorPrefix the names of all later ones. With one prefix another
-	// Unit could take the name of a successor.
-	runtimePrefix   = "unit-runtime-"
-	successorPrefix = "unit-successor-"
+	// runtimePrefix begins the name of the first runtime of a Unit, takeoverPrefix the names of all later ones. With one prefix another
+	// Unit could take the name of a later runtime.
+	runtimePrefix  = "unit-runtime-"
+	takeoverPrefix = "unit-takeover-"
 	// maxReadable is the length of the readable part of the name. Names of pods have at most 253 characters.
 	maxReadable = 200
 	// hashDigits is the number of hex digits that replace the rest of a long name.
@@ -38,23 +38,23 @@ func RuntimeName(unit string) string {
 	return runtimePrefix + readable + "-" + hex.EncodeToString(sum[:])[:hashDigits]
 }
 
-// SuccessorName returns the name of the pod that replaces another one. The replaced pod may still exist.
-func SuccessorName(unit string, replaced types.UID) string {
+// TakeoverName returns the name of the pod that replaces another one. The replaced pod may still exist.
+func TakeoverName(unit string, replaced types.UID) string {
 	sum := sha256.Sum256([]byte(replaced))
-	return successorBase(unit) + hex.EncodeToString(sum[:])[:hashDigits]
+	return takeoverBase(unit) + hex.EncodeToString(sum[:])[:hashDigits]
 }
 
-func successorBase(unit string) string {
-	return successorPrefix + strings.TrimPrefix(RuntimeName(unit), runtimePrefix) + "-"
+func takeoverBase(unit string) string {
+	return takeoverPrefix + strings.TrimPrefix(RuntimeName(unit), runtimePrefix) + "-"
 }
 
-// isRuntimeName reports whether a name is that of a Unit's first runtime, or of a successor.
+// isRuntimeName reports whether a name is that of a Unit's first runtime, or of a later one.
 func isRuntimeName(name, unit string) bool {
 	if name == RuntimeName(unit) {
 		return true
 	}
-	hash, successor := strings.CutPrefix(name, successorBase(unit))
-	return successor && len(hash) == hashDigits
+	hash, found := strings.CutPrefix(name, takeoverBase(unit))
+	return found && len(hash) == hashDigits
 }
 
 // UnitOf returns the name of the Unit that an object was created for, and false for other objects.

@@ -105,22 +105,22 @@ func TestRuntimeNamesAreUnique(t *testing.T) {
 	assert.Equal(t, "unit-runtime-mixer", RuntimeName("mixer"))
 }
 
-// The UID of a Unit's runtime is in its status, so everyone who sees the Unit knows the name of the next successor.
+// The UID of a Unit's runtime is in its status, so everyone who sees the Unit knows the name of the next standby runtime.
 //
 // Req: S-03
-func TestSuccessorNamesAreReserved(t *testing.T) {
+func TestTakeoverNamesAreReserved(t *testing.T) {
 	for _, unit := range []string{"mixer", strings.Repeat("a", 253)} {
-		successor := SuccessorName(unit, "7f1c")
+		takeover := TakeoverName(unit, "7f1c")
 		pod := &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: successor, Labels: Labels(Unit), Annotations: map[string]string{UnitAnnotation: unit}},
+			ObjectMeta: metav1.ObjectMeta{Name: takeover, Labels: Labels(Unit), Annotations: map[string]string{UnitAnnotation: unit}},
 		}
 		of, ours := UnitOf(pod)
 		assert.Equal(t, unit, of)
 		require.True(t, ours, unit)
-		assert.LessOrEqual(t, len(successor), 253, unit)
-		for i := range successor {
-			other := successor[i:]
-			assert.NotEqual(t, successor, RuntimeName(other), "Unit %s", other)
+		assert.LessOrEqual(t, len(takeover), 253, unit)
+		for i := range takeover {
+			other := takeover[i:]
+			assert.NotEqual(t, takeover, RuntimeName(other), "Unit %s", other)
 		}
 	}
 }

@@ -120,7 +120,7 @@ func TestControllerProbeDecidesState(t *testing.T) {
 		require.NoError(t, s.ours.PhysicalV1alpha1().Controllers(ns).Delete(s.ctx, "edge", metav1.DeleteOptions{}))
 		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound)
 		assert.Equal(t, "False ControllerNotFound", s.controllerFound("flow"))
-		// Three pods: the first one, its successor, and the one on the other node.
+		// Three pods: the first one, its replacement, and the one on the other node.
 		assert.EqualValues(t, 3, s.probe.opened.Load(), "want one for each of three pods")
 	})
 }

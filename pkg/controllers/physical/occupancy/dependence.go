@@ -49,10 +49,10 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	for _, pod := range u.runtimes {
 		switch {
 		case pod.Spec.NodeName != name:
-		case u.isWriter(pod):
+		case u.isActiveRuntime(pod):
 			d.add(pod, p.runtimeBlocker(u, pod))
 		default:
-			// A successor is about to take over here, or a former runtime has not ended yet.
+			// A standby runtime is about to take over here, or a former runtime has not ended yet.
 			d.add(pod, "")
 		}
 	}
@@ -72,15 +72,15 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	return d
 }
 
-// runtimeBlocker returns why the writer of a Unit cannot hand over to a runtime on another node, or "".
-func (p *Plant) runtimeBlocker(u activeUnit, writer *corev1.Pod) string {
+// runtimeBlocker returns why the active runtime of a Unit cannot hand over to a runtime on another node, or "".
+func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 	elsewhere := func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != "" && pod.Spec.NodeName != writer.Spec.NodeName && pod.DeletionTimestamp == nil
+		return pod.Spec.NodeName != "" && pod.Spec.NodeName != activeRuntime.Spec.NodeName && pod.DeletionTimestamp == nil
 	}
-	if !slices.ContainsFunc(u.runtimes, elsewhere) && !hosted.HasDestination(p.Nodes, writer) {
-		return "its runtime " + noDestination(writer)
+	if !slices.ContainsFunc(u.runtimes, elsewhere) && !hosted.HasDestination(p.Nodes, activeRuntime) {
+		return "its runtime " + noDestination(activeRuntime)
 	}
-	// Such a successor takes over through the probe. It finds out only afterwards whether its own node reaches the device.
+	// The standby runtime then takes over through the probe. It finds out only afterwards whether its own node reaches the device.
 	for _, module := range u.modules {
 		unproven := u.lacksConnections(module.Name, true) && !u.lacksConnections(module.Name, false)
 		if unproven && len(u.Spec.NodeSelector) == 0 {
@@ -92,19 +92,19 @@ func (p *Plant) runtimeBlocker(u activeUnit, writer *corev1.Pod) string {
 
 // handoverBlocker returns why the move of a runtime is stuck, or "".
 func (p *Plant) handoverBlocker(u activeUnit) string {
-	// A successor that finds no room gets another try with a smaller size.
+	// A standby runtime that finds no room gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
 		p.lasts(deployed.LastTransitionTime, hosted.RecreateInterval) {
 		return "its next runtime cannot start: " + deployed.Message
 	}
-	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isWriter(pod) && pod.DeletionTimestamp == nil })
+	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && pod.DeletionTimestamp == nil })
 	// A handover waits for the end of a sequence.
 	if i < 0 || !p.lasts(u.runtimes[i].CreationTimestamp, patience) || runsSequence(u.Unit) {
 		return ""
 	}
-	if successor := u.runtimes[i]; successor.Status.Phase == corev1.PodRunning {
-		return fmt.Sprintf("its next runtime %s does not reach all devices from node %s", successor.Name, successor.Spec.NodeName)
+	if standby := u.runtimes[i]; standby.Status.Phase == corev1.PodRunning {
+		return fmt.Sprintf("its next runtime %s does not reach all devices from node %s", standby.Name, standby.Spec.NodeName)
 	}
 	return fmt.Sprintf("its next runtime %s does not start", u.runtimes[i].Name)
 }
@@ -176,7 +176,7 @@ func (p *Plant) needsProbeForNow(u activeUnit) bool {
 	if u.Status.State == v1alpha1.UnitHeld {
 		return false
 	}
-	if len(u.runtimes) != 1 || !u.isWriter(u.runtimes[0]) {
+	if len(u.runtimes) != 1 || !u.isActiveRuntime(u.runtimes[0]) {
 		return true
 	}
 	leaves := hosted.Draining(p.Nodes, u.runtimes[0]) && hosted.HasDestination(p.Nodes, u.runtimes[0])

@@ -56,12 +56,12 @@ func (u activeUnit) needsProof(module *v1alpha1.IOModule) bool {
 	return u.Status.State != v1alpha1.UnitHeld && mayAnswer(module) && u.lacksConnections(module.Name, true)
 }
 
-// provenNode returns the node of the Unit's writer if a module of the probe needs that proof, or "".
+// provenNode returns the node of the Unit's active runtime if a module of the probe needs that proof, or "".
 func (u activeUnit) provenNode(probe *corev1.Pod) string {
 	needs := func(module *v1alpha1.IOModule) bool {
 		return module.Status.ProbePodName == probe.Name && u.needsProof(module)
 	}
-	if i := slices.IndexFunc(u.runtimes, u.isWriter); i >= 0 && slices.ContainsFunc(u.modules, needs) {
+	if i := slices.IndexFunc(u.runtimes, u.isActiveRuntime); i >= 0 && slices.ContainsFunc(u.modules, needs) {
 		return u.runtimes[i].Spec.NodeName
 	}
 	return ""

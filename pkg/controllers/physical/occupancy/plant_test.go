@@ -207,7 +207,7 @@ func withPod(node string, kind fieldpod.Kind, name string, phase corev1.PodPhase
 }
 
 func otherRuntime(node string, phase corev1.PodPhase, age time.Duration) change {
-	return withPod(node, fieldpod.Unit, fieldpod.SuccessorName("mixer", "1"), phase, age)
+	return withPod(node, fieldpod.Unit, fieldpod.TakeoverName("mixer", "1"), phase, age)
 }
 
 func blind(d time.Duration) change {
@@ -260,9 +260,9 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"device lost for long":        {changes{blind(time.Hour)}, "DeviceLost", false},
 		"no room just now":            {changes{runtimeOnOld, noRoom(0)}, moving, false},
 		"no room for long":            {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
-		"successor does not start":    {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
-		"successor without devices":   {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
-		"successor awaits sequence":   {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},
+		"standby does not start":      {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
+		"standby without devices":     {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
+		"standby awaits sequence":     {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},
 		"stuck handover elsewhere":    {changes{otherRuntime("third", running, time.Hour)}, "cannot move while its next runtime", false},
 		"former runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
 		"former runtime on lost node": {changes{otherRuntime("third", running, time.Hour), deleted}, moving, true},

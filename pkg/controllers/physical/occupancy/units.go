@@ -46,7 +46,7 @@ func (p *Plant) activeIn(namespace string) []activeUnit {
 		}
 		u := activeUnit{Unit: unit, runtimes: runtimes[unit.Name], lacksConnections: shared}
 		count := len(u.runtimes)
-		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isWriter(pod) && p.isStuck(pod) })
+		u.runtimes = slices.DeleteFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && p.isStuck(pod) })
 		u.hasStuckPod = len(u.runtimes) < count
 		slices.SortFunc(u.runtimes, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 		for _, name := range p.Index.ModulesOf(work.Key(unit)) {
@@ -67,4 +67,4 @@ func (p *Plant) isStuck(pod *corev1.Pod) bool {
 	return pod.DeletionTimestamp != nil && (p.healthOf(pod.Spec.NodeName).Lost || p.lasts(*pod.DeletionTimestamp, patience))
 }
 
-func (u activeUnit) isWriter(pod *corev1.Pod) bool { return pod.UID == u.Status.RuntimePodUID }
+func (u activeUnit) isActiveRuntime(pod *corev1.Pod) bool { return pod.UID == u.Status.RuntimePodUID }

@@ -25,24 +25,24 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// BenchmarkAThousandRuntimes sends an order to each of a thousand runtimes over existing connections with mutual TLS. It also reports
-// the cost of idle sessions. Both ends run in this process, so the server causes about half of the cost.
+// BenchmarkAThousandRuntimes sends a desired state to each of a thousand runtimes over existing connections with mutual TLS. It also
+// reports the cost of idle sessions. Both ends run in this process, so the server causes about half of the cost.
 func BenchmarkAThousandRuntimes(b *testing.B) {
 	const units = 1000
 	ca := probetest.NewAuthority(b)
 	var taken atomic.Int64
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		report := runtimeapi.Report{Runtime: runtimeapi.RuntimeInfo{BootID: "b", UID: "u"}}
+		reported := runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{BootID: "b", UID: "u"}}
 		if r.Method == http.MethodPut {
 			taken.Add(1)
-			_ = json.NewEncoder(w).Encode(report)
+			_ = json.NewEncoder(w).Encode(reported)
 			return
 		}
 		ticker := time.NewTicker(wire.Heartbeat)
 		defer ticker.Stop()
 		for {
-			report.Runtime.Time = time.Now()
-			if json.NewEncoder(w).Encode(report) != nil || http.NewResponseController(w).Flush() != nil {
+			reported.Runtime.Time = time.Now()
+			if json.NewEncoder(w).Encode(reported) != nil || http.NewResponseController(w).Flush() != nil {
 				return
 			}
 			select {
@@ -68,7 +68,7 @@ func BenchmarkAThousandRuntimes(b *testing.B) {
 			changed:    func(types.NamespacedName) {},
 			distrusted: func(string) {},
 		}
-		sessions[i].start(ctx, &runtimeapi.Order{UID: "u", Revision: 1, State: isa88.Idle})
+		sessions[i].start(ctx, &runtimeapi.DesiredState{UID: "u", Revision: 1, State: isa88.Idle})
 	}
 	defer func() {
 		cancel()
@@ -100,14 +100,14 @@ func BenchmarkAThousandRuntimes(b *testing.B) {
 		revision++
 		from := taken.Load()
 		for _, l := range sessions {
-			l.setOrder(runtimeapi.Order{UID: "u", Revision: revision, State: isa88.Holding})
+			l.setDesired(runtimeapi.DesiredState{UID: "u", Revision: revision, State: isa88.Holding})
 		}
 		for taken.Load() < from+units {
 			time.Sleep(100 * time.Microsecond)
 		}
 	}
 	b.StopTimer()
-	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/units, "ns/order")
+	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/units, "ns/request")
 	b.ReportMetric(100*float64(idle)/float64(watched), "%cpu-idle")
 	b.ReportMetric(float64(memory.HeapInuse+memory.StackInuse)/units/1024, "KiB/unit")
 	b.ReportMetric(float64(runtime.NumGoroutine())/units, "goroutines/unit")

@@ -26,41 +26,41 @@ type Contact struct {
 	// Gone is true if the pod no longer exists, but its runtime may have written hold values: it was deleted by force, it reported a latch,
 	// or it was silent for runtimeapi.Contact.
 	Gone bool
-	// Report is the last report, or the zero value.
-	Report    runtimeapi.Report
+	// Reported is the last reported state, or the zero value.
+	Reported  runtimeapi.ReportedState
 	InContact bool
-	// Silent is the time since the last report.
+	// Silent is the time since the runtime last reported.
 	Silent time.Duration
 }
 
 // leavesDoubt reports whether a runtime may have written hold values before its pod was deleted or ended.
 func (c Contact) leavesDoubt(ended bool) bool {
 	mayStillRun := !ended && !c.Terminating
-	return c.Silent > runtimeapi.Contact || c.Report.Latch != nil || mayStillRun
+	return c.Silent > runtimeapi.Contact || c.Reported.Latch != nil || mayStillRun
 }
 
-// goneFor is the time until the controller forgets a deleted runtime. Its successor reads its first values earlier.
+// goneFor is the time until the controller forgets a deleted runtime. The next one reads its first values earlier.
 const goneFor = 10 * time.Minute
 
-// Tell sends an order to the runtime, at once and then every runtimeapi.KeepAlive, until the next order.
-// It ignores orders with an old revision.
-func (c *Controller) Tell(unit types.NamespacedName, order runtimeapi.Order) {
+// Tell sends a desired state to the runtime, at once and then every runtimeapi.KeepAlive, until the next one.
+// It ignores desired states with an old revision.
+func (c *Controller) Tell(unit types.NamespacedName, desired runtimeapi.DesiredState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if before, ok := c.orders[unit]; ok && before.UID == order.UID && (order.Revision < before.Revision || order == before) {
+	if before, ok := c.desiredStates[unit]; ok && before.UID == desired.UID && (desired.Revision < before.Revision || desired == before) {
 		return
 	}
-	c.orders[unit] = order
+	c.desiredStates[unit] = desired
 	for _, s := range c.sessions[unit] {
-		s.setOrder(order)
+		s.setDesired(desired)
 	}
 }
 
-// Forget stops sending the order.
+// Forget stops sending the desired state.
 func (c *Controller) Forget(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.orders, unit)
+	delete(c.desiredStates, unit)
 	for _, s := range c.sessions[unit] {
 		s.forget()
 	}
@@ -76,8 +76,8 @@ func (c *Controller) End(unit types.NamespacedName, pod types.UID) bool {
 	return s != nil && s.end()
 }
 
-// Report returns the contacts with the runtimes of a Unit, oldest pod first.
-func (c *Controller) Report(unit types.NamespacedName) []Contact {
+// Contacts returns the contacts with the runtimes of a Unit, oldest pod first.
+func (c *Controller) Contacts(unit types.NamespacedName) []Contact {
 	c.mu.Lock()
 	sessions := slices.AppendSeq(slices.Clone(c.gone[unit]), maps.Values(c.sessions[unit]))
 	gone := len(c.gone[unit])
@@ -93,7 +93,7 @@ func (c *Controller) Report(unit types.NamespacedName) []Contact {
 	return contacts
 }
 
-// Silence returns the time since a runtime's last report, or since this controller started.
+// Silence returns the time since a runtime last reported, or since this controller started.
 func (c *Controller) Silence(pod *corev1.Pod) time.Duration {
 	unit, _ := fieldpod.UnitOf(pod)
 	c.mu.Lock()
@@ -107,7 +107,7 @@ func (c *Controller) Silence(pod *corev1.Pod) time.Duration {
 	return c.Clock.Since(c.startedAt)
 }
 
-// checkContacts reports runtimes that fell silent or take no orders.
+// checkContacts reports runtimes that fell silent or accept no desired state.
 func (c *Controller) checkContacts(ctx context.Context) {
 	work.Every(ctx, c.Clock, contactCheck, func() {
 		for _, s := range c.all() {

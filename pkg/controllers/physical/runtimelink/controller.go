@@ -1,5 +1,5 @@
-// Package runtimelink connects the server to the runtimes of Units: it receives their reports and sends them the orders of the Unit's
-// controller (P-16b). It makes no decisions.
+// Package runtimelink connects the server to the runtimes of Units: it receives their reported states and sends them the desired state from
+// the Unit's controller (P-16b). It makes no decisions.
 //
 // RBAC in the host cluster: pods get, list, watch.
 package runtimelink
@@ -41,8 +41,8 @@ const (
 
 // Runtime is a client of a Unit's runtime, such as *runtimeclient.Client.
 type Runtime interface {
-	WatchReports(ctx context.Context, handle func(runtimeapi.Report)) error
-	Put(ctx context.Context, order runtimeapi.Order) (*runtimeapi.Report, error)
+	WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error
+	Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error)
 	Close()
 }
 
@@ -62,7 +62,7 @@ type Options struct {
 	Connect func(namespace, address string) Runtime
 	// Distrusted is called with a namespace whenever a runtime or the server refuses the other's certificate. It must not block.
 	Distrusted func(namespace string)
-	// Changed is called when the result of Report changes, except its times. It must not block.
+	// Changed is called when the result of Contacts changes, except its times. It must not block.
 	Changed func(unit types.NamespacedName)
 	Clock   clock.WithTicker
 }
@@ -75,10 +75,10 @@ type Controller struct {
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
 	delays     *delays
 
-	mu        sync.Mutex
-	startedAt time.Time
-	orders    map[types.NamespacedName]runtimeapi.Order
-	sessions  map[types.NamespacedName]map[types.UID]*session
+	mu            sync.Mutex
+	startedAt     time.Time
+	desiredStates map[types.NamespacedName]runtimeapi.DesiredState
+	sessions      map[types.NamespacedName]map[types.UID]*session
 	// gone has former runtimes that may have written hold values. See Contact.Gone.
 	gone map[types.NamespacedName][]*session
 }
@@ -86,13 +86,13 @@ type Controller struct {
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{
-		Options:    o,
-		podsByUnit: hosted.PodsByUnit(o.Pods),
-		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
-		delays:     &delays{clock: o.Clock, byUnit: map[types.NamespacedName]reportedDelays{}},
-		orders:     map[types.NamespacedName]runtimeapi.Order{},
-		sessions:   map[types.NamespacedName]map[types.UID]*session{},
-		gone:       map[types.NamespacedName][]*session{},
+		Options:       o,
+		podsByUnit:    hosted.PodsByUnit(o.Pods),
+		queue:         work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		delays:        &delays{clock: o.Clock, byUnit: map[types.NamespacedName]reportedDelays{}},
+		desiredStates: map[types.NamespacedName]runtimeapi.DesiredState{},
+		sessions:      map[types.NamespacedName]map[types.UID]*session{},
+		gone:          map[types.NamespacedName][]*session{},
 	}
 	c.sources = []watch.Source{watch.OnChange(o.Pods, c.podChanged)}
 	return c

@@ -40,15 +40,15 @@ const (
 
 func mixer() types.NamespacedName { return types.NamespacedName{Namespace: ns, Name: "mixer"} }
 
-// fakeRuntime is a runtime without a network. Tests set its reports, and whether it accepts orders.
+// fakeRuntime is a runtime without a network. Tests set its reported states, and whether it accepts desired states.
 type fakeRuntime struct {
-	mu      sync.Mutex
-	report  runtimeapi.Report
-	orders  []runtimeapi.Order
-	streams map[chan struct{}]bool
-	// refuse is the error of streams and orders, or nil.
+	mu            sync.Mutex
+	reported      runtimeapi.ReportedState
+	desiredStates []runtimeapi.DesiredState
+	streams       map[chan struct{}]bool
+	// refuse is the error of streams and of Put, or nil.
 	refuse error
-	// hang: orders block until their context ends.
+	// hang: Put blocks until its context ends.
 	hang      bool
 	following int
 	closed    int
@@ -57,12 +57,12 @@ type fakeRuntime struct {
 
 func newFakeRuntime(uid string) *fakeRuntime {
 	return &fakeRuntime{
-		report:  runtimeapi.Report{Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: uid, ConfigHash: "h"}},
-		streams: map[chan struct{}]bool{},
+		reported: runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: uid, ConfigHash: "h"}},
+		streams:  map[chan struct{}]bool{},
 	}
 }
 
-func (f *fakeRuntime) WatchReports(ctx context.Context, handle func(runtimeapi.Report)) error {
+func (f *fakeRuntime) WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error {
 	f.mu.Lock()
 	if err := f.refuse; err != nil {
 		f.mu.Unlock()
@@ -72,7 +72,7 @@ func (f *fakeRuntime) WatchReports(ctx context.Context, handle func(runtimeapi.R
 	f.streams[news] = true
 	f.following++
 	f.watches++
-	report := f.report
+	reported := f.reported
 	f.mu.Unlock()
 	defer func() {
 		f.mu.Lock()
@@ -81,7 +81,7 @@ func (f *fakeRuntime) WatchReports(ctx context.Context, handle func(runtimeapi.R
 		f.following--
 	}()
 	for {
-		handle(report)
+		handle(reported)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -89,7 +89,7 @@ func (f *fakeRuntime) WatchReports(ctx context.Context, handle func(runtimeapi.R
 		}
 		f.mu.Lock()
 		err := f.refuse
-		report = f.report
+		reported = f.reported
 		f.mu.Unlock()
 		if err != nil {
 			return err
@@ -97,9 +97,9 @@ func (f *fakeRuntime) WatchReports(ctx context.Context, handle func(runtimeapi.R
 	}
 }
 
-func (f *fakeRuntime) Put(ctx context.Context, order runtimeapi.Order) (*runtimeapi.Report, error) {
+func (f *fakeRuntime) Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error) {
 	f.mu.Lock()
-	f.orders = append(f.orders, order)
+	f.desiredStates = append(f.desiredStates, desired)
 	refuse := f.refuse
 	hang := f.hang
 	f.mu.Unlock()
@@ -110,11 +110,11 @@ func (f *fakeRuntime) Put(ctx context.Context, order runtimeapi.Order) (*runtime
 	if refuse != nil {
 		return nil, refuse
 	}
-	f.say(func(r *runtimeapi.Report) {
-		r.Order = &order
+	f.say(func(r *runtimeapi.ReportedState) {
+		r.Desired = &desired
 		r.Applied = true
 	})
-	return &runtimeapi.Report{}, nil
+	return &runtimeapi.ReportedState{}, nil
 }
 
 func (f *fakeRuntime) Close() {
@@ -123,12 +123,12 @@ func (f *fakeRuntime) Close() {
 	f.closed++
 }
 
-// say changes the report and sends it. An unchanged report is a heartbeat.
-func (f *fakeRuntime) say(change func(*runtimeapi.Report)) {
+// say changes the reported state and sends it. An unchanged one is a heartbeat.
+func (f *fakeRuntime) say(change func(*runtimeapi.ReportedState)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if change != nil {
-		change(&f.report)
+		change(&f.reported)
 	}
 	for news := range f.streams {
 		select {
@@ -145,10 +145,10 @@ func (f *fakeRuntime) set(change func()) {
 	f.say(nil)
 }
 
-func (f *fakeRuntime) taken() []runtimeapi.Order {
+func (f *fakeRuntime) taken() []runtimeapi.DesiredState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return append([]runtimeapi.Order(nil), f.orders...)
+	return append([]runtimeapi.DesiredState(nil), f.desiredStates...)
 }
 
 func (f *fakeRuntime) now(read func() int) int {
@@ -230,98 +230,98 @@ func (s *site) await(what string, done func() bool) {
 	testkit.Within(patient).Every(2*time.Millisecond).For(s.t, what, done)
 }
 
-// report returns the report of the only runtime, the name of its pod, and whether it is in contact.
-func (s *site) report() (runtimeapi.Report, string, bool) {
-	contacts := slices.DeleteFunc(s.c.Report(mixer()), func(c Contact) bool { return c.Gone })
+// reportedState returns the reported state of the only runtime, the name of its pod, and whether it is in contact.
+func (s *site) reportedState() (runtimeapi.ReportedState, string, bool) {
+	contacts := slices.DeleteFunc(s.c.Contacts(mixer()), func(c Contact) bool { return c.Gone })
 	if len(contacts) == 0 {
-		return runtimeapi.Report{}, "", false
+		return runtimeapi.ReportedState{}, "", false
 	}
 	last := contacts[len(contacts)-1]
-	return last.Report, last.Pod, last.InContact
+	return last.Reported, last.Pod, last.InContact
 }
 
 func (s *site) contact(want bool) func() bool {
 	return func() bool {
-		_, _, is := s.report()
+		_, _, is := s.reportedState()
 		return is == want
 	}
 }
 
-func order(revision int64, state isa88.State) runtimeapi.Order {
-	return runtimeapi.Order{UID: "uid-of-mixer", Revision: revision, State: state}
+func desiredState(revision int64, state isa88.State) runtimeapi.DesiredState {
+	return runtimeapi.DesiredState{UID: "uid-of-mixer", Revision: revision, State: state}
 }
 
 // Req: P-16b
-func TestOrderIsSentAndReported(t *testing.T) {
+func TestDesiredStateIsSentAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), order(1, isa88.Idle))
-		report, pod, contact := s.report()
+		s.c.Tell(mixer(), desiredState(1, isa88.Idle))
+		reported, pod, contact := s.reportedState()
 		assert.Empty(t, pod, "without a pod")
 		assert.False(t, contact, "without a pod")
-		assert.False(t, report.Applied, "without a pod")
+		assert.False(t, reported.Applied, "without a pod")
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("contact", s.contact(true))
-		report, pod, _ = s.report()
+		reported, pod, _ = s.reportedState()
 		assert.Equal(t, "unit-runtime-mixer", pod, "want boot ID b1 of unit-runtime-mixer")
-		assert.Equal(t, "b1", report.Runtime.BootID)
-		s.await("first order applied", func() bool {
-			report, _, _ := s.report()
-			return report.Applied && report.Order.Revision == 1
+		assert.Equal(t, "b1", reported.Runtime.BootID)
+		s.await("first desired state applied", func() bool {
+			reported, _, _ := s.reportedState()
+			return reported.Applied && reported.Desired.Revision == 1
 		})
-		orderedAt := time.Now()
-		s.c.Tell(mixer(), order(2, isa88.Holding))
-		s.await("second order applied", func() bool {
-			report, _, _ := s.report()
-			return report.Order.Revision == 2
+		sentAt := time.Now()
+		s.c.Tell(mixer(), desiredState(2, isa88.Holding))
+		s.await("second desired state applied", func() bool {
+			reported, _, _ := s.reportedState()
+			return reported.Desired.Revision == 2
 		})
-		// A later repetition would also deliver the order.
-		assert.Less(t, time.Since(orderedAt), runtimeapi.KeepAlive, "want less than the time between repetitions")
+		// A later repetition would also deliver the desired state.
+		assert.Less(t, time.Since(sentAt), runtimeapi.KeepAlive, "want less than the time between repetitions")
 		assert.NotZero(t, s.changes.Load(), "want at least one")
 	})
 }
 
 // Req: P-16b
-func TestRepeatedOrOldOrderIsIgnored(t *testing.T) {
+func TestRepeatedOrOldDesiredStateIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), order(5, isa88.Running))
+		s.c.Tell(mixer(), desiredState(5, isa88.Running))
 		s.await("contact", s.contact(true))
-		// After the first report of a stream, the order is repeated if the runtime does not know it.
-		s.await("order received", func() bool { return len(f.taken()) >= 1 })
+		// After the first reported state of a stream, the desired state is repeated if the runtime does not know it.
+		s.await("desired state received", func() bool { return len(f.taken()) >= 1 })
 		time.Sleep(50 * time.Millisecond)
 		before := len(f.taken())
-		s.c.Tell(mixer(), order(5, isa88.Running))
-		s.c.Tell(mixer(), order(4, isa88.Idle))
+		s.c.Tell(mixer(), desiredState(5, isa88.Running))
+		s.c.Tell(mixer(), desiredState(4, isa88.Idle))
 		time.Sleep(50 * time.Millisecond)
 		assert.Len(t, f.taken(), before)
-		renewed := runtimeapi.Order{UID: "another", Revision: 1, State: isa88.Idle}
+		renewed := runtimeapi.DesiredState{UID: "another", Revision: 1, State: isa88.Idle}
 		s.c.Tell(mixer(), renewed)
-		s.await("order of the new Unit with the same name", func() bool {
-			orders := f.taken()
-			return orders[len(orders)-1] == renewed
+		s.await("desired state of the new Unit with the same name", func() bool {
+			desiredStates := f.taken()
+			return desiredStates[len(desiredStates)-1] == renewed
 		})
-		_, _, contact := s.report()
+		_, _, contact := s.reportedState()
 		assert.False(t, contact, "runtime of the former Unit is in contact with the new Unit")
 	})
 }
 
 // Req: P-16b
-func TestOrderIsRepeated(t *testing.T) {
+func TestDesiredStateIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.await("contact", s.contact(true))
-		// settled waits until no more orders arrive, and returns their number.
+		// settled waits until no more desired states arrive, and returns their number.
 		settled := func() int {
 			n := -1
-			s.await("no more orders", func() bool {
+			s.await("no more desired states", func() bool {
 				last := n
 				n = len(f.taken())
 				time.Sleep(5 * time.Millisecond)
@@ -330,20 +330,20 @@ func TestOrderIsRepeated(t *testing.T) {
 			return n
 		}
 		step := func(d time.Duration) {
-			f.say(func(r *runtimeapi.Report) { r.Runtime.Time = r.Runtime.Time.Add(d) })
+			f.say(func(r *runtimeapi.ReportedState) { r.Runtime.Time = r.Runtime.Time.Add(d) })
 			settled()
 			fakeClock.Step(d)
 		}
 		n := settled()
 		step(runtimeapi.KeepAlive)
-		s.await("order repeated", func() bool { return len(f.taken()) > n })
+		s.await("desired state repeated", func() bool { return len(f.taken()) > n })
 
 		f.mu.Lock()
 		f.refuse = errors.New("it is busy")
 		f.mu.Unlock()
 		n = settled()
 		fakeClock.Step(runtimeapi.KeepAlive)
-		s.await("order refused", func() bool { return len(f.taken()) > n })
+		s.await("desired state refused", func() bool { return len(f.taken()) > n })
 		n = settled()
 		for range 5 {
 			fakeClock.Step(lastReconnect)
@@ -353,51 +353,54 @@ func TestOrderIsRepeated(t *testing.T) {
 	})
 }
 
-// Req: P-16b (HOLD does not wait for an order that hangs)
-func TestNewOrderCancelsHangingOrder(t *testing.T) {
+// Req: P-16b (HOLD does not wait for a desired state that hangs)
+func TestNewDesiredStateCancelsHangingRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		f.hang = true
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.await("first order hangs", func() bool { return len(f.taken()) == 1 })
-		alarms := order(2, isa88.Running)
+		s.await("first desired state hangs", func() bool { return len(f.taken()) == 1 })
+		alarms := desiredState(2, isa88.Running)
 		alarms.Alarms = "[]"
 		s.c.Tell(mixer(), alarms)
 		time.Sleep(20 * time.Millisecond)
-		assert.Len(t, f.taken(), 1, "want 1: an order that only changes alarms must not interrupt")
-		s.c.Tell(mixer(), order(3, isa88.Holding))
-		s.await("HOLD received", func() bool { orders := f.taken(); return orders[len(orders)-1].State == isa88.Holding })
+		assert.Len(t, f.taken(), 1, "want 1: a desired state that only changes alarms must not interrupt")
+		s.c.Tell(mixer(), desiredState(3, isa88.Holding))
+		s.await("HOLD received", func() bool {
+			desiredStates := f.taken()
+			return desiredStates[len(desiredStates)-1].State == isa88.Holding
+		})
 	})
 }
 
 // Req: E-02
-func TestHandoverStaysUntilRuntimeTakesAnOrder(t *testing.T) {
-	for writer, want := range map[string]bool{"p1": true, "p2": false} {
+func TestHandoverStaysUntilRuntimeAcceptsIt(t *testing.T) {
+	for activeRuntime, want := range map[string]bool{"p1": true, "p2": false} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeRuntime("uid-of-mixer")
 			f.hang = true
 			s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-			last := func() runtimeapi.Order {
+			last := func() runtimeapi.DesiredState {
 				synctest.Wait()
-				orders := f.taken()
-				return orders[len(orders)-1]
+				desiredStates := f.taken()
+				return desiredStates[len(desiredStates)-1]
 			}
-			handover := order(1, isa88.Running)
-			handover.Writer = "p1"
+			handover := desiredState(1, isa88.Running)
+			handover.ActiveRuntime = "p1"
 			handover.Handover = true
 			s.c.Tell(mixer(), handover)
 			s.create(podOf("mixer", "192.0.2.1", "p1"))
-			s.await("first order hangs", func() bool { return len(f.taken()) == 1 })
+			s.await("first desired state hangs", func() bool { return len(f.taken()) == 1 })
 			f.set(func() { f.hang = false })
 
-			hold := order(2, isa88.Holding)
-			hold.Writer = writer
+			hold := desiredState(2, isa88.Holding)
+			hold.ActiveRuntime = activeRuntime
 			s.c.Tell(mixer(), hold)
 			synctest.Wait()
 			assert.Equal(t, isa88.Holding, f.taken()[1].State)
-			assert.Equal(t, want, f.taken()[1].Handover, "the order that replaces it, for %s", writer)
+			assert.Equal(t, want, f.taken()[1].Handover, "the desired state that replaces it, for %s", activeRuntime)
 			time.Sleep(runtimeapi.KeepAlive)
 			assert.False(t, last().Handover, "its repetition")
 		})
@@ -407,36 +410,36 @@ func TestHandoverStaysUntilRuntimeTakesAnOrder(t *testing.T) {
 // Req: P-16b
 func TestRuntimeIsInContact(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	sent := order(1, isa88.Running)
+	sent := desiredState(1, isa88.Running)
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	for _, tc := range []struct {
 		name         string
-		order        *runtimeapi.Order
+		desired      *runtimeapi.DesiredState
 		uid          string
 		heard, taken time.Time
 		want         bool
 	}{
-		{name: "no report yet", uid: "uid-of-mixer"},
-		{name: "report, no order to send", uid: "uid-of-mixer", heard: now, want: true},
-		{name: "report, order not accepted", order: &sent, uid: "uid-of-mixer", heard: now},
-		{name: "report, order accepted", order: &sent, uid: "uid-of-mixer", heard: now, taken: now, want: true},
-		{name: "last report at the time limit", order: &sent, uid: "uid-of-mixer", heard: ago(silence), taken: now, want: true},
-		{name: "last report too old", order: &sent, uid: "uid-of-mixer", heard: ago(silence + 1), taken: now},
-		{name: "last accepted order at the age limit", order: &sent, uid: "uid-of-mixer", heard: now, taken: ago(orderAge), want: true},
-		{name: "last accepted order too old", order: &sent, uid: "uid-of-mixer", heard: now, taken: ago(orderAge + 1)},
-		{name: "runtime without a configuration", order: &sent, heard: now, taken: now},
-		{name: "runtime of a former Unit", order: &sent, uid: "another", heard: now, taken: now},
-		{name: "runtime of a former Unit, no order", uid: "another", heard: now},
+		{name: "no reported state yet", uid: "uid-of-mixer"},
+		{name: "reported state, no desired state to send", uid: "uid-of-mixer", heard: now, want: true},
+		{name: "reported state, desired state not accepted", desired: &sent, uid: "uid-of-mixer", heard: now},
+		{name: "reported state, desired state accepted", desired: &sent, uid: "uid-of-mixer", heard: now, taken: now, want: true},
+		{name: "last reported state at the time limit", desired: &sent, uid: "uid-of-mixer", heard: ago(silence), taken: now, want: true},
+		{name: "last reported state too old", desired: &sent, uid: "uid-of-mixer", heard: ago(silence + 1), taken: now},
+		{name: "last acceptance at the limit", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge), want: true},
+		{name: "last acceptance too old", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge + 1)},
+		{name: "runtime without a configuration", desired: &sent, heard: now, taken: now},
+		{name: "runtime of a former Unit", desired: &sent, uid: "another", heard: now, taken: now},
+		{name: "runtime of a former Unit, no desired state", uid: "another", heard: now},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := &session{
-				clock:        clocktesting.NewFakeClock(now),
-				pod:          podFacts{unitUID: "uid-of-mixer"},
-				order:        tc.order,
-				lastReportAt: tc.heard,
-				lastOrderAt:  tc.taken,
+				clock:          clocktesting.NewFakeClock(now),
+				pod:            podFacts{unitUID: "uid-of-mixer"},
+				desired:        tc.desired,
+				lastReportedAt: tc.heard,
+				lastAcceptedAt: tc.taken,
 			}
-			l.report.Runtime.UID = tc.uid
+			l.reported.Runtime.UID = tc.uid
 			assert.Equal(t, tc.want, l.state().InContact)
 		})
 	}
@@ -449,7 +452,7 @@ func TestLostContactIsReported(t *testing.T) {
 		fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.await("contact", s.contact(true))
 		f.set(func() { f.refuse = io.ErrUnexpectedEOF })
 		s.await("end of the stream", func() bool { return f.now(func() int { return f.following }) == 0 })
@@ -459,8 +462,8 @@ func TestLostContactIsReported(t *testing.T) {
 			fakeClock.Step(contactCheck)
 			return s.changes.Load() > calls && s.contact(false)()
 		})
-		report, pod, _ := s.report()
-		assert.Equal(t, "b1", report.Runtime.BootID, "want the last report")
+		reported, pod, _ := s.reportedState()
+		assert.Equal(t, "b1", reported.Runtime.BootID, "want the last reported state")
 		assert.Equal(t, "unit-runtime-mixer", pod)
 		f.mu.Lock()
 		f.refuse = nil
@@ -474,33 +477,33 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := newFakeRuntime("uid-of-mixer")
 		second := newFakeRuntime("uid-of-mixer")
-		second.report.Runtime.BootID = "b2"
+		second.reported.Runtime.BootID = "b2"
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): first, at("192.0.2.2"): second})
-		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("contact", s.contact(true))
 
 		failed := podOf("mixer", "192.0.2.1", "p1")
 		failed.Status.Phase = corev1.PodFailed
 		s.update(failed)
-		s.await("ended pod ignored", func() bool { _, pod, contact := s.report(); return pod == "" && !contact })
+		s.await("ended pod ignored", func() bool { _, pod, contact := s.reportedState(); return pod == "" && !contact })
 		assert.Zero(t, first.now(func() int { return first.following }), "former runtime still followed, or its client not closed")
 		assert.Equal(t, 1, first.now(func() int { return first.closed }))
 		s.update(podOf("mixer", "192.0.2.2", "p2"))
-		s.await("order and report of the new runtime", func() bool {
-			report, _, contact := s.report()
-			return contact && report.Runtime.BootID == "b2" && len(second.taken()) > 0
+		s.await("desired state and reported state of the new runtime", func() bool {
+			reported, _, contact := s.reportedState()
+			return contact && reported.Runtime.BootID == "b2" && len(second.taken()) > 0
 		})
 		s.c.Forget(mixer())
 		require.NoError(t, s.host.CoreV1().Pods(ns).Delete(context.Background(), "unit-runtime-mixer", metav1.DeleteOptions{}))
-		s.await("no report left", func() bool { _, pod, _ := s.report(); return pod == "" })
-		contacts := s.c.Report(mixer())
+		s.await("no reported state left", func() bool { _, pod, _ := s.reportedState(); return pod == "" })
+		contacts := s.c.Contacts(mixer())
 		require.Len(t, contacts, 1, "want p2: a pod that was deleted by force may still run")
 		assert.EqualValues(t, "p2", contacts[0].UID)
 		s.c.mu.Lock()
 		defer s.c.mu.Unlock()
 		assert.Empty(t, s.c.sessions)
-		assert.Empty(t, s.c.orders)
+		assert.Empty(t, s.c.desiredStates)
 	})
 }
 
@@ -517,7 +520,7 @@ func TestForeignPodIsNotContacted(t *testing.T) {
 			change(pod)
 			s.create(pod)
 			time.Sleep(20 * time.Millisecond)
-			_, podName, _ := s.report()
+			_, podName, _ := s.reportedState()
 			assert.Empty(t, podName, name)
 			assert.Zero(t, f.now(func() int { return f.watches }), name)
 		}
@@ -536,11 +539,11 @@ func TestRefusedCertificateIsReported(t *testing.T) {
 }
 
 // Req: P-16b
-func TestRestartedRuntimeGetsItsOrderAtOnce(t *testing.T) {
+func TestRestartedRuntimeGetsDesiredStateAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
-		s.c.Tell(mixer(), order(1, isa88.Running))
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("contact", s.contact(true))
 		f.set(func() { f.refuse = io.EOF })
@@ -549,9 +552,9 @@ func TestRestartedRuntimeGetsItsOrderAtOnce(t *testing.T) {
 		startedAt := time.Now()
 		f.mu.Lock()
 		f.refuse = nil
-		f.report = runtimeapi.Report{Runtime: runtimeapi.RuntimeInfo{BootID: "b2", UID: "uid-of-mixer"}}
+		f.reported = runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{BootID: "b2", UID: "uid-of-mixer"}}
 		f.mu.Unlock()
-		s.await("order received", func() bool { return len(f.taken()) > before })
+		s.await("desired state received", func() bool { return len(f.taken()) > before })
 		assert.Less(t, time.Since(startedAt), runtimeapi.KeepAlive)
 	})
 }
@@ -572,7 +575,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 		s := newSite(t, clock.RealClock{}, runtimes)
 		for i := range units {
 			key := types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}
-			s.c.Tell(key, runtimeapi.Order{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
+			s.c.Tell(key, runtimeapi.DesiredState{UID: fmt.Sprintf("uid-of-u%d", i), Revision: 1, State: isa88.Idle})
 			s.create(podOf(key.Name, ip(i), types.UID(fmt.Sprint("p", i))))
 			// The watch of the fake client has room for only 100 events.
 			synctest.Wait()
@@ -580,9 +583,9 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 		all := func(revision int64) func() bool {
 			return func() bool {
 				for i := range units {
-					contacts := s.c.Report(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)})
-					if len(contacts) != 1 || !contacts[0].InContact || contacts[0].Report.Order == nil ||
-						contacts[0].Report.Order.Revision != revision {
+					contacts := s.c.Contacts(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)})
+					if len(contacts) != 1 || !contacts[0].InContact || contacts[0].Reported.Desired == nil ||
+						contacts[0].Reported.Desired.Revision != revision {
 						return false
 					}
 				}
@@ -592,7 +595,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 		s.await("all runtimes in contact", all(1))
 		assert.LessOrEqual(t, runtime.NumGoroutine()-before, 3*units+50)
 		for i := range units {
-			s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, runtimeapi.Order{
+			s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, runtimeapi.DesiredState{
 				UID: fmt.Sprintf("uid-of-u%d", i), Revision: 2, State: isa88.Holding,
 			})
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// maxDelayBytes limits runtimeapi.Order.Delays. A compromised runtime must not make the orders for its successor too large.
+// maxDelayBytes limits runtimeapi.DesiredState.Delays. A compromised runtime must not make the desired state for the next one too large.
 const maxDelayBytes = 32 << 10
 
-// delays has the last delays that the writer of each Unit has reported. They outlive its pod and its program.
+// delays has the last delays that the active runtime of each Unit has reported. They outlive its pod and its program.
 type delays struct {
 	clock clock.PassiveClock
 
@@ -28,21 +28,21 @@ type reportedDelays struct {
 	delays []runtimeapi.Delay
 }
 
-// record stores the delays of a report, if it is that of the writer.
-func (d *delays) record(unit types.NamespacedName, report *runtimeapi.Report) {
-	if !report.IsWriter || report.StoodDown {
+// record stores the delays of a reported state, if it is that of the active runtime.
+func (d *delays) record(unit types.NamespacedName, reported *runtimeapi.ReportedState) {
+	if !reported.IsActiveRuntime || reported.StoodDown {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(report.Delays) == 0 {
+	if len(reported.Delays) == 0 {
 		delete(d.byUnit, unit)
 		return
 	}
-	d.byUnit[unit] = reportedDelays{d.clock.Now(), report.Delays}
+	d.byUnit[unit] = reportedDelays{d.clock.Now(), reported.Delays}
 }
 
-// encode returns the delays of a Unit in the format of runtimeapi.Order.
+// encode returns the delays of a Unit in the format of runtimeapi.DesiredState.
 func (d *delays) encode(unit types.NamespacedName) string {
 	d.mu.Lock()
 	last, known := d.byUnit[unit]

@@ -15,29 +15,30 @@ import (
 )
 
 // Req: E-06
-func TestSuccessorGetsDelaysOfFormerWriter(t *testing.T) {
+func TestNextRuntimeGetsDelaysOfFormerOne(t *testing.T) {
 	clock := clocktesting.NewFakeClock(time.Now())
 	known := &delays{clock: clock, byUnit: map[types.NamespacedName]reportedDelays{}}
 	changes := 0
 	newSession := func() *session {
 		return &session{
-			unit: mixer(), clock: clock, delays: known, order: &runtimeapi.Order{}, changed: func(types.NamespacedName) { changes++ },
+			unit: mixer(), clock: clock, delays: known, desired: &runtimeapi.DesiredState{},
+			changed: func(types.NamespacedName) { changes++ },
 		}
 	}
-	former, successor := newSession(), newSession()
+	former, standby := newSession(), newSession()
 	sent := func() string {
-		order, _ := successor.beginOrder(nil)
-		return order.Delays
+		desired, _ := standby.beginSend(nil)
+		return desired.Delays
 	}
 	soak := func(elapsed time.Duration) []runtimeapi.Delay {
 		return []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}
 	}
-	former.receive(runtimeapi.Report{IsWriter: true, Delays: soak(time.Second)})
-	former.receive(runtimeapi.Report{IsWriter: true, Delays: soak(time.Minute)})
+	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Second)})
+	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Minute)})
 	assert.Equal(t, 1, changes, "the progress of a delay needs no reconcile")
 
 	clock.Step(7 * time.Second)
-	successor.receive(runtimeapi.Report{Delays: soak(0)})
+	standby.receive(runtimeapi.ReportedState{Delays: soak(0)})
 	var got runtimeapi.FormerDelays
 	require.NoError(t, json.Unmarshal([]byte(sent()), &got))
 	assert.Equal(t, runtimeapi.FormerDelays{Age: 7 * time.Second, Delays: soak(time.Minute)}, got)
@@ -45,6 +46,6 @@ func TestSuccessorGetsDelaysOfFormerWriter(t *testing.T) {
 	clock.Step(goneFor)
 	known.forgetOld()
 	assert.Empty(t, sent(), "after a long time")
-	former.receive(runtimeapi.Report{IsWriter: true, Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
+	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
 	assert.Empty(t, sent(), "too large")
 }

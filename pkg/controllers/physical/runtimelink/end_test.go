@@ -20,27 +20,27 @@ func TestRuntimeWithoutUnitHolds(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), order(5, isa88.Running))
+		s.c.Tell(mixer(), desiredState(5, isa88.Running))
 		s.await("runtime in Running", func() bool {
-			report, _, contact := s.report()
-			return contact && report.Order != nil && report.Order.State == isa88.Running
+			reported, _, contact := s.reportedState()
+			return contact && reported.Desired != nil && reported.Desired.State == isa88.Running
 		})
-		f.say(func(r *runtimeapi.Report) { r.Outstanding = []runtimeapi.HoldWrite{{Name: "speed"}} })
+		f.say(func(r *runtimeapi.ReportedState) { r.Outstanding = []runtimeapi.HoldWrite{{Name: "speed"}} })
 		s.await("outstanding hold value", func() bool {
-			report, _, _ := s.report()
-			return len(report.Outstanding) == 1
+			reported, _, _ := s.reportedState()
+			return len(reported.Outstanding) == 1
 		})
 		require.False(t, s.c.End(mixer(), "another pod"), "runtime may end immediately, want it to hold first")
 		require.False(t, s.c.End(mixer(), "p1"))
-		// Controllers that do not know about the end continue to send orders.
+		// Controllers that do not know about the end continue to send desired states.
 		s.c.Forget(mixer())
-		s.c.Tell(mixer(), order(9, isa88.Running))
-		s.await("order to abort", func() bool {
-			report, _, _ := s.report()
-			return report.Order.State == isa88.Aborting && report.Order.Revision > 5
+		s.c.Tell(mixer(), desiredState(9, isa88.Running))
+		s.await("desired state Aborting", func() bool {
+			reported, _, _ := s.reportedState()
+			return reported.Desired.State == isa88.Aborting && reported.Desired.Revision > 5
 		})
 		assert.False(t, s.c.End(mixer(), "p1"), "runtime may end with an outstanding hold value")
-		f.say(func(r *runtimeapi.Report) { r.Outstanding = nil })
+		f.say(func(r *runtimeapi.ReportedState) { r.Outstanding = nil })
 		s.await("permission to end", func() bool { return s.c.End(mixer(), "p1") })
 	})
 }
@@ -51,14 +51,14 @@ func TestRuntimeAtRestMayEnd(t *testing.T) {
 		f := newFakeRuntime("uid-of-mixer")
 		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.c.Tell(mixer(), order(5, isa88.Idle))
+		s.c.Tell(mixer(), desiredState(5, isa88.Idle))
 		s.await("runtime in contact", func() bool {
-			report, _, contact := s.report()
-			return contact && report.Order != nil
+			reported, _, contact := s.reportedState()
+			return contact && reported.Desired != nil
 		})
 		assert.True(t, s.c.End(mixer(), "p1"), "idle runtime may not end")
-		orders := f.taken()
-		assert.Equal(t, isa88.Idle, orders[len(orders)-1].State)
+		desiredStates := f.taken()
+		assert.Equal(t, isa88.Idle, desiredStates[len(desiredStates)-1].State)
 	})
 }
 
@@ -70,7 +70,7 @@ func TestWaitForSilentRuntimeIsLimited(t *testing.T) {
 		f.hang = true
 		s := newSite(t, fakeClock, map[string]*fakeRuntime{at("192.0.2.1"): f})
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
-		s.await("link to the runtime", func() bool { _, pod, _ := s.report(); return pod != "" })
+		s.await("link to the runtime", func() bool { _, pod, _ := s.reportedState(); return pod != "" })
 		assert.False(t, s.c.End(mixer(), "p1"), "silent runtime may end before the time limit")
 		fakeClock.Step(runtimeapi.EndLimit)
 		assert.True(t, s.c.End(mixer(), "p1"), "silent runtime may not end after the time limit")
@@ -78,11 +78,11 @@ func TestWaitForSilentRuntimeIsLimited(t *testing.T) {
 }
 
 // Req: S-13
-func TestLastOrderKeepsSkippedTags(t *testing.T) {
+func TestLastDesiredStateKeepsSkippedTags(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Stopping, isa88.Aborting} {
 		l := &session{endingSince: time.Unix(1e9, 0)}
-		l.report.Order = &runtimeapi.Order{State: state, Skipped: `[{"controlModule":"pump","name":"speed"}]`}
-		assert.Equal(t, l.report.Order.Skipped, l.current().Skipped, state)
+		l.reported.Desired = &runtimeapi.DesiredState{State: state, Skipped: `[{"controlModule":"pump","name":"speed"}]`}
+		assert.Equal(t, l.reported.Desired.Skipped, l.current().Skipped, state)
 	}
 }
 
@@ -90,26 +90,28 @@ func TestLastOrderKeepsSkippedTags(t *testing.T) {
 func TestSilentRuntimeIsAbortedUnlessIdle(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		// An empty state means no order or no report.
-		ordered, reported isa88.State
+		// An empty state means that none was sent or reported.
+		desired, reported isa88.State
 		ends, aborts      bool
 	}{
 		{"idle", isa88.Idle, isa88.Idle, true, false},
-		{"idle without a report", isa88.Idle, "", true, false},
+		{"idle without a reported state", isa88.Idle, "", true, false},
 		{"state not known yet", "", "", false, false},
-		{"started after the last report", isa88.Running, isa88.Idle, false, true},
-		{"running without a report", isa88.Running, "", false, true},
-		{"running without an order", "", isa88.Running, false, true},
+		{"started after the last reported state", isa88.Running, isa88.Idle, false, true},
+		{"running without a reported state", isa88.Running, "", false, true},
+		{"running without a desired state", "", isa88.Running, false, true},
 		{"runtime missed the stop", isa88.Idle, isa88.Running, false, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			now := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 			l := &session{clock: now, startedAt: now.Now(), pod: podFacts{unitUID: "uid-of-mixer"}}
 			if tc.reported != "" {
-				l.storeReport(runtimeapi.Report{Runtime: runtimeapi.RuntimeInfo{UID: "uid-of-mixer"}, Order: new(order(4, tc.reported))})
+				l.storeReported(runtimeapi.ReportedState{
+					Runtime: runtimeapi.RuntimeInfo{UID: "uid-of-mixer"}, Desired: new(desiredState(4, tc.reported)),
+				})
 			}
-			if tc.ordered != "" {
-				l.setOrder(order(5, tc.ordered))
+			if tc.desired != "" {
+				l.setDesired(desiredState(5, tc.desired))
 			}
 			now.Step(2 * runtimeapi.EndLimit)
 			l.forget()

@@ -13,20 +13,20 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// A compromised pod sends a different report 2000 times per second. Each report can cause a write to the store.
+// A compromised pod sends a different reported state 2000 times per second. Each one can cause a write to the store.
 //
 // Req: P-12, P-16b
-func TestFloodOfReportsIsLimited(t *testing.T) {
+func TestFloodOfReportedStatesIsLimited(t *testing.T) {
 	fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 	calls := 0
 	l := &session{unit: mixer(), clock: fakeClock, changed: func(types.NamespacedName) { calls++ }}
 	say := func(i int) {
-		l.receive(runtimeapi.Report{
+		l.receive(runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: "uid-of-mixer"}, Latch: &runtimeapi.Latch{ID: fmt.Sprint(i)},
 		})
 	}
 	say(0)
-	require.Equal(t, 1, calls, "first report")
+	require.Equal(t, 1, calls, "first reported state")
 	const (
 		seconds = 60
 		each    = 2000
@@ -40,15 +40,15 @@ func TestFloodOfReportsIsLimited(t *testing.T) {
 	}
 	assert.LessOrEqual(t, calls, changeBurst+seconds*int(time.Second/changeInterval)+2*seconds+2)
 	assert.GreaterOrEqual(t, calls, seconds*int(time.Second/changeInterval))
-	// The last report still causes a notification, and the state shows it.
+	// The last reported state still causes a notification, and the state shows it.
 	say(-1)
 	before := calls
 	l.check()
-	assert.Equal(t, "-1", l.state().Report.Latch.ID, calls-before)
+	assert.Equal(t, "-1", l.state().Reported.Latch.ID, calls-before)
 	assert.Equal(t, before+1, calls)
 	l.check()
-	assert.Equal(t, before+1, calls, "notification without a new report")
-	// After a quiet minute, reports cause notifications immediately.
+	assert.Equal(t, before+1, calls, "notification without a new reported state")
+	// After a quiet minute, changes cause notifications immediately.
 	fakeClock.Step(time.Minute)
 	l.check()
 	before = calls

@@ -84,16 +84,16 @@ func (c *Controller) startSessions(
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
 		}
-		var order *runtimeapi.Order
-		if known, ok := c.orders[unit]; ok {
-			order = &known
+		var desired *runtimeapi.DesiredState
+		if known, ok := c.desiredStates[unit]; ok {
+			desired = &known
 		}
 		if c.sessions[unit] == nil {
 			c.sessions[unit] = map[types.UID]*session{}
 		}
 		c.sessions[unit][uid] = s
 		// The session outlives the reconcile. Run stops it.
-		s.start(context.WithoutCancel(ctx), order)
+		s.start(context.WithoutCancel(ctx), desired)
 		started = true
 	}
 	if len(c.sessions[unit]) == 0 {

@@ -18,17 +18,18 @@ import (
 )
 
 const (
-	// silence is the time without reports after which contact is lost: three heartbeats. A shorter interruption has no effect.
+	// silence is the time without a reported state after which contact is lost: three heartbeats. A shorter interruption has no effect.
 	silence = wire.StaleAfter
-	// orderAge is the maximum age of the last order that the runtime took. After that the runtime assumes that the server is lost.
-	orderAge = runtimeapi.Contact
+	// maxDesiredAge is the maximum age of the last desired state that the runtime accepted. After that the runtime assumes that the server
+	// is lost.
+	maxDesiredAge = runtimeapi.Contact
 
-	// changeBurst and changeInterval limit the reports that may cause a write of the Unit's status.
+	// changeBurst and changeInterval limit the reported states that may cause a write of the Unit's status.
 	// Otherwise a compromised pod could overload the store. The next check of the contact handles the latest of the others.
 	changeBurst    = 100
 	changeInterval = 100 * time.Millisecond
 
-	// lastReconnect is short because the next order may be to hold.
+	// lastReconnect is short because the next desired state may be a hold.
 	lastReconnect = time.Second
 )
 
@@ -51,17 +52,17 @@ type session struct {
 	// wakeups wakes the sender.
 	wakeups chan struct{}
 
-	mu    sync.Mutex
-	order *runtimeapi.Order
-	// orderedState is the state in the last order for the pod's Unit, or empty. It stays after forget.
-	orderedState isa88.State
-	// deletedAt is the time of the first call of end. endingSince is the time at which it ordered hold values.
+	mu      sync.Mutex
+	desired *runtimeapi.DesiredState
+	// desiredUnitState is the last DesiredState.State for the pod's Unit, or empty. It stays after forget.
+	desiredUnitState isa88.State
+	// deletedAt is the time of the first call of end. endingSince is the time at which it requested hold values.
 	deletedAt, endingSince time.Time
 	// interrupt cancels the current request.
 	interrupt context.CancelFunc
-	report    runtimeapi.Report
-	// lastReportAt is the time of the last report, lastOrderAt that of the last order that the runtime took.
-	lastReportAt, lastOrderAt time.Time
+	reported  runtimeapi.ReportedState
+	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
+	lastReportedAt, lastAcceptedAt time.Time
 	// inContact is the last reported state.
 	inContact bool
 	// terminating is true while the pod is being deleted.
@@ -69,15 +70,15 @@ type session struct {
 	changes     changeLimit
 }
 
-// start begins to receive reports and to send the order.
-func (s *session) start(ctx context.Context, order *runtimeapi.Order) {
+// start begins to receive the reported state and to send the desired state.
+func (s *session) start(ctx context.Context, desired *runtimeapi.DesiredState) {
 	ctx, s.cancel = context.WithCancel(ctx)
-	if order != nil {
-		s.setOrder(*order)
+	if desired != nil {
+		s.setDesired(*desired)
 	}
 	unit := failure.Unit.Named(s.unit)
-	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "reports of "+string(s.pod.uid), unit, s.follow) })
-	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "orders to "+string(s.pod.uid), unit, s.send) })
+	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "reported state of "+string(s.pod.uid), unit, s.follow) })
+	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "desired state of "+string(s.pod.uid), unit, s.send) })
 }
 
 // stop returns when all goroutines of the session have ended.
@@ -87,30 +88,30 @@ func (s *session) stop() {
 	s.runtime.Close()
 }
 
-// setOrder sets the order. It cancels a request with a different order, because the runtime may answer slowly and the new order may be to
-// hold.
-func (s *session) setOrder(order runtimeapi.Order) {
+// setDesired sets the desired state. It cancels a request with a different one, because the runtime may answer slowly and the new one may
+// be a hold.
+func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.order != nil && s.order.Handover && s.order.Writer == order.Writer {
-		// The runtime has not taken the order that this one replaces.
-		order.Handover = true
+	if s.desired != nil && s.desired.Handover && s.desired.ActiveRuntime == desired.ActiveRuntime {
+		// The runtime has not accepted the desired state that this one replaces.
+		desired.Handover = true
 	}
-	if s.interrupt != nil && s.endingSince.IsZero() && s.order != nil && !s.order.SameTask(&order) {
+	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && !s.desired.SameTask(&desired) {
 		s.interrupt()
 	}
-	s.order = &order
-	if order.UID == string(s.pod.unitUID) {
-		s.orderedState = order.State
+	s.desired = &desired
+	if desired.UID == string(s.pod.unitUID) {
+		s.desiredUnitState = desired.State
 	}
 	s.wake()
 }
 
-// forget removes the order.
+// forget removes the desired state.
 func (s *session) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.order = nil
+	s.desired = nil
 }
 
 // end makes the runtime write its hold values. It reports whether the pod may be deleted: the Unit was at rest, the equipment is in its
@@ -121,13 +122,13 @@ func (s *session) end() bool {
 	if s.deletedAt.IsZero() {
 		s.deletedAt = s.clock.Now()
 	}
-	report := s.report.Order
+	echoed := s.reported.Desired
 	if s.endingSince.IsZero() {
 		if s.atRest() {
 			return true
 		}
-		if s.orderedState == "" && s.lastReportAt.IsZero() {
-			// After a restart of the server, only the first report shows whether the Unit was Idle.
+		if s.desiredUnitState == "" && s.lastReportedAt.IsZero() {
+			// After a restart of the server, only the first reported state shows whether the Unit was Idle.
 			return s.clock.Since(s.deletedAt) >= runtimeapi.EndLimit
 		}
 		s.endingSince = s.clock.Now()
@@ -136,43 +137,43 @@ func (s *session) end() bool {
 		}
 		s.wake()
 	}
-	aborted := report != nil && report.State == isa88.Aborting && s.report.Applied && s.report.AtGoal()
+	aborted := echoed != nil && echoed.State == isa88.Aborting && s.reported.Applied && s.reported.AtGoal()
 	return aborted || s.clock.Since(s.endingSince) >= runtimeapi.EndLimit
 }
 
-// atRest reports whether the runtime needs no order to write hold values. The caller holds mu.
+// atRest reports whether the runtime needs no desired state to write hold values. The caller holds mu.
 func (s *session) atRest() bool {
-	reported := s.report.Order
-	reportedActive := reported != nil && isa88.Active(reported.State)
-	orderedActive := s.order != nil && isa88.Active(s.order.State)
-	if reportedActive || orderedActive {
+	echoed := s.reported.Desired
+	reportedActive := echoed != nil && isa88.Active(echoed.State)
+	desiredActive := s.desired != nil && isa88.Active(s.desired.State)
+	if reportedActive || desiredActive {
 		return false
 	}
-	// An old report is not enough: a silent runtime may have taken a later order.
-	recentlyReported := s.contact() && reported != nil
-	return s.orderedState == isa88.Idle || recentlyReported
+	// An old reported state is not enough: a silent runtime may have accepted a later desired state.
+	recentlyReported := s.contact() && echoed != nil
+	return s.desiredUnitState == isa88.Idle || recentlyReported
 }
 
-// current returns the order to send, or nil. The caller holds mu.
-func (s *session) current() *runtimeapi.Order {
+// current returns the desired state to send, or nil. The caller holds mu.
+func (s *session) current() *runtimeapi.DesiredState {
 	if s.endingSince.IsZero() {
-		return s.order
+		return s.desired
 	}
-	order := &runtimeapi.Order{UID: string(s.pod.unitUID), State: isa88.Aborting}
-	if last := s.report.Order; last != nil && last.State == isa88.Aborting {
-		order.Revision = last.Revision
-		order.Writer = last.Writer
-		order.Skipped = last.Skipped
-		return order
+	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
+	if last := s.reported.Desired; last != nil && last.State == isa88.Aborting {
+		desired.Revision = last.Revision
+		desired.ActiveRuntime = last.ActiveRuntime
+		desired.Skipped = last.Skipped
+		return desired
 	}
-	for _, before := range []*runtimeapi.Order{s.report.Order, s.order} {
+	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.desired} {
 		if before != nil {
-			order.Revision = max(order.Revision, before.Revision+1)
-			order.Writer = before.Writer
-			order.Skipped = before.Skipped
+			desired.Revision = max(desired.Revision, before.Revision+1)
+			desired.ActiveRuntime = before.ActiveRuntime
+			desired.Skipped = before.Skipped
 		}
 	}
-	return order
+	return desired
 }
 
 func (s *session) wake() {
@@ -182,22 +183,22 @@ func (s *session) wake() {
 	}
 }
 
-// send sends the order at once, every runtimeapi.KeepAlive, and again soon after an error.
+// send sends the desired state at once, every runtimeapi.KeepAlive, and again soon after an error.
 func (s *session) send(ctx context.Context) {
 	log := klog.FromContext(ctx).WithValues("unit", klog.KRef(s.unit.Namespace, s.unit.Name))
 	pause := wire.FirstDelay
 	logged := ""
 	for {
 		wait := runtimeapi.KeepAlive
-		if err := s.sendOrder(ctx); errors.Is(err, context.Canceled) {
-			// A new order or the end of the session canceled the request.
+		if err := s.sendDesired(ctx); errors.Is(err, context.Canceled) {
+			// A new desired state or the end of the session canceled the request.
 			wait = 0
 		} else if err != nil {
 			// Log a repeated error once, and only if the program has started.
 			text := err.Error()
-			if text != logged && s.state().Report.Runtime.BootID != "" {
+			if text != logged && s.state().Reported.Runtime.BootID != "" {
 				logged = text
-				log.Info("The runtime did not take an order", "address", s.pod.address, "err", text)
+				log.Info("The runtime did not accept the desired state", "address", s.pod.address, "err", text)
 			}
 			s.reportCertificateError(err)
 			wait = pause
@@ -219,42 +220,42 @@ func (s *session) send(ctx context.Context) {
 	}
 }
 
-// beginOrder returns the order to send, if any. A new order calls interrupt.
-func (s *session) beginOrder(interrupt context.CancelFunc) (runtimeapi.Order, bool) {
+// beginSend returns the desired state to send, if any. A new one calls interrupt.
+func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredState, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	current := s.current()
 	if current == nil {
-		return runtimeapi.Order{}, false
+		return runtimeapi.DesiredState{}, false
 	}
-	order := *current
-	order.Heard = s.report.Runtime.Uptime
-	order.Delays = s.delays.encode(s.unit)
-	if s.lastReportAt.IsZero() {
-		// The runtime cannot know the age of this order. It is repeated after the first report.
-		order.Contested = true
+	desired := *current
+	desired.Heard = s.reported.Runtime.Uptime
+	desired.Delays = s.delays.encode(s.unit)
+	if s.lastReportedAt.IsZero() {
+		// The runtime cannot know the age of this desired state. It is repeated after the first reported state.
+		desired.Contested = true
 	}
 	s.interrupt = interrupt
-	return order, true
+	return desired, true
 }
 
-// sendOrder sends the current order, if any.
-func (s *session) sendOrder(ctx context.Context) error {
+// sendDesired sends the current desired state, if any.
+func (s *session) sendDesired(ctx context.Context) error {
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
-	order, ok := s.beginOrder(interrupt)
+	desired, ok := s.beginSend(interrupt)
 	if !ok {
 		return nil
 	}
 
-	_, err := s.runtime.Put(ctx, order)
+	_, err := s.runtime.Put(ctx, desired)
 
 	s.mu.Lock()
 	s.interrupt = nil
 	if err == nil {
-		s.lastOrderAt = s.clock.Now()
-		if order.Handover && s.order != nil {
-			s.order.Handover = false
+		s.lastAcceptedAt = s.clock.Now()
+		if desired.Handover && s.desired != nil {
+			s.desired.Handover = false
 		}
 	}
 	s.mu.Unlock()
@@ -262,14 +263,14 @@ func (s *session) sendOrder(ctx context.Context) error {
 	return err
 }
 
-// follow receives reports. After an error it connects again, with growing delays.
+// follow receives reported states. After an error it connects again, with growing delays.
 func (s *session) follow(ctx context.Context) {
-	wire.Follower[runtimeapi.Report]{
-		Watch: s.runtime.WatchReports,
-		Received: func(report runtimeapi.Report, first bool) {
-			s.receive(report)
+	wire.Follower[runtimeapi.ReportedState]{
+		Watch: s.runtime.WatchReportedState,
+		Received: func(reported runtimeapi.ReportedState, first bool) {
+			s.receive(reported)
 			if first {
-				// The runtime may have restarted without an order.
+				// The runtime may have restarted without a desired state.
 				s.wake()
 			}
 		},
@@ -286,21 +287,21 @@ func (s *session) reportCertificateError(err error) {
 	}
 }
 
-// receive handles a report.
-func (s *session) receive(report runtimeapi.Report) {
-	s.delays.record(s.unit, &report)
-	if s.storeReport(report) {
+// receive handles a reported state.
+func (s *session) receive(reported runtimeapi.ReportedState) {
+	s.delays.record(s.unit, &reported)
+	if s.storeReported(reported) {
 		s.changed(s.unit)
 	}
 }
 
-// storeReport stores a report, and returns true if the Unit must be reconciled now.
-func (s *session) storeReport(report runtimeapi.Report) bool {
+// storeReported stores a reported state, and returns true if the Unit must be reconciled now.
+func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	changed := !sameReport(s.report, report)
-	s.report = report
-	s.lastReportAt = s.clock.Now()
+	changed := !sameReportedState(s.reported, reported)
+	s.reported = reported
+	s.lastReportedAt = s.clock.Now()
 	contact := s.contact()
 	changed = changed || contact != s.inContact
 	s.inContact = contact
@@ -313,13 +314,13 @@ func (s *session) storeReport(report runtimeapi.Report) bool {
 
 // changeLimit enforces changeBurst and changeInterval.
 type changeLimit struct {
-	// nextAt is the time at which the next report may cause a change.
+	// nextAt is the time at which the next reported state may cause a change.
 	nextAt time.Time
 	// pending is true if a change was not reported yet.
 	pending bool
 }
 
-// allow reports whether a report may cause a change now.
+// allow reports whether a reported state may cause a change now.
 func (l *changeLimit) allow(now time.Time) bool {
 	if earliest := now.Add(-changeBurst * changeInterval); l.nextAt.Before(earliest) {
 		l.nextAt = earliest
@@ -349,30 +350,30 @@ func (s *session) updateContact() bool {
 	return changed
 }
 
-// contact reports whether the runtime sends reports, takes orders and belongs to the Unit.
+// contact reports whether the runtime reports, accepts the desired state, and belongs to the Unit.
 func (s *session) contact() bool {
 	now := s.clock.Now()
 	switch {
-	case s.lastReportAt.IsZero() || now.Sub(s.lastReportAt) > silence:
+	case s.lastReportedAt.IsZero() || now.Sub(s.lastReportedAt) > silence:
 		return false
-	case s.pod.unitUID != "" && s.report.Runtime.UID != string(s.pod.unitUID):
+	case s.pod.unitUID != "" && s.reported.Runtime.UID != string(s.pod.unitUID):
 		// It has no configuration yet, or belongs to a deleted Unit of this name.
 		return false
-	case s.order == nil:
+	case s.desired == nil:
 		return true
 	default:
-		return s.report.Runtime.UID == s.order.UID && !s.lastOrderAt.IsZero() && now.Sub(s.lastOrderAt) <= orderAge
+		return s.reported.Runtime.UID == s.desired.UID && !s.lastAcceptedAt.IsZero() && now.Sub(s.lastAcceptedAt) <= maxDesiredAge
 	}
 }
 
-// silence returns the time since the last report.
+// silence returns the time since the runtime last reported.
 func (s *session) silence() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lastReportAt.IsZero() {
+	if s.lastReportedAt.IsZero() {
 		return s.clock.Since(s.startedAt)
 	}
-	return s.clock.Since(s.lastReportAt)
+	return s.clock.Since(s.lastReportedAt)
 }
 
 // setTerminating reports whether the value changed.
@@ -394,14 +395,14 @@ func (s *session) state() Contact {
 		UID:         s.pod.uid,
 		Created:     s.pod.created,
 		Terminating: s.terminating,
-		Report:      s.report,
+		Reported:    s.reported,
 		InContact:   s.contact(),
 		Silent:      silent,
 	}
 }
 
-// sameReport reports whether two reports are equal except for their times and delays.
-func sameReport(a, b runtimeapi.Report) bool {
+// sameReportedState reports whether two reported states are equal except for their times and delays.
+func sameReportedState(a, b runtimeapi.ReportedState) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime
 	a.Delays = b.Delays

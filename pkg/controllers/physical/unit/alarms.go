@@ -70,7 +70,7 @@ func (w *alarmWriter) store(ctx context.Context, key types.NamespacedName) (work
 		return work.Again{}, nil
 	}
 	unit := w.cache.newestUnits.latest(cached)
-	r := runtimeOf(w.Runtimes.Report(key), unit, false)
+	r := runtimeOf(w.Runtimes.Contacts(key), unit, false)
 	if !r.knowsAlarms(unit) {
 		return work.Again{}, nil
 	}
@@ -114,17 +114,17 @@ func newAlarms(before, after []v1alpha1.UnitAlarm) []string {
 	return began
 }
 
-// knowsAlarms reports whether the runtime is the writer and knows the alarms of its predecessor.
+// knowsAlarms reports whether r is the active runtime and knows the alarms of the former one.
 func (r runtime) knowsAlarms(unit *v1alpha1.Unit) bool {
-	order := r.report.Order
-	return r.inContact && r.reportsOn(unit) && r.report.AlarmsKnown && order != nil && order.Writer == string(r.uid)
+	desired := r.reported.Desired
+	return r.inContact && r.reportsOn(unit) && r.reported.AlarmsKnown && desired != nil && desired.ActiveRuntime == string(r.uid)
 }
 
-// alarms returns the alarms in the report and their number, in a form that the status can store.
+// alarms returns the alarms in the reported state and their number, in a form that the status can store.
 // Users who may edit the namespace can replace the pod.
 func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 	var alarms []v1alpha1.UnitAlarm
-	for _, a := range r.report.Alarms[:min(len(r.report.Alarms), runtimeapi.MaxAlarms)] {
+	for _, a := range r.reported.Alarms[:min(len(r.reported.Alarms), runtimeapi.MaxAlarms)] {
 		key := runtimeapi.TagKey{
 			ControlModule: notice.Printable(a.ControlModule, maxAlarmText), Name: notice.Printable(a.Name, maxAlarmText),
 		}
@@ -141,10 +141,10 @@ func (r runtime) alarms() ([]v1alpha1.UnitAlarm, int32) {
 			alarms = append(alarms, alarm)
 		}
 	}
-	return alarms, int32(min(max(r.report.AlarmCount, len(alarms)), math.MaxInt32))
+	return alarms, int32(min(max(r.reported.AlarmCount, len(alarms)), math.MaxInt32))
 }
 
-// continuedAlarms returns the stored alarms in the format of runtimeapi.Order.
+// continuedAlarms returns the stored alarms in the format of runtimeapi.DesiredState.
 func continuedAlarms(unit *v1alpha1.Unit) string {
 	if len(unit.Status.Alarms) == 0 {
 		return ""

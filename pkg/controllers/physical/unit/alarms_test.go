@@ -36,13 +36,13 @@ func alarm(name string) runtimeapi.Alarm {
 // raise sets the alarms that the runtime of a Unit reports.
 func (p *plant) raise(unit string, alarms ...runtimeapi.Alarm) {
 	p.runtimes.set(unit, func(u *fakeRuntime) {
-		u.report.Alarms = alarms
-		u.report.AlarmCount = len(alarms)
+		u.reported.Alarms = alarms
+		u.reported.AlarmCount = len(alarms)
 	})
 }
 
 // Req: U-01
-func TestStatusHasAlarmsOfWriter(t *testing.T) {
+func TestStatusHasAlarmsOfActiveRuntime(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Running, "flow")
@@ -60,7 +60,7 @@ func TestStatusHasAlarmsOfWriter(t *testing.T) {
 			// A new runtime continues the alarms.
 			var continued []runtimeapi.Alarm
 			p.runtimes.mu.Lock()
-			text := p.runtimes.of("reactor").order.Alarms
+			text := p.runtimes.of("reactor").desired.Alarms
 			p.runtimes.mu.Unlock()
 			if text != "" {
 				require.NoError(t, json.Unmarshal([]byte(text), &continued))
@@ -85,16 +85,16 @@ func TestStatusHasAlarmsOfWriter(t *testing.T) {
 		p.runtimes.mu.Lock()
 		p.runtimes.away["reactor"] = false
 		p.runtimes.mu.Unlock()
-		p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.AlarmsKnown = false })
+		p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.AlarmsKnown = false })
 		want("runtime that has just started", "level", "pressure")
 		p.runtimes.set("reactor", func(u *fakeRuntime) {
-			order := u.order
-			order.Writer = "another"
-			u.report.Order = &order
-			u.report.AlarmsKnown = true
+			desired := u.desired
+			desired.ActiveRuntime = "another"
+			u.reported.Desired = &desired
+			u.reported.AlarmsKnown = true
 		})
-		want("runtime that is not the writer", "level", "pressure")
-		p.runtimes.set("reactor", func(u *fakeRuntime) { order := u.order; u.report.Order = &order })
+		want("runtime that is not the active runtime", "level", "pressure")
+		p.runtimes.set("reactor", func(u *fakeRuntime) { desired := u.desired; u.reported.Desired = &desired })
 		want("all alarms ended")
 
 		p.raise("reactor", alarm("level"))

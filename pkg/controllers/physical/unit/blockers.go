@@ -73,7 +73,7 @@ func (d *draft) setBlockers() {
 		d.status.BlockerCount = 0
 		return
 	}
-	incomplete := !d.stateChanged && (d.missing || d.keepsUntilReport(v1alpha1.ConditionRuntimeReady))
+	incomplete := !d.stateChanged && (d.missing || d.keepsUntilReported(v1alpha1.ConditionRuntimeReady))
 	if incomplete || d.stopPending() {
 		return // a later decision knows more
 	}
@@ -115,7 +115,7 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 
 // safeStateBlockers returns a blocker unless the equipment is safe. After RESET nothing keeps it safe.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
-	atGoal := d.runtime.inContact && d.reportsOnHold() && d.runtime.report.AtGoal()
+	atGoal := d.runtime.inContact && d.reportsOnHold() && d.runtime.reported.AtGoal()
 	if atGoal || d.holdPlan == "" {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Message: message})
 	}
 	if d.unsupervised != "" {
-		// The runtime would not get the order.
+		// The runtime would not get the desired state.
 		add(v1alpha1.ConditionReconcileFailed, d.unsupervised)
 	}
 	if d.unit.DeletionTimestamp != nil {
@@ -227,7 +227,7 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
 	}
 	if d.runtime.reportsOn(d.unit) {
-		for _, write := range d.runtime.report.OutOfRange {
+		for _, write := range d.runtime.reported.OutOfRange {
 			all = append(all, outOfRangeBlocker(write))
 		}
 	}
@@ -271,7 +271,7 @@ func (d *draft) permissiveBlockers() []v1alpha1.UnitBlocker {
 		return nil
 	}
 	var all []v1alpha1.UnitBlocker
-	for _, unmet := range d.runtime.report.Permissive.Blockers {
+	for _, unmet := range d.runtime.reported.Permissive.Blockers {
 		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: unmet.Condition, Message: unmet.Message})
 	}
 	return all

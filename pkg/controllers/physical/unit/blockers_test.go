@@ -77,8 +77,8 @@ func TestBlockersDoNotFollowTimeOrValues(t *testing.T) {
 	for seed := range uint64(200) {
 		s, events := randomScene(t, seed)
 		before := s.unit.Status.Blockers
-		for i := range s.runtime().Report.Interlocks {
-			s.runtime().Report.Interlocks[i].Message = "tank/level is 94, above 90"
+		for i := range s.runtime().Reported.Interlocks {
+			s.runtime().Reported.Interlocks[i].Message = "tank/level is 94, above 90"
 		}
 		require.Empty(t, s.apply([]string{"10m later"}))
 		assert.Equal(t, before, s.unit.Status.Blockers, events)
@@ -146,7 +146,7 @@ func TestFlappingBlockerIsStoredOncePerSecond(t *testing.T) {
 		writes := p.countWrites()
 		for i := range 1000 {
 			p.runtimes.set("mixer", func(r *fakeRuntime) {
-				r.report.OutOfRange = []runtimeapi.HoldWrite{{ControlModule: "mixer", Name: "t000", Message: fmt.Sprint(i)}}
+				r.reported.OutOfRange = []runtimeapi.HoldWrite{{ControlModule: "mixer", Name: "t000", Message: fmt.Sprint(i)}}
 			})
 			time.Sleep(10 * time.Millisecond)
 		}

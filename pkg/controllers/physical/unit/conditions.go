@@ -48,7 +48,7 @@ func (d *draft) setEquipmentHealthy() {
 		return // the next decision reads the store
 	}
 	status, reason, message := d.equipmentHealth()
-	if reason == v1alpha1.ReasonRuntimeUnreachable && d.keepsUntilReport(v1alpha1.ConditionEquipmentHealthy) {
+	if reason == v1alpha1.ReasonRuntimeUnreachable && d.keepsUntilReported(v1alpha1.ConditionEquipmentHealthy) {
 		return
 	}
 	previous, changed := d.setCondition(v1alpha1.ConditionEquipmentHealthy, status, reason, message)
@@ -70,8 +70,8 @@ func (d *draft) setEquipmentHealthy() {
 	}
 }
 
-// keepsUntilReport reports whether a True condition stays, because the runtime has had no time to report to the new controllers.
-func (d *draft) keepsUntilReport(condition string) bool {
+// keepsUntilReported reports whether a True condition stays, because the runtime has had no time to report to the new controllers.
+func (d *draft) keepsUntilReported(condition string) bool {
 	if !d.runtime.awaited || !meta.IsStatusConditionTrue(d.status.Conditions, condition) {
 		return false
 	}
@@ -171,9 +171,9 @@ func (r runtime) problem(unit *v1alpha1.Unit) (reason, message string) {
 		return v1alpha1.ReasonRuntimeUnreachable, fmt.Sprintf("the runtime %s does not answer", r.pod)
 	case !r.reportsOn(unit):
 		return v1alpha1.ReasonRuntimeConfigPending, fmt.Sprintf("the runtime %s has not loaded the Unit's configuration yet", r.pod)
-	case r.report.Runtime.ConfigError != "":
+	case r.reported.Runtime.ConfigError != "":
 		return v1alpha1.ReasonRuntimeConfigRefused, fmt.Sprintf("the runtime %s refuses its configuration: %s",
-			r.pod, r.report.Runtime.ConfigError)
+			r.pod, r.reported.Runtime.ConfigError)
 	default:
 		return "", ""
 	}
@@ -181,7 +181,7 @@ func (r runtime) problem(unit *v1alpha1.Unit) (reason, message string) {
 
 // setRuntimeConditions sets RuntimeReady and WatchdogFailed.
 func (d *draft) setRuntimeConditions() {
-	if d.keepsUntilReport(v1alpha1.ConditionRuntimeReady) {
+	if d.keepsUntilReported(v1alpha1.ConditionRuntimeReady) {
 		return
 	}
 	d.setRuntimeReady()
@@ -212,7 +212,7 @@ func (d *draft) setWatchdogFailed() {
 		return
 	}
 	var failed []string
-	for _, w := range d.runtime.report.Watchdogs {
+	for _, w := range d.runtime.reported.Watchdogs {
 		failed = append(failed, fmt.Sprintf("%s/%s of %s (%s)", w.ControlModule, w.Name, w.IOModule, w.Reason))
 	}
 	if len(failed) == 0 {
@@ -269,7 +269,7 @@ func (d *draft) checkTimeout() {
 		limit += effective.LogicOf(&d.unit.Spec).TimeToStop()
 	}
 	if d.status.Sequence == nil && effective.HasSteps(d.unit, state) && !d.runtime.stepsExpired && !isa88.Holds(state) {
-		// The order must expire on time.
+		// The desired state must expire on time.
 		d.recheckIn(confirmationPause)
 	}
 	if d.stateChanged {

@@ -51,8 +51,8 @@ type Options struct {
 	Index          *sharedindex.Index
 	Runtimes       Runtimes
 	Evidence       Evidence
-	// ReportChanges has the Units for which Runtimes.Report has changed.
-	ReportChanges *watch.Topic[types.NamespacedName]
+	// ContactChanges has the Units for which Runtimes.Contacts has changed.
+	ContactChanges *watch.Topic[types.NamespacedName]
 	// UnstoredChanges has the modules for which Evidence.Unstored has changed.
 	UnstoredChanges *watch.Topic[types.NamespacedName]
 	// Recorder writes Events into the host cluster.
@@ -112,7 +112,7 @@ func New(o Options) *Controller {
 		watch.OnChange(o.Modules, c.moduleChanged),
 		watch.OnIndex(o.Index, c.indexChanged),
 	}
-	o.ReportChanges.Subscribe(func(unit types.NamespacedName) {
+	o.ContactChanges.Subscribe(func(unit types.NamespacedName) {
 		c.queue.Add(unit)
 		c.alarms.queue.AddAfter(unit, alarmPause)
 	})

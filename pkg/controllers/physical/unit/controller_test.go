@@ -71,17 +71,17 @@ func TestUnitStartsHoldsAndRestarts(t *testing.T) {
 		unit = p.want("reactor", isa88.Running)
 		assert.Nil(t, unit.Status.Hold)
 
-		// The runtime got an order for each state, after the state was stored.
+		// The runtime got a desired state for each state, after the state was stored.
 		var states []string
 		revision := int64(0)
-		for _, o := range p.runtimes.orders("reactor") {
-			if len(states) == 0 || states[len(states)-1] != string(o.State) {
-				states = append(states, string(o.State))
+		for _, d := range p.runtimes.desiredStates("reactor") {
+			if len(states) == 0 || states[len(states)-1] != string(d.State) {
+				states = append(states, string(d.State))
 			}
-			assert.Greater(t, o.Revision, revision)
-			assert.Equal(t, "uid-of-reactor", o.UID)
-			assert.False(t, (o.State == isa88.Holding) != (o.Episode != "") && o.State != isa88.Held, o)
-			revision = o.Revision
+			assert.Greater(t, d.Revision, revision)
+			assert.Equal(t, "uid-of-reactor", d.UID)
+			assert.False(t, (d.State == isa88.Holding) != (d.Episode != "") && d.State != isa88.Held, d)
+			revision = d.Revision
 		}
 		assert.Equal(t, "Idle Running Holding Held Restarting Running", strings.Join(states, " "))
 	})
@@ -310,7 +310,7 @@ func (s disturbance) begin(p *plant) *leader {
 func (s disturbance) end(t *testing.T, p *plant, what string) {
 	t.Helper()
 	synctest.Wait()
-	p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.Applied = true })
+	p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Applied = true })
 	got := p.settle("reactor")
 	assert.Contains(t, s.want, got, what)
 	status := p.get("reactor").Status
@@ -652,18 +652,18 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		p.want("reactor", isa88.Running)
 		l.crash()
 		p.runtimes.set("reactor", func(u *fakeRuntime) {
-			u.report.Latch = &runtimeapi.Latch{ID: "latch", At: time.Now(), Modules: []string{"flow"}}
+			u.reported.Latch = &runtimeapi.Latch{ID: "latch", At: time.Now(), Modules: []string{"flow"}}
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
 		assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause())
 		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeldByDevice), 1)
-		for _, o := range p.runtimes.orders("reactor") {
-			if isa88.Holdable(o.State) {
-				assert.Empty(t, o.LatchAcknowledged, "have an early acknowledgement in order %+v", o)
+		for _, d := range p.runtimes.desiredStates("reactor") {
+			if isa88.Holdable(d.State) {
+				assert.Empty(t, d.LatchAcknowledged, "have an early acknowledgement in desired state %+v", d)
 			}
 		}
-		assert.Nil(t, p.runtimes.Report(types.NamespacedName{Name: "reactor"})[0].Report.Latch)
+		assert.Nil(t, p.runtimes.Contacts(types.NamespacedName{Name: "reactor"})[0].Reported.Latch)
 		p.send("reactor", v1alpha1.CommandRestart, false)
 		p.want("reactor", isa88.Running)
 	})

@@ -63,15 +63,15 @@ func factsOf(unit *v1alpha1.Unit, modules ...module) facts {
 	episodes := 0
 	return facts{
 		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second,
-		runtime: runtime{pod: pod, inContact: true, report: runtimeapi.Report{
+		runtime: runtime{pod: pod, inContact: true, reported: runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{Unit: unit.Name, UID: string(unit.UID), ConfigHash: "hash"},
-			Order:   orderPointer(orderOf(unit, runtime{})),
+			Desired: desiredPointer(desiredStateOf(unit, runtime{})),
 		}},
 		newEpisode: func() string { episodes++; return fmt.Sprintf("new-%d", episodes) },
 	}
 }
 
-func orderPointer(o runtimeapi.Order) *runtimeapi.Order { return &o }
+func desiredPointer(d runtimeapi.DesiredState) *runtimeapi.DesiredState { return &d }
 
 func command(name v1alpha1.UnitCommandName) *v1alpha1.UnitCommandRecord {
 	return &v1alpha1.UnitCommandRecord{
@@ -136,7 +136,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 		for _, state := range isa88.States() {
 			t.Run(name+" in "+string(state), func(t *testing.T) {
 				f := factsOf(unitIn(state), m.module, moduleIn("level", v1alpha1.ModuleOnline))
-				f.runtime.report.Order = nil // no state is done
+				f.runtime.reported.Desired = nil // no state is done
 				d := decide(f)
 				want := state
 				if m.cause != "" && slices.Contains(holds, state) {
@@ -261,7 +261,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 				unit := unitIn(state)
 				unit.Status.LastCommand = command(v1alpha1.UnitCommandName(name))
 				f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
-				f.runtime.report.Order = nil
+				f.runtime.reported.Desired = nil
 				d := decide(f)
 				want, ok := isa88.Next(state, name)
 				if !ok {
@@ -339,23 +339,23 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 		},
 		{name: "no response from the runtime", runtime: func(r *runtime) { r.inContact = false }, want: "does not answer"},
 		{name: "no runtime", runtime: func(r *runtime) { *r = runtime{} }, want: "no runtime"},
-		{name: "runtime of a former Unit", runtime: func(r *runtime) { r.report.Runtime.UID = "another" }, want: "has not loaded"},
+		{name: "runtime of a former Unit", runtime: func(r *runtime) { r.reported.Runtime.UID = "another" }, want: "has not loaded"},
 		{
 			name:    "configuration refused by the runtime",
-			runtime: func(r *runtime) { r.report.Runtime.ConfigError = "no such tag" },
+			runtime: func(r *runtime) { r.reported.Runtime.ConfigError = "no such tag" },
 			want:    "no such tag",
 		},
 		{
 			name:    "latch",
-			runtime: func(r *runtime) { r.report.Latch = &runtimeapi.Latch{ID: "l", Modules: []string{"flow"}} },
+			runtime: func(r *runtime) { r.reported.Latch = &runtimeapi.Latch{ID: "l", Modules: []string{"flow"}} },
 			never:   true,
 			want:    "flow failed while the server was away",
 		},
 		{
 			name:    "latch of a runtime that had to end",
-			runtime: func(r *runtime) { r.report.Latch = &runtimeapi.Latch{ID: "l"} },
+			runtime: func(r *runtime) { r.reported.Latch = &runtimeapi.Latch{ID: "l"} },
 			never:   true,
-			want:    "it had to end without a successor",
+			want:    "it had to end before a standby runtime took over",
 		},
 	} {
 		for name, way := range ways {
@@ -369,7 +369,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 						tc.module(&m)
 					}
 					f := factsOf(unit, m, moduleIn("level", v1alpha1.ModuleOnline))
-					f.runtime.report.Order = nil
+					f.runtime.reported.Desired = nil
 					if tc.runtime != nil {
 						tc.runtime(&f.runtime)
 					}
@@ -386,7 +386,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 							assert.True(t, overrideApplies(o[0], m), o)
 						}
 						f = storedFacts(f, d)
-						f.runtime.report.Order = nil
+						f.runtime.reported.Desired = nil
 						assert.Equal(t, way.to, isa88.State(decide(f).status.State), "overridden module")
 					default:
 						assert.Equal(t, way.from, isa88.State(d.status.State))
@@ -398,7 +398,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 					// Facts from a cache do not run a Unit.
 					f = factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
 					f.live = false
-					f.runtime.report.Order = nil
+					f.runtime.reported.Desired = nil
 					d = decide(f)
 					assert.True(t, d.readLive, "cached facts")
 					assert.Equal(t, way.from, isa88.State(d.status.State), "cached facts")
@@ -427,7 +427,7 @@ func TestDeletedUnitDoesNotStart(t *testing.T) {
 
 // Req: S-06
 func TestHoldValueOutsideRangeRefusesStart(t *testing.T) {
-	report := []runtimeapi.HoldWrite{{
+	reported := []runtimeapi.HoldWrite{{
 		ControlModule: "dosing",
 		Name:          "rate",
 		IOModule:      "flow",
@@ -448,7 +448,7 @@ func TestHoldValueOutsideRangeRefusesStart(t *testing.T) {
 		unit := unitIn(tc.from)
 		unit.Status.LastCommand = command(tc.command)
 		f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.report.OutOfRange = report
+		f.runtime.reported.OutOfRange = reported
 		d := decide(f)
 		c := d.status.LastCommand
 		assert.Equal(t, tc.want, d.status.State, tc.command)
@@ -491,7 +491,7 @@ func TestOnlyCommandsThatRunUnitExpire(t *testing.T) {
 			unit.Status.LastCommand = command(name)
 			unit.Status.LastCommand.RequestedAt = tc.age
 			f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
-			f.runtime.report.Order = nil
+			f.runtime.reported.Desired = nil
 			assert.Equal(t, v1alpha1.CommandDone, decide(f).status.LastCommand.Outcome, "%s of %v", name, tc.age)
 		}
 	}
@@ -544,7 +544,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 		t.Helper()
 		f = storedFacts(f, d)
 		f.modules = modules
-		f.runtime.report.Order = nil
+		f.runtime.reported.Desired = nil
 		d = decide(f)
 		require.Equal(t, "new-1", d.status.Hold.Episode, what)
 		require.Equal(t, v1alpha1.UnitHolding, d.status.State, what)
@@ -602,8 +602,8 @@ func TestHoldLimitsItsCauses(t *testing.T) {
 	assert.Equal(t, got, again.status.Hold)
 	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
 	// A latch is acknowledged even if the hold has no room for its causes.
-	f.runtime.report.Latch = &runtimeapi.Latch{ID: "l", At: begin(), Modules: []string{"m000"}}
-	assert.Equal(t, "l", orderOf(f.unit, f.runtime).LatchAcknowledged)
+	f.runtime.reported.Latch = &runtimeapi.Latch{ID: "l", At: begin(), Modules: []string{"m000"}}
+	assert.Equal(t, "l", desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
 }
 
 // Req: P-16c
@@ -681,42 +681,42 @@ func TestModuleMissingInCacheIsReadFromStore(t *testing.T) {
 }
 
 // Req: P-16b
-func TestRuntimeReportEndsTransientState(t *testing.T) {
+func TestReportedStateEndsTransientState(t *testing.T) {
 	completes := map[isa88.State]isa88.State{
 		isa88.Holding: isa88.Held, isa88.Restarting: isa88.Running, isa88.Completing: isa88.Complete,
 		isa88.Stopping: isa88.Stopped, isa88.Aborting: isa88.Aborted, isa88.Resetting: isa88.Idle, isa88.Starting: isa88.Running,
 	}
 	for _, tc := range []struct {
-		name   string
-		report func(*runtimeapi.Report)
-		done   bool
+		name     string
+		reported func(*runtimeapi.ReportedState)
+		done     bool
 	}{
-		{"order applied", func(r *runtimeapi.Report) { r.Applied = true }, true},
-		{"order not applied", func(*runtimeapi.Report) {}, false},
-		{"report for a former revision", func(r *runtimeapi.Report) {
+		{"desired state applied", func(r *runtimeapi.ReportedState) { r.Applied = true }, true},
+		{"desired state not applied", func(*runtimeapi.ReportedState) {}, false},
+		{"reported state for a former revision", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
-			r.Order.Revision = 6
+			r.Desired.Revision = 6
 		}, false},
-		{"report for a later revision", func(r *runtimeapi.Report) {
+		{"reported state for a later revision", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
-			r.Order.Revision = 8
+			r.Desired.Revision = 8
 		}, false},
-		{"report for another state", func(r *runtimeapi.Report) {
+		{"reported for another state", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
-			r.Order.State = isa88.Idle
+			r.Desired.State = isa88.Idle
 		}, false},
-		{"report for another Unit", func(r *runtimeapi.Report) {
+		{"reported state for another Unit", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
-			r.Order.UID = "another"
+			r.Desired.UID = "another"
 		}, false},
-		{"report without an order", func(r *runtimeapi.Report) {
+		{"reported state without a desired state", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
-			r.Order = nil
+			r.Desired = nil
 		}, false},
 	} {
 		for _, state := range isa88.States() {
 			f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-			tc.report(&f.runtime.report)
+			tc.reported(&f.runtime.reported)
 			want := state
 			if next, transient := completes[state]; transient && tc.done {
 				want = next
@@ -787,7 +787,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 				}}
 			}
 			f := factsOf(unit, m)
-			f.runtime.report.Applied = true
+			f.runtime.reported.Applied = true
 			if tc.runtime != nil {
 				tc.runtime(&f.runtime)
 			}
@@ -815,11 +815,11 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 func TestLatchBecomesHold(t *testing.T) {
 	for _, state := range isa88.States() {
 		f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.report.Latch = &runtimeapi.Latch{ID: "latch", At: begin().Add(-time.Minute), Modules: []string{"flow", "level"}}
-		before := orderOf(f.unit, f.runtime).LatchAcknowledged
+		f.runtime.reported.Latch = &runtimeapi.Latch{ID: "latch", At: begin().Add(-time.Minute), Modules: []string{"flow", "level"}}
+		before := desiredStateOf(f.unit, f.runtime).LatchAcknowledged
 		d := decide(f)
 		f = storedFacts(f, d)
-		after := orderOf(f.unit, f.runtime)
+		after := desiredStateOf(f.unit, f.runtime)
 		switch state {
 		case isa88.Starting, isa88.Running, isa88.Restarting:
 			assert.Equal(t, v1alpha1.UnitHolding, d.status.State, state)
@@ -839,10 +839,10 @@ func TestLatchBecomesHold(t *testing.T) {
 			assert.Equal(t, "latch", before, state)
 		}
 		f = factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.report.Latch = &runtimeapi.Latch{ID: "latch"}
-		f.runtime.report.Runtime.UID = "another"
+		f.runtime.reported.Latch = &runtimeapi.Latch{ID: "latch"}
+		f.runtime.reported.Runtime.UID = "another"
 		assert.Equal(t, state, isa88.State(decide(f).status.State))
-		assert.Empty(t, orderOf(f.unit, f.runtime).LatchAcknowledged, "latch of another Unit in %s", state)
+		assert.Empty(t, desiredStateOf(f.unit, f.runtime).LatchAcknowledged, "latch of another Unit in %s", state)
 	}
 }
 
@@ -917,12 +917,12 @@ func TestSafeStateCondition(t *testing.T) {
 		for _, state := range isa88.States() {
 			f := factsOf(unitIn(state))
 			f.holdPlan = "plan"
-			f.runtime.report.HoldPlan = "plan"
-			f.runtime.report.Confirmed = 1
-			f.runtime.report.Outstanding = tc.outstanding
-			f.runtime.report.Applied = tc.applied
+			f.runtime.reported.HoldPlan = "plan"
+			f.runtime.reported.Confirmed = 1
+			f.runtime.reported.Outstanding = tc.outstanding
+			f.runtime.reported.Applied = tc.applied
 			if isa88.Transient(state) {
-				f.runtime.report.Applied = false
+				f.runtime.reported.Applied = false
 				if tc.applied && tc.outstanding == nil {
 					continue
 				}
@@ -942,20 +942,20 @@ func TestSafeStateCondition(t *testing.T) {
 	}
 	// Held has the condition of its Holding. The next Holding starts without it.
 	f := factsOf(unitIn(isa88.Holding))
-	f.runtime.report.Applied = true
-	f.runtime.report.Outstanding = []runtimeapi.HoldWrite{write("open", true, "Timeout")}
+	f.runtime.reported.Applied = true
+	f.runtime.reported.Outstanding = []runtimeapi.HoldWrite{write("open", true, "Timeout")}
 	d := decide(f)
 	got := condition(d, v1alpha1.ConditionSafeState)
 	assert.Equal(t, v1alpha1.UnitHeld, d.status.State)
 	assert.Equal(t, "False "+v1alpha1.ReasonHoldValuesUnreachable, got)
 	f = factsOf(unitIn(isa88.Restarting), moduleIn("flow", v1alpha1.ModuleFault))
-	f.runtime.report.Applied = true
+	f.runtime.reported.Applied = true
 	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(decide(f), v1alpha1.ConditionSafeState), "new hold")
 	f = factsOf(unitIn(isa88.Holding))
-	f.runtime.report.Applied = true
-	f.runtime.report.Order.Episode = "another"
+	f.runtime.reported.Applied = true
+	f.runtime.reported.Desired.Episode = "another"
 	d = decide(f)
-	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(d, v1alpha1.ConditionSafeState), "order of another hold")
+	assert.Equal(t, "Unknown "+v1alpha1.ReasonPending, condition(d, v1alpha1.ConditionSafeState), "desired state of another hold")
 }
 
 // Req: P-16b
@@ -1017,7 +1017,7 @@ func TestNewUnitIsIdle(t *testing.T) {
 	assert.EqualValues(t, 3, d.status.ObservedGeneration)
 	assert.Equal(t, "True "+v1alpha1.ReasonNoModules, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Empty(t, d.events)
-	assert.Equal(t, isa88.Idle, orderOf(&v1alpha1.Unit{}, runtime{}).State)
+	assert.Equal(t, isa88.Idle, desiredStateOf(&v1alpha1.Unit{}, runtime{}).State)
 }
 
 func TestHoldWithoutCauseGetsOne(t *testing.T) {

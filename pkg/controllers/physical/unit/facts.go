@@ -67,22 +67,22 @@ type module struct {
 
 // runtime has the facts of a Unit's runtime.
 type runtime struct {
-	report    runtimeapi.Report
+	reported  runtimeapi.ReportedState
 	pod       string
 	uid       types.UID
 	inContact bool
 	// terminating: the pod is being deleted.
 	terminating bool
-	// handover: this runtime takes over now from a writer that answers.
+	// handover: this runtime takes over now from an active runtime that answers.
 	handover bool
 	// lostFor is how long no runtime has answered this process.
 	lostFor time.Duration
-	// formers are former writers that may still run, oldest first. They can write users' values for another contestedFor at most.
-	// established: this runtime is already the only writer.
+	// formers were the active runtime and may still run, oldest first. They can write users' values for another contestedFor at most.
+	// established: this runtime is already the only active runtime.
 	formers      []former
 	contestedFor time.Duration
 	established  bool
-	// skipped has the tags that get no hold value after STOP or ABORT from Idle, in the format of runtimeapi.Order.
+	// skipped has the tags that get no hold value after STOP or ABORT from Idle, in the format of runtimeapi.DesiredState.
 	skipped string
 	// doubtful: a former runtime may have written hold values, and the server does not know.
 	doubtful bool
@@ -90,7 +90,7 @@ type runtime struct {
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.
 	stepsExpired bool
-	// bypasses has the bypassed interlocks, in the format of runtimeapi.Order.
+	// bypasses has the bypassed interlocks, in the format of runtimeapi.DesiredState.
 	bypasses string
 }
 
@@ -125,20 +125,20 @@ func (m module) equal(other module) bool {
 	return m == other
 }
 
-// reportsOn reports whether the runtime's report is about this Unit, not a deleted one with the same name.
+// reportsOn reports whether the runtime's reported state is about this Unit, not a deleted one with the same name.
 func (r runtime) reportsOn(unit *v1alpha1.Unit) bool {
-	return r.report.Runtime.UID != "" && r.report.Runtime.UID == string(unit.UID)
+	return r.reported.Runtime.UID != "" && r.reported.Runtime.UID == string(unit.UID)
 }
 
 // latch returns the runtime's own decision to hold or complete, or nil. Users who may edit the namespace can replace the pod, so texts that
 // a status cannot store are dropped: they would block every other hold.
 func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
-	if !r.reportsOn(unit) || r.report.Latch == nil {
+	if !r.reportsOn(unit) || r.reported.Latch == nil {
 		return nil
 	}
-	latch := *r.report.Latch
+	latch := *r.reported.Latch
 	latch.Modules = nil
-	for _, name := range r.report.Latch.Modules[:min(len(r.report.Latch.Modules), v1alpha1.MaxHoldCauses)] {
+	for _, name := range r.reported.Latch.Modules[:min(len(r.reported.Latch.Modules), v1alpha1.MaxHoldCauses)] {
 		if len(validation.IsDNS1123Subdomain(name)) == 0 {
 			latch.Modules = append(latch.Modules, name)
 		}
@@ -153,7 +153,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 
 // applied reports whether the runtime has done all work of the state that is stored now.
 func (r runtime) applied(unit *v1alpha1.Unit) bool {
-	order := r.report.Order
-	return r.report.Applied && order != nil && order.UID == string(unit.UID) && order.State == stateOf(unit) &&
-		order.Revision == revisionOf(unit)
+	desired := r.reported.Desired
+	return r.reported.Applied && desired != nil && desired.UID == string(unit.UID) && desired.State == stateOf(unit) &&
+		desired.Revision == revisionOf(unit)
 }

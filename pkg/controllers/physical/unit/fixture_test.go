@@ -396,16 +396,16 @@ func (e evidence) Detected(module types.NamespacedName) time.Time {
 }
 
 // topics returns the topics of a new leader. Only the last leader gets changes.
-func (p *plant) topics() (reports, unstored *watch.Topic[types.NamespacedName]) {
-	reports = &watch.Topic[types.NamespacedName]{}
+func (p *plant) topics() (contacts, unstored *watch.Topic[types.NamespacedName]) {
+	contacts = &watch.Topic[types.NamespacedName]{}
 	unstored = &watch.Topic[types.NamespacedName]{}
 	p.runtimes.mu.Lock()
-	p.runtimes.changed = []func(types.NamespacedName){reports.Publish}
+	p.runtimes.changed = []func(types.NamespacedName){contacts.Publish}
 	p.runtimes.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.onUnstored = unstored.Publish
-	return reports, unstored
+	return contacts, unstored
 }
 
 // fails sets whether the store refuses the state of a module.
@@ -441,12 +441,12 @@ func (p *plant) lead() *leader {
 	if p.tracksPanics {
 		ctx = p.tracker.NewContext(ctx, Name)
 	}
-	reports, unstored := p.topics()
+	contacts, unstored := p.topics()
 	index, err := sharedindex.New(l.informs)
 	require.NoError(p.t, err)
 	l.index = index
 	c := New(Options{
-		ReportChanges:   reports,
+		ContactChanges:  contacts,
 		UnstoredChanges: unstored,
 		Index:           index,
 		Metrics:         NewMetrics(p.metrics),
@@ -490,7 +490,7 @@ func (l *leader) crash() {
 	l.informs.Shutdown()
 }
 
-// runtimes has a fake runtime for each Unit. It executes orders immediately, unless it is away or slow.
+// runtimes has a fake runtime for each Unit. It applies desired states immediately, unless it is away or slow.
 type runtimes struct {
 	mu      sync.Mutex
 	away    map[string]bool
@@ -503,9 +503,9 @@ type runtimes struct {
 }
 
 type fakeRuntime struct {
-	order  runtimeapi.Order
-	report runtimeapi.Report
-	orders []runtimeapi.Order
+	desired       runtimeapi.DesiredState
+	reported      runtimeapi.ReportedState
+	desiredStates []runtimeapi.DesiredState
 	// others are other runtimes of the Unit.
 	others []runtimelink.Contact
 }
@@ -514,17 +514,17 @@ func newRuntimes() *runtimes {
 	return &runtimes{away: map[string]bool{}, slow: map[string]bool{}, units: map[string]*fakeRuntime{}}
 }
 
-func (r *runtimes) Tell(unit types.NamespacedName, order runtimeapi.Order) {
+func (r *runtimes) Tell(unit types.NamespacedName, desired runtimeapi.DesiredState) {
 	r.mu.Lock()
 	u := r.of(unit.Name)
-	if order.Revision < u.order.Revision {
+	if desired.Revision < u.desired.Revision {
 		r.mu.Unlock()
 		return
 	}
-	news := u.order != order
-	u.order = order
+	news := u.desired != desired
+	u.desired = desired
 	if news {
-		u.orders = append(u.orders, order)
+		u.desiredStates = append(u.desiredStates, desired)
 	}
 	if !news || r.away[unit.Name] {
 		r.mu.Unlock()
@@ -538,16 +538,16 @@ func (r *runtimes) Tell(unit types.NamespacedName, order runtimeapi.Order) {
 	}
 }
 
-// do executes the order of a runtime.
+// do applies the desired state of a runtime.
 func (r *runtimes) do(name string) {
 	u := r.of(name)
-	order := u.order
-	u.report.Runtime = runtimeapi.RuntimeInfo{BootID: "boot", Unit: name, UID: order.UID, ConfigHash: "hash"}
-	u.report.Order = &order
-	u.report.Applied = !r.slow[name]
-	u.report.AlarmsKnown = true
-	if latch := u.report.Latch; latch != nil && order.LatchAcknowledged == latch.ID && !isa88.Holdable(order.State) {
-		u.report.Latch = nil
+	desired := u.desired
+	u.reported.Runtime = runtimeapi.RuntimeInfo{BootID: "boot", Unit: name, UID: desired.UID, ConfigHash: "hash"}
+	u.reported.Desired = &desired
+	u.reported.Applied = !r.slow[name]
+	u.reported.AlarmsKnown = true
+	if latch := u.reported.Latch; latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
+		u.reported.Latch = nil
 	}
 }
 
@@ -562,19 +562,19 @@ func (r *runtimes) Forget(unit types.NamespacedName) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gone = append(r.gone, unit.Name)
-	r.of(unit.Name).order = runtimeapi.Order{}
+	r.of(unit.Name).desired = runtimeapi.DesiredState{}
 }
 
-func (r *runtimes) Report(unit types.NamespacedName) []runtimelink.Contact {
+func (r *runtimes) Contacts(unit types.NamespacedName) []runtimelink.Contact {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	u := r.of(unit.Name)
-	u.report.HoldPlan = r.holdPlan(unit)
+	u.reported.HoldPlan = r.holdPlan(unit)
 	return append([]runtimelink.Contact{{
 		Pod:       "unit-runtime-" + unit.Name,
 		UID:       types.UID("pod-of-" + unit.Name),
-		Report:    u.report,
-		InContact: !r.away[unit.Name] && u.report.Runtime.UID != "",
+		Reported:  u.reported,
+		InContact: !r.away[unit.Name] && u.reported.Runtime.UID != "",
 	}}, u.others...)
 }
 
@@ -589,8 +589,8 @@ func (r *runtimes) set(name string, set func(*fakeRuntime)) {
 	}
 }
 
-func (r *runtimes) orders(name string) []runtimeapi.Order {
+func (r *runtimes) desiredStates(name string) []runtimeapi.DesiredState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]runtimeapi.Order(nil), r.of(name).orders...)
+	return append([]runtimeapi.DesiredState(nil), r.of(name).desiredStates...)
 }

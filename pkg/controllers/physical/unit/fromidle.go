@@ -17,7 +17,7 @@ import (
 
 // STOP and ABORT from Idle write hold values although no START has checked the outputs. So they skip outputs that belong to other tags.
 
-// maxSkippedBytes limits runtimeapi.Order.Skipped to a quarter of an order.
+// maxSkippedBytes limits runtimeapi.DesiredState.Skipped to a quarter of a desired state.
 const maxSkippedBytes = 256 << 10
 
 // stopFromIdle executes STOP or ABORT in Idle. status.hold records that until the Unit is Idle again.
@@ -54,7 +54,7 @@ func wasStarted(unit *v1alpha1.Unit) bool {
 	return unit != nil && stateOf(unit) != isa88.Idle && !stoppedFromIdle(unit)
 }
 
-// skippedOf returns the tags that get no hold value, in the format of runtimeapi.Order.
+// skippedOf returns the tags that get no hold value, in the format of runtimeapi.DesiredState.
 func (c *Controller) skippedOf(unit *v1alpha1.Unit) string {
 	key := work.Key(unit)
 	if !stoppedFromIdle(unit) && !stopsFromIdle(unit) {

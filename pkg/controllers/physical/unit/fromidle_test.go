@@ -42,13 +42,13 @@ func (p *plant) idleWriters(controlModules ...*v1alpha1.ControlModule) {
 	p.lead()
 }
 
-// wantSkipped checks the last order of a Unit.
+// wantSkipped checks the last desired state of a Unit.
 func (p *plant) wantSkipped(unit string, want ...string) {
 	p.t.Helper()
 	p.settle(unit)
-	orders := p.runtimes.orders(unit)
+	desiredStates := p.runtimes.desiredStates(unit)
 	var tags []runtimeapi.TagKey
-	if text := orders[len(orders)-1].Skipped; text != "" {
+	if text := desiredStates[len(desiredStates)-1].Skipped; text != "" {
 		require.NoError(p.t, json.Unmarshal([]byte(text), &tags))
 	}
 	assert.Equal(p.t, want, qualifiedNames(tags), unit)
@@ -74,9 +74,9 @@ func TestStopFromIdleSkipsAllTakenOutputs(t *testing.T) {
 			p.wantSkipped("press", want...)
 			p.send("press", v1alpha1.CommandAbort, false)
 			p.wantSkipped("press", want...)
-			for _, order := range p.runtimes.orders("press") {
-				assert.Equal(t, order.Skipped == "", order.State == isa88.Idle,
-					"seed %d: an order in %s skips %q", seed, order.State, order.Skipped)
+			for _, desired := range p.runtimes.desiredStates("press") {
+				assert.Equal(t, desired.Skipped == "", desired.State == isa88.Idle,
+					"seed %d: a desired state in %s skips %q", seed, desired.State, desired.Skipped)
 			}
 			p.send("mixer", v1alpha1.CommandAbort, false)
 			p.wantSkipped("mixer")

@@ -149,7 +149,7 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), DetectedAt: at, Message: failed.Describe(),
 		}}
 	case len(latch.Modules) == 0:
-		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end without a successor")
+		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end before a standby runtime took over")
 	}
 	var causes []v1alpha1.UnitHoldCause
 	for _, name := range latch.Modules {

@@ -43,7 +43,7 @@ func long(prefix string, i int) string {
 // Users who may edit the namespace control the runtime's pod. A status that cannot be stored would lose the hold.
 //
 // Req: P-12, P-16, P-16b
-func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
+func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	names := make([]string, 400_000)
 	for i := range names {
 		names[i] = fmt.Sprintf("m%d", i)
@@ -67,13 +67,13 @@ func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {
 				f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleFault))
-				f.runtime.report.Latch = &latch
-				f.runtime.report.Runtime.ConfigError = strings.Repeat("c", 1<<20)
+				f.runtime.reported.Latch = &latch
+				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
 				for i := range 2000 {
-					f.runtime.report.Outstanding = append(f.runtime.report.Outstanding, runtimeapi.HoldWrite{
+					f.runtime.reported.Outstanding = append(f.runtime.reported.Outstanding, runtimeapi.HoldWrite{
 						ControlModule: strings.Repeat("c", 1000), Name: fmt.Sprint(i), Reason: "No",
 					})
-					f.runtime.report.Modules = append(f.runtime.report.Modules, runtimeapi.ModuleConnection{
+					f.runtime.reported.Modules = append(f.runtime.reported.Modules, runtimeapi.ModuleConnection{
 						Name: "flow", UID: "uid-of-flow", Known: true, Reason: strings.Repeat("r", 1000),
 					})
 				}
@@ -86,7 +86,7 @@ func TestHostileRuntimeReportCannotBlockHold(t *testing.T) {
 				d = decide(f)
 				assert.LessOrEqual(t, len(d.status.Hold.Causes), v1alpha1.MaxHoldCauses)
 				storable(t, f, d)
-				assert.Equal(t, latch.ID, orderOf(f.unit, f.runtime).LatchAcknowledged)
+				assert.Equal(t, latch.ID, desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
 			})
 		}
 	}
@@ -139,8 +139,8 @@ func TestHostileAlarmsFitStore(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := factsOf(unitIn(isa88.Running))
-			f.runtime.report.Alarms = tc.alarms
-			f.runtime.report.AlarmCount = tc.count
+			f.runtime.reported.Alarms = tc.alarms
+			f.runtime.reported.AlarmCount = tc.count
 			f.unit.Status.Alarms, f.unit.Status.AlarmCount = f.runtime.alarms()
 			assert.Len(t, f.unit.Status.Alarms, tc.stored)
 			assert.Equal(t, tc.counted, f.unit.Status.AlarmCount)
@@ -150,9 +150,9 @@ func TestHostileAlarmsFitStore(t *testing.T) {
 			}
 			d := decide(f)
 			storable(t, f, d)
-			// The order is as small, and the runtime can read it.
+			// The desired state is as small, and the runtime can read it.
 			var continued []runtimeapi.Alarm
-			text := orderOf(f.unit, f.runtime).Alarms
+			text := desiredStateOf(f.unit, f.runtime).Alarms
 			require.LessOrEqual(t, len(text), 100_000)
 			if text != "" {
 				assert.NoError(t, json.Unmarshal([]byte(text), &continued))
@@ -246,12 +246,12 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 // The store refuses the state of a module, so this controller does not see the fault.
 //
 // Req: P-16b
-func TestUnstoredFaultStopsOrders(t *testing.T) {
+func TestUnstoredFaultWithholdsDesiredState(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		state := func(unit string) isa88.State {
 			p.runtimes.mu.Lock()
 			defer p.runtimes.mu.Unlock()
-			return p.runtimes.of(unit).order.State
+			return p.runtimes.of(unit).desired.State
 		}
 		for _, name := range []string{"flow", "level"} {
 			p.module(name, v1alpha1.ModuleOnline)
@@ -263,7 +263,7 @@ func TestUnstoredFaultStopsOrders(t *testing.T) {
 		p.fails("flow", true)
 		synctest.Wait()
 		// Another reconcile changes nothing.
-		p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.Runtime.BootID = "another" })
+		p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Runtime.BootID = "another" })
 		time.Sleep(2 * patrolPeriod)
 		reactor := state("reactor")
 		tank := state("tank")
@@ -278,16 +278,16 @@ func TestUnstoredFaultStopsOrders(t *testing.T) {
 	})
 }
 
-// A runtime that gets orders to run never holds by itself. So it must get none while the server cannot store a hold.
+// A runtime that gets the desired state Running never holds by itself. So it must get none while the server cannot store a hold.
 //
 // Req: P-16b
-func TestRefusedHoldStopsOrders(t *testing.T) {
+func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 	no := errors.New("etcdserver: mvcc: database space exceeded")
 	key := types.NamespacedName{Namespace: ns, Name: "reactor"}
-	order := func(p *plant) runtimeapi.Order {
+	desired := func(p *plant) runtimeapi.DesiredState {
 		p.runtimes.mu.Lock()
 		defer p.runtimes.mu.Unlock()
-		return p.runtimes.of(key.Name).order
+		return p.runtimes.of(key.Name).desired
 	}
 	for name, test := range map[string]struct {
 		fails string
@@ -306,7 +306,7 @@ func TestRefusedHoldStopsOrders(t *testing.T) {
 				p.unit("reactor", isa88.Running, "flow")
 				p.lead()
 				p.want("reactor", isa88.Running)
-				require.Equal(t, isa88.Running, order(p).State)
+				require.Equal(t, isa88.Running, desired(p).State)
 				p.hook(func(call string, _ int) error {
 					if strings.HasPrefix(call, test.fails) {
 						return no
@@ -319,14 +319,14 @@ func TestRefusedHoldStopsOrders(t *testing.T) {
 				time.Sleep(test.wait)
 				synctest.Wait()
 				// Another reconcile changes nothing.
-				p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.Runtime.BootID = "another" })
+				p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Runtime.BootID = "another" })
 				synctest.Wait()
-				got := order(p)
-				assert.False(t, isa88.Holdable(got.State), "have order %+v", got)
+				got := desired(p)
+				assert.False(t, isa88.Holdable(got.State), "have desired state %+v", got)
 				p.hook(nil, nil)
 				time.Sleep(patrolPeriod)
 				p.want("reactor", test.then)
-				assert.Equal(t, test.then, order(p).State)
+				assert.Equal(t, test.then, desired(p).State)
 			})
 		})
 	}

@@ -30,9 +30,9 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 		return nil
 	}
 	var all []v1alpha1.TrippedInterlock
-	for _, reported := range d.runtime.report.Interlocks {
-		if d.interlock(reported.Name) != nil && indexOfTrip(all, reported.Name) < 0 {
-			all = append(all, storableTrip(reported))
+	for _, trip := range d.runtime.reported.Interlocks {
+		if d.interlock(trip.Name) != nil && indexOfTrip(all, trip.Name) < 0 {
+			all = append(all, storableTrip(trip))
 		}
 	}
 	return all
@@ -101,7 +101,7 @@ func checkOf(unit *v1alpha1.Unit) string {
 // awaitsPermissive reports whether the runtime still has to read the tags of the conditions for the pending command.
 func (d *draft) awaitsPermissive() bool {
 	check := checkOf(d.unit)
-	result := d.runtime.report.Permissive
+	result := d.runtime.reported.Permissive
 	return check != "" && (result == nil || result.Check != check)
 }
 
@@ -151,7 +151,8 @@ func (d *draft) setInterlockBypassed() {
 	}
 }
 
-// bypassesOf returns the bypasses in the format of runtimeapi.Order. The server ends them too, because the runtime's clock may be slow.
+// bypassesOf returns the bypasses in the format of runtimeapi.DesiredState. The server ends them too, because the runtime's clock may be
+// slow.
 func bypassesOf(unit *v1alpha1.Unit, now time.Time) string {
 	ends := map[string]time.Time{}
 	for _, i := range unit.Spec.Interlocks {

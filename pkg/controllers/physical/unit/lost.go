@@ -108,7 +108,7 @@ func (c *Controller) addConnections(f *facts) {
 		return
 	}
 	lost := map[string]bool{}
-	for _, reported := range f.runtime.report.Modules {
+	for _, reported := range f.runtime.reported.Modules {
 		// A binary search, because a manipulated runtime may list more modules than exist.
 		i, required := slices.BinarySearchFunc(f.modules, reported.Name, func(m module, name string) int {
 			return strings.Compare(m.name, name)

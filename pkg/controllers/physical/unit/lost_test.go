@@ -22,7 +22,7 @@ var (
 
 // connection changes the connection of the reactor's runtime to flow.
 func (p *plant) connection(is runtimeapi.ModuleConnection) {
-	p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.Modules = []runtimeapi.ModuleConnection{is} })
+	p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Modules = []runtimeapi.ModuleConnection{is} })
 }
 
 // Req: S-04

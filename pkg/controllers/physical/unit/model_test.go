@@ -21,7 +21,7 @@ import (
 
 // This model has everything that takes part in a hold: the store, the caches of the controllers, one reconcile with a step for each read
 // and write, a former leader whose last write is late, users, modules that change at any time, and the runtime. It uses the real decide and
-// orderOf. Starting from every possible stored state, it tries the steps in every order (breadth first).
+// desiredStateOf. Starting from every possible stored state, it tries the steps in every order (breadth first).
 //
 // The controllers' steps are the updates of the caches and the steps of the reconcile. The model proves for every reachable state:
 //
@@ -98,7 +98,7 @@ const (
 	reading
 	// writing: the reconcile is about to write its decision.
 	writing
-	// telling: the reconcile is about to send the order.
+	// telling: the reconcile is about to send the desired state.
 	telling
 )
 
@@ -139,16 +139,16 @@ type world struct {
 	former    decided
 	hasFormer bool
 
-	// The runtime: whether it answers, its last order, the last order that it executed, its latch, and the latch that it has reported.
+	// The runtime: whether it answers, its last desired state, the last one that it applied, its latch, and the latch that it has reported.
 	contact bool
 	// silent: it has not answered for longer than unknownHoldAfter.
-	silent                  bool
-	orderedState, doneState uint8
-	orderedVersion          uint8
-	doneVersion             uint8
-	ordered, done, applied  bool
-	acknowledged            bool
-	latched, heardLatch     bool
+	silent                      bool
+	desiredUnitState, doneState uint8
+	desiredVersion              uint8
+	doneVersion                 uint8
+	received, done, applied     bool
+	acknowledged                bool
+	latched, heardLatch         bool
 	// connection is its connection to the device of the first module.
 	connection uint8
 
@@ -159,17 +159,17 @@ type world struct {
 // model explores all worlds.
 type model struct {
 	modules int
-	// decide and order are the real functions, or broken ones that the model must detect.
-	decide func(facts) decision
-	order  func(*v1alpha1.Unit, runtime) runtimeapi.Order
+	// decide and desired are the real functions, or broken ones that the model must detect.
+	decide  func(facts) decision
+	desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
 	// states are the possible states of a module. alone: there is no runtime.
 	states []uint8
 	alone  bool
 	// careless: the store does not check versions. deaf: changes of modules do not queue the Unit.
 	careless, deaf bool
 
-	known  map[question]modelResult
-	orders map[question]runtimeapi.Order
+	known         map[question]modelResult
+	desiredStates map[question]runtimeapi.DesiredState
 	// violation describes the first violation.
 	violation string
 	reached   int
@@ -184,9 +184,9 @@ type question struct {
 	live       bool
 	contact    bool
 	silent     bool
-	hasOrder   bool
-	order      uint8
-	current    bool // the order has the version of this Unit
+	hasDesired bool
+	desired    uint8
+	current    bool // the desired state has the version of this Unit
 	applied    bool
 	latch      bool
 	connection uint8
@@ -309,29 +309,29 @@ func (m *model) abstract(status v1alpha1.UnitStatus, was modelUnit) modelUnit {
 	return is
 }
 
-// report returns the facts of the runtime.
-func (w *world) report(m *model, unit modelUnit) runtime {
+// runtimeFacts returns the facts of the runtime.
+func (w *world) runtimeFacts(m *model, unit modelUnit) runtime {
 	r := runtime{inContact: w.contact, pod: pod}
-	r.report.Runtime.UID = "uid-of-reactor"
+	r.reported.Runtime.UID = "uid-of-reactor"
 	if w.done {
-		r.report.Order = &runtimeapi.Order{UID: "uid-of-reactor", State: modelStates[w.doneState], Revision: -1}
+		r.reported.Desired = &runtimeapi.DesiredState{UID: "uid-of-reactor", State: modelStates[w.doneState], Revision: -1}
 		if w.doneVersion == unit.version {
-			r.report.Order.Revision = int64(unit.version) + 1
+			r.reported.Desired.Revision = int64(unit.version) + 1
 		}
-		r.report.Applied = w.applied
+		r.reported.Applied = w.applied
 	}
 	if w.heardLatch {
-		r.report.Latch = modelLatch()
+		r.reported.Latch = modelLatch()
 	}
 	return r
 }
 
-// about returns the part of a question that describes the Unit and the report of its runtime.
+// about returns the part of a question that describes the Unit and the reported state of its runtime.
 func (w *world) about(unit modelUnit) question {
 	q := question{unit: unit, contact: w.contact, latch: w.heardLatch}
 	if w.done {
-		q.hasOrder = true
-		q.order = w.doneState
+		q.hasDesired = true
+		q.desired = w.doneState
 		q.current = w.doneVersion == unit.version
 		q.applied = w.applied
 	}
@@ -355,7 +355,7 @@ func (m *model) ask(w *world, unit modelUnit, modules [mostModules]modelModule, 
 		known.next.version = unit.version
 		return known
 	}
-	f := facts{unit: m.object(unit), live: live, now: *at(0), inState: time.Second, runtime: w.report(m, unit),
+	f := facts{unit: m.object(unit), live: live, now: *at(0), inState: time.Second, runtime: w.runtimeFacts(m, unit),
 		newEpisode: func() string { return strconv.Itoa(int(unit.episode) + 1) }}
 	if w.silent {
 		f.inState = time.Hour
@@ -432,13 +432,13 @@ func (m *model) write(w *world, d decided) bool {
 		sent = modelCommands[w.unit.command-1]
 	}
 	if from != to {
-		ordered, _ := isa88.Next(from, sent)
-		if ordered == isa88.Starting {
+		requested, _ := isa88.Next(from, sent)
+		if requested == isa88.Starting {
 			// The Unit has no start sequence.
-			ordered = isa88.Running
+			requested = isa88.Running
 		}
 		completed, _ := isa88.Completed(from)
-		if to != ordered && !(to == completed && isa88.Transient(from)) && !(to == isa88.Holding && isa88.Holdable(from)) {
+		if to != requested && !(to == completed && isa88.Transient(from)) && !(to == isa88.Holding && isa88.Holdable(from)) {
 			m.fail(*w, "%s from %s without a command, %q waits: it is not in the table", to, from, sent)
 		}
 		switch {
@@ -486,7 +486,7 @@ func (m *model) write(w *world, d decided) bool {
 
 // highest returns the highest version.
 func (w *world) highest() uint8 {
-	return max(w.unit.version, w.cachedUnit.version, w.readUnit.version, w.decided.base, w.former.base, w.orderedVersion, w.doneVersion)
+	return max(w.unit.version, w.cachedUnit.version, w.readUnit.version, w.decided.base, w.former.base, w.desiredVersion, w.doneVersion)
 }
 
 // conclude decides on the facts of a reconcile.
@@ -522,25 +522,25 @@ func (m *model) conclude(w *world, unit modelUnit, modules [mostModules]modelMod
 	w.decided = decided{a.next, unit.version, fit, unit.old, fitToGoOn}
 }
 
-// tell sends the order and ends the reconcile.
+// tell sends the desired state and ends the reconcile.
 func (m *model) tell(w *world, unit modelUnit) {
 	w.step = idle
 	w.read = 0
 	w.readUnit = modelUnit{}
 	w.readModules = [mostModules]modelModule{}
 	w.decided = decided{}
-	if w.ordered && unit.version < w.orderedVersion {
+	if w.received && unit.version < w.desiredVersion {
 		return
 	}
-	order, known := m.orders[w.about(unit)]
+	desired, known := m.desiredStates[w.about(unit)]
 	if !known {
-		order = m.order(m.object(unit), w.report(m, unit))
-		m.orders[w.about(unit)] = order
+		desired = m.desired(m.object(unit), w.runtimeFacts(m, unit))
+		m.desiredStates[w.about(unit)] = desired
 	}
-	w.ordered = true
-	w.orderedVersion = unit.version
-	w.orderedState = stateIndex(order.State)
-	w.acknowledged = order.LatchAcknowledged != ""
+	w.received = true
+	w.desiredVersion = unit.version
+	w.desiredUnitState = stateIndex(desired.State)
+	w.acknowledged = desired.LatchAcknowledged != ""
 	if w.acknowledged && unit.version == w.unit.version &&
 		(isa88.Holdable(unit.isa()) || ((unit.isa() == isa88.Holding || unit.isa() == isa88.Held) && !unit.listed)) {
 		m.fail(*w, "a latch is acknowledged in %s before it is stored", unit.isa())
@@ -604,14 +604,14 @@ func (m *model) controllerSteps(w world, add func(world)) {
 
 // otherSteps adds the worlds after each possible step of users, devices, probes and the runtime, and after a crash.
 func (m *model) otherSteps(w world, add func(world)) {
-	// The runtime executes its order, and probes measure. These steps do not count.
-	if w.contact && w.ordered && (!w.done || w.doneVersion != w.orderedVersion || !w.applied) {
+	// The runtime applies its desired state, and probes measure. These steps do not count.
+	if w.contact && w.received && (!w.done || w.doneVersion != w.desiredVersion || !w.applied) {
 		n := w
 		n.done = true
-		n.doneState = w.orderedState
-		n.doneVersion = w.orderedVersion
+		n.doneState = w.desiredUnitState
+		n.doneVersion = w.desiredVersion
 		n.applied = true
-		if w.acknowledged && !isa88.Holdable(modelStates[w.orderedState]) {
+		if w.acknowledged && !isa88.Holdable(modelStates[w.desiredUnitState]) {
 			n.latched = false
 			n.heardLatch = false
 			n.acknowledged = false
@@ -698,9 +698,9 @@ func (m *model) otherSteps(w world, add func(world)) {
 	crashed.connection = min(w.connection, linkLost)
 	crashed.silent = false
 	crashed.contact = false
-	crashed.ordered = false
-	crashed.orderedState = 0
-	crashed.orderedVersion = 0
+	crashed.received = false
+	crashed.desiredUnitState = 0
+	crashed.desiredVersion = 0
 	crashed.acknowledged = false
 	crashed.done = false
 	crashed.doneState = 0
@@ -764,7 +764,7 @@ func (m *model) since(w *world, i int) uint8 {
 // canonical renumbers versions, episodes and periods, so that equivalent worlds become equal.
 func (m *model) canonical(w world) world {
 	versions := []*uint8{
-		&w.unit.version, &w.cachedUnit.version, &w.readUnit.version, &w.decided.base, &w.former.base, &w.orderedVersion, &w.doneVersion,
+		&w.unit.version, &w.cachedUnit.version, &w.readUnit.version, &w.decided.base, &w.former.base, &w.desiredVersion, &w.doneVersion,
 	}
 	w.decided.next.version = 0
 	w.former.next.version = 0
@@ -880,7 +880,7 @@ type node struct {
 // explore tries all steps in every order, and stops at the first violation.
 func (m *model) explore(left uint8) {
 	m.known = map[question]modelResult{}
-	m.orders = map[question]runtimeapi.Order{}
+	m.desiredStates = map[question]runtimeapi.DesiredState{}
 	seen := map[world]*node{}
 	var line []*node
 	reach := func(w world) *node {
@@ -947,7 +947,7 @@ func TestModelHasNoUnsafeState(t *testing.T) {
 		{"two modules", 2, 1, []uint8{moduleOnline, moduleFault, moduleUnknown}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := &model{modules: tc.modules, states: tc.states, alone: tc.alone, decide: decide, order: orderOf}
+			m := &model{modules: tc.modules, states: tc.states, alone: tc.alone, decide: decide, desired: desiredStateOf}
 			begun := time.Now()
 			if testing.Short() {
 				tc.events = 1
@@ -965,11 +965,11 @@ func TestModelHasNoUnsafeState(t *testing.T) {
 // Req: P-16, P-16b, P-16c
 func TestModelFindsBrokenRules(t *testing.T) {
 	for _, tc := range []struct {
-		name   string
-		decide func(facts) decision
-		order  func(*v1alpha1.Unit, runtime) runtimeapi.Order
-		breaks func(*model)
-		want   string
+		name    string
+		decide  func(facts) decision
+		desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
+		breaks  func(*model)
+		want    string
 	}{
 		{name: "a Running Unit is not held", want: "despite m0", decide: func(f facts) decision {
 			d := decide(f)
@@ -997,7 +997,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			return decide(f)
 		}},
 		{name: "the latch is ignored", want: "despite the latch", decide: func(f facts) decision {
-			f.runtime.report.Latch = nil
+			f.runtime.reported.Latch = nil
 			return decide(f)
 		}},
 		{name: "only the probe matters", want: "despite the device that the runtime lost", decide: func(f facts) decision {
@@ -1121,24 +1121,24 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		{
 			name: "a latch is acknowledged before it is stored",
 			want: "acknowledged",
-			order: func(unit *v1alpha1.Unit, r runtime) runtimeapi.Order {
-				order := orderOf(unit, r)
-				if r.report.Latch != nil {
-					order.LatchAcknowledged = r.report.Latch.ID
+			desired: func(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
+				desired := desiredStateOf(unit, r)
+				if r.reported.Latch != nil {
+					desired.LatchAcknowledged = r.reported.Latch.ID
 				}
-				return order
+				return desired
 			},
 		},
 		{name: "the store does not check versions", want: "not in the table", breaks: func(m *model) { m.careless = true }},
 		{name: "changes of modules do not queue the Unit", want: "despite m0", breaks: func(m *model) { m.deaf = true }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := &model{modules: 1, states: everyState(), decide: decide, order: orderOf}
+			m := &model{modules: 1, states: everyState(), decide: decide, desired: desiredStateOf}
 			if tc.decide != nil {
 				m.decide = tc.decide
 			}
-			if tc.order != nil {
-				m.order = tc.order
+			if tc.desired != nil {
+				m.desired = tc.desired
 			}
 			if tc.breaks != nil {
 				tc.breaks(m)

@@ -62,9 +62,9 @@ func TestUnitStartsWithoutDeviceOutOfService(t *testing.T) {
 		if from == isa88.Held {
 			require.Equal(t, v1alpha1.UnitRestarting, d.status.State, "RESTART: have command %+v", d.status.LastCommand)
 			f = storedFacts(f, d)
-			order := orderOf(f.unit, f.runtime)
-			f.runtime.report.Order = &order
-			f.runtime.report.Applied = true
+			desired := desiredStateOf(f.unit, f.runtime)
+			f.runtime.reported.Desired = &desired
+			f.runtime.reported.Applied = true
 			d = decide(f)
 		}
 		assert.Equal(t, v1alpha1.UnitRunning, d.status.State, "%s: %+v", c, d.status.LastCommand)

@@ -39,7 +39,7 @@ type unreadable map[string]error
 func (u unreadable) has(namespace string) bool { return u[""] != nil || u[namespace] != nil }
 
 // runPatrols checks the store every patrolPeriod, because a dead watch reports no error. While the store does not answer, faults cannot be
-// stored. Then the runtimes get no orders, so that a runtime that loses a device holds the Unit by itself.
+// stored. Then the runtimes get no desired state, so that a runtime that loses a device holds the Unit by itself.
 func (c *Controller) runPatrols(ctx context.Context) {
 	work.Every(ctx, c.timers.clock, patrolPeriod, func() {
 		now := c.patrol(ctx)
@@ -48,7 +48,8 @@ func (c *Controller) runPatrols(ctx context.Context) {
 		}
 		before := *c.unreadable.Swap(&now)
 		for namespace, err := range now {
-			klog.FromContext(ctx).Error(err, "The store does not answer. Runtimes get no orders until it does", "namespace", namespace)
+			klog.FromContext(ctx).Error(err, "The store does not answer. Runtimes get no desired state until it does",
+				"namespace", namespace)
 		}
 		if len(before)+len(now) == 0 {
 			return

@@ -81,9 +81,9 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 			p.store(unitResource, unit)
 		}
 		informs := informers.NewSharedInformerFactory(p.fake, 0).Physical().V1alpha1()
-		reports, unstored := p.topics()
+		contacts, unstored := p.topics()
 		c := New(Options{
-			ReportChanges:   reports,
+			ContactChanges:  contacts,
 			UnstoredChanges: unstored,
 			Index:           &sharedindex.Index{Index: effective.NewIndex()},
 			Client:          hangingModules{p.fake.PhysicalV1alpha1()},
@@ -108,7 +108,7 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 	})
 }
 
-// A namespace with modules that take too long to read must not stop the orders to others.
+// A namespace with modules that take too long to read must not stop the desired states of others.
 //
 // Req: P-16b
 func TestPatrolOfOneNamespaceAffectsNoOther(t *testing.T) {
@@ -124,13 +124,13 @@ func TestPatrolOfOneNamespaceAffectsNoOther(t *testing.T) {
 		})
 		p.lead()
 		time.Sleep(2 * patrolPeriod)
-		p.runtimes.set("reactor", func(u *fakeRuntime) { u.report.Runtime.BootID = "restarted" })
-		p.runtimes.set("mixer", func(u *fakeRuntime) { u.report.Runtime.BootID = "restarted" })
+		p.runtimes.set("reactor", func(u *fakeRuntime) { u.reported.Runtime.BootID = "restarted" })
+		p.runtimes.set("mixer", func(u *fakeRuntime) { u.reported.Runtime.BootID = "restarted" })
 		synctest.Wait()
 		p.runtimes.mu.Lock()
 		defer p.runtimes.mu.Unlock()
-		assert.Equal(t, isa88.Running, p.runtimes.of("reactor").order.State, "reactor")
-		got := p.runtimes.of("mixer").order
-		assert.False(t, isa88.Holdable(got.State), "mixer with unreadable modules: have order %+v", got)
+		assert.Equal(t, isa88.Running, p.runtimes.of("reactor").desired.State, "reactor")
+		got := p.runtimes.of("mixer").desired
+		assert.False(t, isa88.Holdable(got.State), "mixer with unreadable modules: have desired state %+v", got)
 	})
 }

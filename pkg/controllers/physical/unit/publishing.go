@@ -24,7 +24,7 @@ func (d *draft) setPublishing() {
 	set := func(status metav1.ConditionStatus, reason, message string) {
 		d.setCondition(v1alpha1.ConditionPublishing, status, reason, message)
 	}
-	switch reported := d.runtime.report.Publishing; {
+	switch reported := d.runtime.reported.Publishing; {
 	case d.unit.Spec.Publish == nil:
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionPublishing)
 	case d.runtime.awaited:

@@ -23,7 +23,7 @@ func TestPublishingConditionOnlyInforms(t *testing.T) {
 		want[reason] = "False " + reason
 	}
 	for reason, shown := range want {
-		f.runtime.report.Publishing = &runtimeapi.Publishing{Reason: reason, Message: "m"}
+		f.runtime.reported.Publishing = &runtimeapi.Publishing{Reason: reason, Message: "m"}
 		d := decide(f)
 		assert.Equal(t, shown, condition(d, v1alpha1.ConditionPublishing))
 		assert.Equal(t, v1alpha1.UnitRunning, d.status.State, reason)
@@ -39,7 +39,7 @@ func TestPublishingConditionOnlyInforms(t *testing.T) {
 // Req: R-02
 func TestFormerBrokerDoesNotMakePublishingTrue(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("press", v1alpha1.ModuleOnline))
-	f.runtime.report.Publishing = &runtimeapi.Publishing{Broker: "mqtt://former:1883", Reason: v1alpha1.ReasonBrokerConnected}
+	f.runtime.reported.Publishing = &runtimeapi.Publishing{Broker: "mqtt://former:1883", Reason: v1alpha1.ReasonBrokerConnected}
 	for broker, want := range map[string]string{"mqtt://former": "True BrokerConnected", "mqtt://next": "Unknown BrokerConnecting"} {
 		f.unit.Spec.Publish = &v1alpha1.UnitPublish{Broker: broker}
 		assert.Equal(t, want, condition(decide(f), v1alpha1.ConditionPublishing), broker)

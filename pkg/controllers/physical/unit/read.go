@@ -144,7 +144,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 			unit.UID, string(unit.Status.State), seconds(unit.Status.LastTransitionTime),
 		}),
 	}
-	f.runtime = runtimeOf(c.Runtimes.Report(work.Key(unit)), unit, c.timers.uptime() < awaitLimit)
+	f.runtime = runtimeOf(c.Runtimes.Contacts(work.Key(unit)), unit, c.timers.uptime() < awaitLimit)
 	f.runtime.skipped = c.skippedOf(unit)
 	f.runtime.stepsExpired = stepsExpired(unit, f.inState, f.now.Time)
 	f.runtime.bypasses = bypassesOf(unit, f.now.Time)

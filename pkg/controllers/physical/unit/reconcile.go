@@ -26,7 +26,7 @@ const holdAttempts = 50
 // runTimeout bounds the write of the states that move equipment.
 const runTimeout = 2 * time.Second
 
-// reconcile decides, stores the status, and only then sends the order and the Events.
+// reconcile decides, stores the status, and only then sends the desired state and the Events.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	defer c.delayedEvents.sendUnlessUrgent()
 	cached := c.Units.ByKey(key)
@@ -36,7 +36,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	}
 	f := c.cachedFacts(c.cache.newestUnits.latest(cached))
 	if f.unsupervised != "" && isa88.Holdable(stateOf(f.unit)) {
-		// Stop the orders even if the status cannot be stored.
+		// Stop sending the desired state even if the status cannot be stored.
 		c.Runtimes.Forget(key)
 	}
 	var conflict error
@@ -71,16 +71,16 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			return work.Again{}, ignoreNotFound(err)
 		case err != nil:
 			if d.holds(f.unit) && !apierrors.IsNotFound(err) {
-				// The hold is not stored. Without orders, the runtime holds the Unit by itself if it loses the device too.
+				// The hold is not stored. Without a desired state, the runtime holds the Unit by itself if it loses the device too.
 				c.Runtimes.Forget(key)
 			}
 			return work.Again{}, ignoreNotFound(err)
 		}
-		if order := orderOf(stored, f.runtime); isa88.Holdable(order.State) && (f.unsupervised != "" || c.storeMayMissFault(f)) {
+		if desired := desiredStateOf(stored, f.runtime); isa88.Holdable(desired.State) && (f.unsupervised != "" || c.storeMayMissFault(f)) {
 			// The same: the server may not know of a fault.
 			c.Runtimes.Forget(key)
 		} else {
-			c.Runtimes.Tell(key, order)
+			c.Runtimes.Tell(key, desired)
 		}
 		return work.After(d.recheck), unread
 	}

@@ -9,12 +9,12 @@ import (
 
 // Runtimes connects the controller to the runtimes of all Units. Its methods do not wait for the network.
 type Runtimes interface {
-	// Tell sends an order to the Unit's runtime, and repeats it every runtimeapi.KeepAlive until the next order.
-	// It drops an order with a lower revision than the last one.
-	Tell(unit types.NamespacedName, order runtimeapi.Order)
-	// Forget stops repeating the order, because the Unit is deleted or the store may lack a fault.
+	// Tell sends a desired state to the Unit's runtime, and repeats it every runtimeapi.KeepAlive until the next one.
+	// It drops a desired state with a lower revision than the last one.
+	Tell(unit types.NamespacedName, desired runtimeapi.DesiredState)
+	// Forget stops repeating the desired state, because the Unit is deleted or the store may lack a fault.
 	// After runtimeapi.Contact the runtime treats the server as away.
 	Forget(unit types.NamespacedName)
-	// Report returns the contacts of the Unit's runtimes, oldest pod first. There are several while one replaces another.
-	Report(unit types.NamespacedName) []runtimelink.Contact
+	// Contacts returns the contacts of the Unit's runtimes, oldest pod first. There are several while one replaces another.
+	Contacts(unit types.NamespacedName) []runtimelink.Contact
 }

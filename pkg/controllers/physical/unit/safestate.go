@@ -37,29 +37,29 @@ func (d *draft) setSafeState() {
 }
 
 func (d *draft) safeState() (status metav1.ConditionStatus, reason, message string) {
-	report := &d.runtime.report
+	reported := &d.runtime.reported
 	texts := map[string][]string{}
-	for _, output := range report.Outstanding {
+	for _, output := range reported.Outstanding {
 		reason, text := describeOutstanding(output)
 		texts[reason] = append(texts[reason], text)
 	}
-	equipment := ptr.Deref(report.Equipment, runtimeapi.Equipment{})
+	equipment := ptr.Deref(reported.Equipment, runtimeapi.Equipment{})
 	equipment.Message = notice.Printable(equipment.Message, notice.Max)
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
-	switch observed := report.SafeState(); {
+	switch observed := reported.SafeState(); {
 	case !d.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
 	case !d.reportsOnHold():
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
-	case report.Sequence != nil && report.Sequence.Phase == v1alpha1.SequenceRunning:
+	case reported.Sequence != nil && reported.Sequence.Phase == v1alpha1.SequenceRunning:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
 	case observed == metav1.ConditionFalse && (!trying || equipment.State == runtimeapi.EquipmentNotSafe):
 		reason, message = describeNotSafe(texts, equipment)
 		return metav1.ConditionFalse, reason, message
-	case !report.Applied || report.BeforeHoldValues:
+	case !reported.Applied || reported.BeforeHoldValues:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, cmp.Or(equipment.Message, "the runtime is stopping the equipment")
-	case report.HoldPlan != d.holdPlan:
+	case reported.HoldPlan != d.holdPlan:
 		_, problem := d.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
 			"the runtime holds with a former configuration: " + cmp.Or(problem, "it is loading the new one")
@@ -70,7 +70,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		}
 		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, "equipment is not supervised: " + joinSome(unknown)
 	}
-	reason, message = describeSafe(report)
+	reason, message = describeSafe(reported)
 	for _, m := range d.modules {
 		if d.outOfService(m) {
 			message += fmt.Sprintf("; %s is out of service and not supervised", m.name)
@@ -94,14 +94,14 @@ func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment
 	return reason, strings.Join(parts, "; ")
 }
 
-func describeSafe(report *runtimeapi.Report) (reason, message string) {
+func describeSafe(reported *runtimeapi.ReportedState) (reason, message string) {
 	switch {
-	case len(report.Sent) > 0:
+	case len(reported.Sent) > 0:
 		return v1alpha1.ReasonHoldValuesSent,
-			"every device has accepted its hold values. These cannot be read back: " + tagNames(report.Sent)
-	case report.Equipment != nil:
+			"every device has accepted its hold values. These cannot be read back: " + tagNames(reported.Sent)
+	case reported.Equipment != nil:
 		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
-	case report.Confirmed > 0:
+	case reported.Confirmed > 0:
 		return v1alpha1.ReasonConfirmed, "every device has its hold values"
 	default:
 		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither hold values nor safeWhen"
@@ -126,17 +126,17 @@ func describeOutstanding(output runtimeapi.HoldWrite) (reason, text string) {
 	}
 }
 
-// reportsOnHold reports whether the runtime's report is about the present hold and its last command.
+// reportsOnHold reports whether the runtime's reported state is about the present hold and its last command.
 func (d *draft) reportsOnHold() bool {
-	order := d.runtime.report.Order
-	if order == nil || order.UID != string(d.unit.UID) {
+	desired := d.runtime.reported.Desired
+	if desired == nil || desired.UID != string(d.unit.UID) {
 		return false
 	}
 	wanted := isa88.HoldOf(d.state())
-	reported := isa88.HoldOf(order.State)
+	reported := isa88.HoldOf(desired.State)
 	command := holdCommand(&d.status)
-	sameEpisode := wanted != isa88.Held || d.status.Hold == nil || order.Episode == d.status.Hold.Episode
-	return reported == wanted && sameEpisode && (command == "" || order.Command == command)
+	sameEpisode := wanted != isa88.Held || d.status.Hold == nil || desired.Episode == d.status.Hold.Episode
+	return reported == wanted && sameEpisode && (command == "" || desired.Command == command)
 }
 
 // holdCommand returns the ID of the last executed command if it is HOLD, STOP or ABORT, and otherwise "".
@@ -163,7 +163,7 @@ func (d *draft) planProblem() (reason, message string) {
 	if deployed != nil && slices.Contains(lasting, deployed.Reason) {
 		return deployed.Reason, deployed.Message
 	}
-	if refusal := d.runtime.report.Runtime.ConfigError; refusal != "" {
+	if refusal := d.runtime.reported.Runtime.ConfigError; refusal != "" {
 		return v1alpha1.ReasonRuntimeConfigRefused, refusal
 	}
 	return "", ""
@@ -172,7 +172,7 @@ func (d *draft) planProblem() (reason, message string) {
 // awaitsPlan reports whether the runtime has another hold plan than expected, and is about to get the right one.
 func (d *draft) awaitsPlan() bool {
 	reason, _ := d.planProblem()
-	return d.runtime.report.HoldPlan != d.holdPlan && reason == ""
+	return d.runtime.reported.HoldPlan != d.holdPlan && reason == ""
 }
 
 // removedOutputs returns a cause if an edit takes outputs away. The controller unitruntime keeps them until the Unit is held.

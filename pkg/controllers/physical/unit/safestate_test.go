@@ -15,11 +15,11 @@ import (
 // Req: S-13, S-16
 func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 	outstanding := func(w runtimeapi.HoldWrite) func(*facts) {
-		return func(f *facts) { f.runtime.report.Outstanding = []runtimeapi.HoldWrite{w} }
+		return func(f *facts) { f.runtime.reported.Outstanding = []runtimeapi.HoldWrite{w} }
 	}
 	for want, change := range map[string]func(*facts){
 		"True Confirmed":             func(*facts) {},
-		"True HoldValuesSent":        func(f *facts) { f.runtime.report.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
+		"True HoldValuesSent":        func(f *facts) { f.runtime.reported.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
 		"False HoldValuesNotKept":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonNotKept}),
 		"False HoldValuesSkipped":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonSkipped, Unreachable: true}),
 		"False HoldValuesRefused":    outstanding(runtimeapi.HoldWrite{Reason: "OfANewerVersion"}),
@@ -29,9 +29,9 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 	} {
 		f := factsOf(unitIn(isa88.Held))
 		f.holdPlan = "plan"
-		f.runtime.report.HoldPlan = "plan"
-		f.runtime.report.Applied = true
-		f.runtime.report.Confirmed = 1
+		f.runtime.reported.HoldPlan = "plan"
+		f.runtime.reported.Applied = true
+		f.runtime.reported.Confirmed = 1
 		f = storedFacts(f, decide(f))
 		change(&f)
 		d := decide(f)
@@ -44,9 +44,9 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 func TestStuckHoldPlanIsNeverSafe(t *testing.T) {
 	f := factsOf(unitIn(isa88.Held))
 	f.holdPlan = "new"
-	f.runtime.report.HoldPlan = "former"
-	f.runtime.report.Applied = true
-	f.runtime.report.Runtime.ConfigError = "unknown field"
+	f.runtime.reported.HoldPlan = "former"
+	f.runtime.reported.Applied = true
+	f.runtime.reported.Runtime.ConfigError = "unknown field"
 	assert.Equal(t, "False HoldPlanOutdated", condition(decide(f), v1alpha1.ConditionSafeState))
 }
 
@@ -70,10 +70,10 @@ func TestUnitWaitsForTheExpectedHoldPlan(t *testing.T) {
 		if state == isa88.Idle {
 			f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
 		}
-		f.runtime.report.Applied = true
+		f.runtime.reported.Applied = true
 		f.holdPlan = "plan"
 		assert.EqualValues(t, state, decide(f).status.State)
-		f.runtime.report.HoldPlan = "plan"
+		f.runtime.reported.HoldPlan = "plan"
 		assert.NotEqualValues(t, state, decide(f).status.State)
 	}
 }

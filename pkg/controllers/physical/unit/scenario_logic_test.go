@@ -15,14 +15,14 @@ import (
 // logicEvents returns the phrases for interlocks, sequences and completeWhen.
 func logicEvents() []phrase[eventFunc] {
 	level := v1alpha1.TagCondition{Tag: "tank/level", Above: new(90.0)}
-	progress := func(s *scene, phase v1alpha1.SequencePhase) *runtimeapi.Report {
-		report := &s.writer().Report
-		report.Sequence = &v1alpha1.SequenceStatus{Name: s.unit.Status.State.Sequence(), Phase: phase, Step: 1, Steps: 1}
-		return report
+	progress := func(s *scene, phase v1alpha1.SequencePhase) *runtimeapi.ReportedState {
+		reported := &s.activeRuntime().Reported
+		reported.Sequence = &v1alpha1.SequenceStatus{Name: s.unit.Status.State.Sequence(), Phase: phase, Step: 1, Steps: 1}
+		return reported
 	}
 	equipment := func(state runtimeapi.EquipmentState) eventFunc {
 		return func(s *scene, _ []string) {
-			s.runtime().Report.Equipment = &runtimeapi.Equipment{State: state, Message: "plc/state is not 11"}
+			s.runtime().Reported.Equipment = &runtimeapi.Equipment{State: state, Message: "plc/state is not 11"}
 		}
 	}
 	permissive := func(result *runtimeapi.Permissive) eventFunc {
@@ -40,18 +40,20 @@ func logicEvents() []phrase[eventFunc] {
 			}
 		}},
 		{"interlock trips", func(s *scene, _ []string) {
-			report := &s.runtime().Report
-			report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", Message: "tank/level is 93, above 90", TrippedAt: at(s.now)}}
-			report.UndecidedInterlocks = nil
+			reported := &s.runtime().Reported
+			reported.Interlocks = []v1alpha1.TrippedInterlock{
+				{Name: "overfill", Message: "tank/level is 93, above 90", TrippedAt: at(s.now)},
+			}
+			reported.UndecidedInterlocks = nil
 			if isa88.Holdable(stateOf(s.unit)) {
-				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Interlock: &report.Interlocks[0]}
+				reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Interlock: &reported.Interlocks[0]}
 			}
 		}},
 		{"interlock clears", func(s *scene, _ []string) {
-			s.runtime().Report.Interlocks = nil
-			s.runtime().Report.UndecidedInterlocks = nil
+			s.runtime().Reported.Interlocks = nil
+			s.runtime().Reported.UndecidedInterlocks = nil
 		}},
-		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Report.UndecidedInterlocks = []string{"overfill"} }},
+		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Reported.UndecidedInterlocks = []string{"overfill"} }},
 		{"interlock bypassed for TIME", func(s *scene, args []string) {
 			s.unit.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "broken sensor", Until: *at(s.now + duration(args[0]))}
 		}},
@@ -59,16 +61,16 @@ func logicEvents() []phrase[eventFunc] {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}
 		}},
 		{"completeWhen true", func(s *scene, _ []string) {
-			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
+			s.activeRuntime().Reported.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
 		}},
 		{"completeWhen has no value", func(s *scene, _ []string) {
 			trip := v1alpha1.TrippedInterlock{Name: v1alpha1.ObjectCompleteWhen, Message: "tank/level has had no good value for 4s"}
-			s.writer().Report.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &trip}
+			s.activeRuntime().Reported.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &trip}
 		}},
 		{"has safeWhen", func(s *scene, _ []string) {
 			s.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"11"}}}
 			s.holdPlan = "plan"
-			s.runtime().Report.HoldPlan = s.holdPlan
+			s.runtime().Reported.HoldPlan = s.holdPlan
 		}},
 		{"equipment stops", equipment(runtimeapi.EquipmentPending)},
 		{"equipment safe", equipment(runtimeapi.EquipmentSafe)},
@@ -83,8 +85,8 @@ func logicEvents() []phrase[eventFunc] {
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
 		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
 		{"step fails", func(s *scene, _ []string) {
-			if report := progress(s, v1alpha1.SequenceFailed); !report.Sequence.Name.EndsWithHoldValues() {
-				report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Sequence: report.Sequence}
+			if reported := progress(s, v1alpha1.SequenceFailed); !reported.Sequence.Name.EndsWithHoldValues() {
+				reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Sequence: reported.Sequence}
 			}
 		}},
 	}
@@ -96,7 +98,7 @@ func logicExpectations() []phrase[expectationFunc] {
 		texts := map[runtimeapi.StepPolicy]string{
 			runtimeapi.StepsNone: "no steps", runtimeapi.StepsExpired: "steps expired",
 		}
-		return cmp.Or(texts[s.runtime().Report.Order.Steps], "steps allowed")
+		return cmp.Or(texts[s.runtime().Reported.Desired.Steps], "steps allowed")
 	}
 	return []phrase[expectationFunc]{
 		{"steps allowed", steps},
@@ -121,6 +123,6 @@ func logicExpectations() []phrase[expectationFunc] {
 			}
 			return "first cause: " + args[0]
 		}},
-		{"writer: TEXT", func(s *scene, _ []string) string { return "writer: " + s.unit.Status.RuntimePodName }},
+		{"active runtime: TEXT", func(s *scene, _ []string) string { return "active runtime: " + s.unit.Status.RuntimePodName }},
 	}
 }

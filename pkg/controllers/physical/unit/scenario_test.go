@@ -26,7 +26,7 @@ import (
 )
 
 // The scenarios in testdata/scenarios describe the rules for Units in plain words. README.md there explains the format. Each line changes
-// facts, and then the real decide and orderOf run until nothing changes.
+// facts, and then the real decide and desiredStateOf run until nothing changes.
 
 const scenarioFolder = "testdata/scenarios"
 
@@ -176,7 +176,7 @@ func newScene(state isa88.State) *scene {
 	}
 	s.unit.Status.LastTransitionTime = at(0)
 	s.permissive = &runtimeapi.Permissive{}
-	s.startRuntime("runtime")
+	s.startRuntime("runtime-1")
 	s.settle()
 	return s
 }
@@ -216,7 +216,7 @@ func (s *scene) compare(rule string, expectations []string) (problem string) {
 	return ""
 }
 
-// settle repeats the steps of a reconcile until nothing changes: decide, store, and send the orders.
+// settle repeats the steps of a reconcile until nothing changes: decide, store, and send the desired states.
 func (s *scene) settle() bool {
 	for range 10 {
 		f := s.facts(false)
@@ -240,7 +240,7 @@ func (s *scene) settle() bool {
 				}
 			}
 		}
-		if !s.tellRuntimes(orderOf(s.unit, f.runtime)) && !changed {
+		if !s.tellRuntimes(desiredStateOf(s.unit, f.runtime)) && !changed {
 			return true
 		}
 	}
@@ -271,29 +271,29 @@ func (s *scene) facts(live bool) facts {
 	return f
 }
 
-// tellRuntimes sends an order to the runtimes that answer, and reports whether that changed anything.
-func (s *scene) tellRuntimes(order runtimeapi.Order) (changed bool) {
+// tellRuntimes sends a desired state to the runtimes that answer, and reports whether that changed anything.
+func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 	for i := range s.runtimes {
 		r := &s.runtimes[i]
-		if order.Check != "" && s.permissive != nil && r.Report.Permissive == nil {
-			r.Report.Permissive = &runtimeapi.Permissive{Check: order.Check, Blockers: s.permissive.Blockers}
+		if desired.Check != "" && s.permissive != nil && r.Reported.Permissive == nil {
+			r.Reported.Permissive = &runtimeapi.Permissive{Check: desired.Check, Blockers: s.permissive.Blockers}
 			changed = true
 		}
-		former := r.Report.Order
-		if !r.InContact || (former != nil && *former == order) {
+		former := r.Reported.Desired
+		if !r.InContact || (former != nil && *former == desired) {
 			continue
 		}
 		changed = true
-		r.Report.Applied = r.Report.Applied && (former.State == order.State || isa88.HoldOf(former.State) == order.State) &&
-			former.Episode == order.Episode
-		r.Report.StoodDown = r.Report.StoodDown || order.StandsDown(string(r.UID), former)
-		r.Report.Order = &order
-		r.Report.IsWriter = order.Writer == string(r.UID)
-		if former != nil && former.State != order.State && order.State != isa88.HoldOf(former.State) {
-			r.Report.Sequence = nil
+		r.Reported.Applied = r.Reported.Applied && (former.State == desired.State || isa88.HoldOf(former.State) == desired.State) &&
+			former.Episode == desired.Episode
+		r.Reported.StoodDown = r.Reported.StoodDown || desired.StandsDown(string(r.UID), former)
+		r.Reported.Desired = &desired
+		r.Reported.IsActiveRuntime = desired.ActiveRuntime == string(r.UID)
+		if former != nil && former.State != desired.State && desired.State != isa88.HoldOf(former.State) {
+			r.Reported.Sequence = nil
 		}
-		if latch := r.Report.Latch; latch != nil && latch.ID == order.LatchAcknowledged {
-			r.Report.Latch = nil
+		if latch := r.Reported.Latch; latch != nil && latch.ID == desired.LatchAcknowledged {
+			r.Reported.Latch = nil
 		}
 	}
 	return changed
@@ -302,7 +302,7 @@ func (s *scene) tellRuntimes(order runtimeapi.Order) (changed bool) {
 func (s *scene) startRuntime(name string) {
 	s.runtimes = append(s.runtimes, runtimelink.Contact{
 		Pod: name, UID: types.UID(name), Created: at(s.now).Time, InContact: true,
-		Report: runtimeapi.Report{Runtime: runtimeapi.RuntimeInfo{Unit: s.unit.Name, UID: string(s.unit.UID), ConfigHash: "hash"}},
+		Reported: runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{Unit: s.unit.Name, UID: string(s.unit.UID), ConfigHash: "hash"}},
 	})
 	s.runtimeLostFor = 0
 }
@@ -340,8 +340,8 @@ func (s *scene) device(name string) *module {
 // runtime is the runtime that operates the Unit: the last one that was started.
 func (s *scene) runtime() *runtimelink.Contact { return &s.runtimes[len(s.runtimes)-1] }
 
-// writer is the runtime that the status names.
-func (s *scene) writer() *runtimelink.Contact {
+// activeRuntime returns the runtime that the status names.
+func (s *scene) activeRuntime() *runtimelink.Contact {
 	return &s.runtimes[slices.IndexFunc(s.runtimes, func(c runtimelink.Contact) bool { return c.UID == s.unit.Status.RuntimePodUID })]
 }
 
@@ -404,7 +404,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			write.ControlModule = args[0]
 			write.Name = "speed"
 			write.IOModule = args[0]
-			s.runtime().Report.Outstanding = []runtimeapi.HoldWrite{write}
+			s.runtime().Reported.Outstanding = []runtimeapi.HoldWrite{write}
 		}
 	}
 	invalid := func(reason, message string) eventFunc {
@@ -432,7 +432,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"DEVICE back in service", func(s *scene, args []string) { s.device(args[0]).outOfServiceUntil = 0 }},
 		{"DEVICE is Fault after TIME", func(s *scene, args []string) { s.device(args[0]).faultTime = duration(args[1]) }},
 		{"DEVICE refuses its watchdog value", func(s *scene, args []string) {
-			s.runtime().Report.Watchdogs = []runtimeapi.HoldWrite{{
+			s.runtime().Reported.Watchdogs = []runtimeapi.HoldWrite{{
 				ControlModule: args[0], Name: "alive", IOModule: args[0], Reason: "IllegalAddress",
 			}}
 		}},
@@ -446,7 +446,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		}},
 		{"DEVICE too slow", func(s *scene, args []string) { s.device(args[0]).connection.oldTags = "tank/level" }},
 
-		{"runtime done", func(s *scene, _ []string) { s.runtime().Report.Applied = true }},
+		{"runtime done", func(s *scene, _ []string) { s.runtime().Reported.Applied = true }},
 		{"runtime silent", func(s *scene, _ []string) { s.runtime().InContact = false }},
 		{"runtime answers", func(s *scene, _ []string) {
 			s.runtime().InContact = true
@@ -460,15 +460,15 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.device(args[0]).connection = connection{connected: true, answers: true}
 		}},
 		{"runtime held the Unit because of DEVICE", func(s *scene, args []string) {
-			s.runtime().Report.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Modules: args}
+			s.runtime().Reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Modules: args}
 		}},
-		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Report.Runtime.UID = "" }},
-		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Report.Runtime.ConfigError = "no such tag" }},
+		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Reported.Runtime.UID = "" }},
+		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Reported.Runtime.ConfigError = "no such tag" }},
 		{"runtime deleted", func(s *scene, _ []string) { s.runtime().Terminating = true }},
-		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("successor") }},
+		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
 		{"former runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"former runtime wrote hold values", func(s *scene, _ []string) {
-			s.runtime().Report.Overwritten = []runtimeapi.TagKey{{ControlModule: "pump", Name: "speed"}}
+			s.runtime().Reported.Overwritten = []runtimeapi.TagKey{{ControlModule: "pump", Name: "speed"}}
 		}},
 
 		{"server restarts", func(s *scene, _ []string) {
@@ -494,7 +494,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"tag invalid", invalid(v1alpha1.ReasonTagInvalid, "ControlModule pump: no such register")},
 		{"another tag writes the same output", invalid(v1alpha1.ReasonWrittenByOtherTag, "tag a writes the same output as tag b")},
 		{"hold value outside the range of DEVICE", func(s *scene, args []string) {
-			s.runtime().Report.OutOfRange = []runtimeapi.HoldWrite{{
+			s.runtime().Reported.OutOfRange = []runtimeapi.HoldWrite{{
 				ControlModule: args[0], Name: "speed", IOModule: args[0], Message: "0 is outside the range",
 			}}
 		}},
@@ -548,11 +548,11 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		}
 	}
 	written := func(s *scene, _ []string) string {
-		order := s.runtime().Report.Order
+		desired := s.runtime().Reported.Desired
 		switch {
-		case isa88.Holds(order.State):
+		case isa88.Holds(desired.State):
 			return "hold values written"
-		case order.LetsUsersWrite(string(s.runtime().UID), s.runtime().Silent):
+		case desired.LetsUsersWrite(string(s.runtime().UID), s.runtime().Silent):
 			return "writes accepted"
 		default:
 			return "nothing written"

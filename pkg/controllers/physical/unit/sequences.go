@@ -63,20 +63,20 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 	return awaitsSteps(unit) && (inState >= commandLifetime || since == nil || now.Sub(since.Time) >= commandLifetime+time.Second)
 }
 
-// setSequence copies the progress of the sequence from the report. Call it before the state changes.
+// setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
 func (d *draft) setSequence() {
-	report := d.runtime.report
-	if !d.runtime.inContact || !report.IsWriter || report.Order == nil || !d.runtime.reportsOn(d.unit) {
+	reported := d.runtime.reported
+	if !d.runtime.inContact || !reported.IsActiveRuntime || reported.Desired == nil || !d.runtime.reportsOn(d.unit) {
 		return
 	}
-	// The runtime completes a run before it gets the order for that.
-	ahead := d.state() == isa88.Completing && report.Sequence != nil && report.Sequence.Name == v1alpha1.SequenceComplete
-	if report.Order.State != d.state() && !ahead {
+	// The runtime completes a run before it gets the desired state for that.
+	ahead := d.state() == isa88.Completing && reported.Sequence != nil && reported.Sequence.Name == v1alpha1.SequenceComplete
+	if reported.Desired.State != d.state() && !ahead {
 		return
 	}
 	stored := d.status.Sequence
-	next := storableSequence(report.Sequence)
-	if next == nil && stored != nil && stored.Phase == v1alpha1.SequenceRunning && report.Applied {
+	next := storableSequence(reported.Sequence)
+	if next == nil && stored != nil && stored.Phase == v1alpha1.SequenceRunning && reported.Applied {
 		next = &v1alpha1.SequenceStatus{
 			Name:    stored.Name,
 			Phase:   v1alpha1.SequenceFailed,
@@ -88,7 +88,7 @@ func (d *draft) setSequence() {
 		return
 	}
 	if next.Step == 0 && stored != nil && stored.Name == next.Name {
-		// A successor knows less than the status.
+		// A new runtime knows less than the status.
 		if stored.Phase != v1alpha1.SequenceRunning {
 			return
 		}
@@ -127,9 +127,9 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	if !d.runtime.inContact {
 		return false
 	}
-	report := d.runtime.report
+	reported := d.runtime.reported
 	// A runtime whose pod is being deleted may end before the last step.
-	mayExecute := report.IsWriter && report.Order != nil && !report.Order.Contested && !d.runtime.terminating
+	mayExecute := reported.IsActiveRuntime && reported.Desired != nil && !reported.Desired.Contested && !d.runtime.terminating
 	stepsMustWait := effective.HasSteps(d.unit, next) && !mayExecute
-	return d.awaitsPlan() || slices.ContainsFunc(report.UndecidedInterlocks, d.inEffect) || stepsMustWait
+	return d.awaitsPlan() || slices.ContainsFunc(reported.UndecidedInterlocks, d.inEffect) || stepsMustWait
 }

@@ -15,11 +15,11 @@ import (
 func TestFaultAfterCompleteSequenceHoldsNothing(t *testing.T) {
 	s := newScene(isa88.Running)
 	require.Empty(t, s.apply([]string{"has sequences", "has completeWhen", "has an interlock"}))
-	report := &s.runtime().Report
-	report.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
-	report.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceComplete, Phase: v1alpha1.SequenceDone, Step: 1, Steps: 1}
-	report.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill"}}
-	// The runtime does not have the order for Completing yet.
+	reported := &s.runtime().Reported
+	reported.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
+	reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceComplete, Phase: v1alpha1.SequenceDone, Step: 1, Steps: 1}
+	reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill"}}
+	// The runtime does not have the desired state for Completing yet.
 	for range 2 {
 		s.unit.Status = decide(s.facts(true)).status
 		assert.Equal(t, v1alpha1.UnitCompleting, s.unit.Status.State)

@@ -16,7 +16,7 @@ import (
 // dependenciesStep fails a Unit because an object that it needs has failed.
 const dependenciesStep = "dependencies"
 
-// supervise reconciles a Unit. After a panic it stops the orders, so that the runtime holds the Unit if it loses a device.
+// supervise reconciles a Unit. After a panic it stops sending the desired state, so that the runtime holds the Unit if it loses a device.
 func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (again work.Again, err error) {
 	if caught := panics.Try(func() { again, err = c.reconcile(ctx, key) }); caught != nil {
 		c.Runtimes.Forget(key)

@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// wantOrder checks the order that the server repeats; "" means none.
-func (p *plant) wantOrder(unit string, want isa88.State) {
+// wantDesired checks the desired state that the server repeats; "" means none.
+func (p *plant) wantDesired(unit string, want isa88.State) {
 	p.t.Helper()
 	synctest.Wait()
 	p.runtimes.mu.Lock()
 	defer p.runtimes.mu.Unlock()
-	assert.Equal(p.t, want, p.runtimes.of(unit).order.State, unit)
+	assert.Equal(p.t, want, p.runtimes.of(unit).desired.State, unit)
 }
 
 func (p *plant) runTwoUnits() {
@@ -28,16 +28,16 @@ func (p *plant) runTwoUnits() {
 	p.unit("reactor", isa88.Running, "flow")
 	p.unit("mixer", isa88.Running, "level")
 	p.lead()
-	p.wantOrder("reactor", isa88.Running)
+	p.wantDesired("reactor", isa88.Running)
 }
 
 // Req: I-09, P-16b
-func TestFailedDependencyStopsOrders(t *testing.T) {
+func TestFailedDependencyWithholdsDesiredState(t *testing.T) {
 	for _, test := range []struct {
 		controller string
 		kind       failure.Kind
 		name       string
-		// mixer is the order of the other Unit.
+		// mixer is the desired state of the other Unit.
 		mixer isa88.State
 	}{
 		{"iomodule", failure.IOModule, "flow", isa88.Running},
@@ -54,27 +54,27 @@ func TestFailedDependencyStopsOrders(t *testing.T) {
 				bug := failure.Failure{Reason: v1alpha1.ReasonInternalError, Message: "bug"}
 
 				p.tracker.Set(object, source, bug)
-				p.wantOrder("reactor", "")
-				p.wantOrder("mixer", test.mixer)
+				p.wantDesired("reactor", "")
+				p.wantDesired("mixer", test.mixer)
 				_, failed := p.tracker.Find(failure.Of(p.get("reactor")), func(s failure.Source) bool {
 					return p.tracker.Supervises(s.Controller)
 				})
 				assert.True(t, failed, "the Unit does not report the failure")
 
 				p.tracker.Set(object, source, failure.Failure{})
-				p.wantOrder("reactor", isa88.Running)
+				p.wantDesired("reactor", isa88.Running)
 				assert.True(t, p.tracker.Empty(), "the Unit still reports the failure")
 
 				// Units do not need scans.
 				p.tracker.Set(object, failure.Source{Controller: "devicescan"}, bug)
 				p.change("reactor", func(*v1alpha1.Unit) {})
-				p.wantOrder("reactor", isa88.Running)
+				p.wantDesired("reactor", isa88.Running)
 
 				p.tracker.Set(object, source, bug)
 				conditions := p.want("reactor", isa88.Running).Status.Conditions
 				assert.True(t, meta.IsStatusConditionFalse(conditions, v1alpha1.ConditionReady), "have %+v, want Ready False", conditions)
 				p.send("reactor", v1alpha1.CommandHold, false)
-				p.wantOrder("reactor", isa88.Held)
+				p.wantDesired("reactor", isa88.Held)
 				p.send("reactor", v1alpha1.CommandRestart, true)
 				assert.Equal(t, v1alpha1.CommandRefused, p.want("reactor", isa88.Held).Status.LastCommand.Outcome)
 			})
@@ -83,18 +83,18 @@ func TestFailedDependencyStopsOrders(t *testing.T) {
 }
 
 // Req: I-09, P-16b
-func TestPanicStopsOrdersOfOneUnit(t *testing.T) {
+func TestPanicWithholdsDesiredStateOfOneUnit(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.tracksPanics = true
 		p.runTwoUnits()
 		p.hook(func(string, int) error { panic("bug") }, nil)
 		p.module("flow", v1alpha1.ModuleFault)
-		p.wantOrder("reactor", "")
-		p.wantOrder("mixer", isa88.Running)
+		p.wantDesired("reactor", "")
+		p.wantDesired("mixer", isa88.Running)
 
 		p.hook(nil, nil)
 		time.Sleep(lastRetry)
-		p.wantOrder("reactor", isa88.Held)
+		p.wantDesired("reactor", isa88.Held)
 		assert.True(t, p.tracker.Empty(), "the Unit still reports the failure")
 	})
 }

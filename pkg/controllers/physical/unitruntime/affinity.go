@@ -7,12 +7,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
-// excludedNodeAnnotation marks a pod that must not run on the node of a slow successor. Its value is that node.
+// excludedNodeAnnotation marks a pod that must not run on the node of a slow standby runtime. Its value is that node.
 const excludedNodeAnnotation = "fieldplane.dev/excluded-node"
 
-// avoidSilentNodes keeps a successor away from the nodes of silent pods. The scheduler notices a lost node only after about a minute.
+// avoidSilentNodes keeps a standby runtime away from the nodes of silent pods. The scheduler notices a lost node only after about a minute.
 //
-// It is a preference, because there may be no other node. Only a second successor must use another node than the first one.
+// It is a preference, because there may be no other node. Only a second standby runtime must use another node than the first one.
 func (s observedState) avoidSilentNodes(pod *corev1.Pod) {
 	if len(s.silentNodes) == 0 {
 		return

@@ -22,8 +22,8 @@ func isActive(unit *v1alpha1.Unit) bool {
 	return unit != nil && unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
 }
 
-// ensureBudget keeps a PodDisruptionBudget while the Unit is active. With it, `kubectl drain` evicts the runtime only after a successor on
-// another node is ready. A Unit at rest does not delay a drain. The Unit is nil if it is deleted.
+// ensureBudget keeps a PodDisruptionBudget while the Unit is active. With it, `kubectl drain` evicts the runtime only after a standby
+// runtime on another node is ready. A Unit at rest does not delay a drain. The Unit is nil if it is deleted.
 func (c *Controller) ensureBudget(ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit) error {
 	name := fieldpod.RuntimeName(key.Name)
 	have := ifOwned(c.Budgets.Get(key.Namespace, name))

@@ -117,15 +117,15 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	return result, err
 }
 
-// render returns the file for some content, with the present writer and the present paths to the devices.
+// render returns the file for some content, with the present active runtime and the present paths to the devices.
 func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() content, second bool) (config, error) {
 	identity := configfile.Unit{
-		Name:       unit.Name,
-		UID:        string(unit.UID),
-		Generation: unit.Generation,
-		Writer:     string(unit.Status.RuntimePodUID),
-		KeyValues:  unit.Spec.KeyValues,
-		Publish:    publishOf(unit),
+		Name:          unit.Name,
+		UID:           string(unit.UID),
+		Generation:    unit.Generation,
+		ActiveRuntime: string(unit.Status.RuntimePodUID),
+		KeyValues:     unit.Spec.KeyValues,
+		Publish:       publishOf(unit),
 	}
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags

@@ -26,22 +26,22 @@ func TestRuntimeLeavesMaintenanceOnlyForAnotherNode(t *testing.T) {
 	pod.Spec.NodeName = "edge-1"
 	pod.Status.Phase = corev1.PodRunning
 	p.update(pod)
-	successor := fieldpod.SuccessorName("mixer", pod.UID)
+	standby := fieldpod.TakeoverName("mixer", pod.UID)
 
-	assert.NotContains(t, p.settle("mixer"), "create pod "+successor, "no other node")
+	assert.NotContains(t, p.settle("mixer"), "create pod "+standby, "no other node")
 	assert.Contains(t, p.events(), "RuntimeUnschedulable The runtime stays. It needs any node: node edge-1 is in maintenance")
 
 	require.NoError(t, p.host.Tracker().Add(node("edge-2", nil, corev1.ConditionTrue, begin())))
 	probe := types.NamespacedName{Namespace: mixer.Namespace, Name: "network-io-probe"}
 	require.True(t, p.c.Rollout.Begin("probe", probe))
-	assert.NotContains(t, p.settle("mixer"), "create pod "+successor, "a probe is away")
+	assert.NotContains(t, p.settle("mixer"), "create pod "+standby, "a probe is away")
 
 	p.c.Rollout.End("probe", probe)
 	p.settle("mixer")
 	assert.Equal(t, []corev1.NodeSelectorTerm{hosted.NotOn("edge-1")},
-		p.pod(successor).Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms)
+		p.pod(standby).Spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms)
 	assert.False(t, p.c.Rollout.Begin("probe", probe), "a probe may move together with the runtime")
 
 	require.NoError(t, p.host.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("nodes"), "", "edge-2"))
-	assert.Contains(t, p.settle("mixer"), "delete pod "+successor, "the successor has no destination any longer")
+	assert.Contains(t, p.settle("mixer"), "delete pod "+standby, "the standby runtime has no destination any longer")
 }

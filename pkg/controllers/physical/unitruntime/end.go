@@ -19,7 +19,7 @@ import (
 const endCheck = 500 * time.Millisecond
 
 // end reports whether the runtime of a deleted Unit has written its hold values. If the Unit still exists, end aborts it; otherwise it
-// sends the order directly. It waits at most runtimeapi.EndLimit. The Unit is nil if it no longer exists.
+// sends the desired state directly. It waits at most runtimeapi.EndLimit. The Unit is nil if it no longer exists.
 // terminating is the time at which the deletion of the namespace began.
 func (c *Controller) end(
 	ctx context.Context, key types.NamespacedName, unit *v1alpha1.Unit, pods []*corev1.Pod, terminating time.Time,

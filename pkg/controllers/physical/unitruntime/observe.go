@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// silentAfter is the time until a silent runtime on a healthy node gets a successor. The kubelet restarts a program that hangs earlier.
+	// silentAfter is the time until a standby runtime starts for a silent one on a healthy node. The kubelet restarts a program that hangs
+	// earlier.
 	silentAfter = 30 * time.Second
 	// silenceCheck is the interval of the checks of a silent runtime. A runtime counts as silent after quiet.
 	silenceCheck = 5 * time.Second
 	quiet        = 3 * time.Second
 )
 
-// replacementCause is why a pod needs a successor. It is empty if no pod needs one.
+// replacementCause is why a pod needs a standby runtime. It is empty if no pod needs one.
 type replacementCause string
 
 const (
@@ -46,7 +47,7 @@ type replacement struct {
 	message string
 }
 
-// isMove reports whether the replaced runtime runs until its successor takes over.
+// isMove reports whether the replaced runtime runs until the standby runtime takes over.
 func (r replacement) isMove() bool {
 	return r.cause == causeDrained || r.cause == causeOutdated || r.cause == causeTerminating
 }
@@ -60,7 +61,8 @@ type observedState struct {
 	// former is the last pod before it, or nil. replacement belongs to it.
 	former *corev1.Pod
 	replacement
-	// slow is an overdue pod that is not the writer yet. It stays beside its own successor, and the first one that answers takes over.
+	// slow is an overdue pod that is not the active runtime yet. It stays beside the next standby runtime, and the first one that answers
+	// takes over.
 	slow *corev1.Pod
 	// silentNodes are the nodes of lost and overdue pods.
 	silentNodes []string
@@ -113,7 +115,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		if !lost && silent > quiet && pod.Spec.NodeName != "" {
 			s.after = hosted.Earliest(s.after, silenceCheck)
 		}
-		hasSuccessor := i < len(pods)-1
+		hasStandby := i < len(pods)-1
 		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
 		isLate := s.slow == nil && urgent && overdue
 		switch {
@@ -121,13 +123,13 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 			s.replace(pod, loss)
 		case moves:
 			s.replace(pod, move)
-		case ofDeletedUnit && (hasSuccessor || c.needsHoldValues(work.Key(unit))):
+		case ofDeletedUnit && (hasStandby || c.needsHoldValues(work.Key(unit))):
 			// It may take api.EndLimit to end. Hold values do not wait for that.
 			s.replace(pod, replacement{causeTerminating, fmt.Sprintf("pod %s belongs to a deleted Unit", pod.Name)})
 		case s.slow == nil && hosted.Unschedulable(pod) && pod.Annotations[excludedNodeAnnotation] != "":
-			// The slow successor is gone, and its node may be the only one.
+			// The slow standby runtime is gone, and its node may be the only one.
 			s.replace(pod, replacement{causeUnschedulable, fmt.Sprintf("pod %s finds no node", pod.Name)})
-		case isLate && (hasSuccessor || c.quota.allows(unit, c.Clock.Now())):
+		case isLate && (hasStandby || c.quota.allows(unit, c.Clock.Now())):
 			s.replace(pod, replacement{causeOverdue, fmt.Sprintf("pod %s does not answer", pod.Name)})
 			if pod.UID != unit.Status.RuntimePodUID {
 				s.slow = pod
@@ -145,7 +147,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 	return s, nil
 }
 
-// replace records that a pod needs a successor.
+// replace records that a pod needs a standby runtime.
 func (s *observedState) replace(pod *corev1.Pod, r replacement) {
 	s.former = pod
 	s.replacement = r
@@ -169,21 +171,21 @@ func (c *Controller) waitsForTurn(unit *v1alpha1.Unit, pods []*corev1.Pod, want 
 	return hosted.Outdated(pods[0], want) && !c.Rollout.Begin(c.objects.Program, work.Key(unit))
 }
 
-// mayLeave reports whether a runtime leaves its drained node now. Without a destination it gets no successor: that one would only wait,
-// and make the runtime use the connections of its probes.
-func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1.Pod, successors []*corev1.Pod) bool {
+// mayLeave reports whether a runtime leaves its drained node now. Without a destination no standby runtime starts: that one would only
+// wait, and make the runtime use the connections of its probes.
+func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1.Pod, standbys []*corev1.Pod) bool {
 	elsewhere := func(other *corev1.Pod) bool {
 		return other.Spec.NodeName != "" && other.Spec.NodeName != pod.Spec.NodeName
 	}
 	switch {
-	case slices.ContainsFunc(successors, elsewhere):
+	case slices.ContainsFunc(standbys, elsewhere):
 		return true
 	case !hosted.HasDestination(c.Nodes, pod):
 		c.Rollout.End(c.objects.Program, work.Key(unit))
 		s.noDestination = true
 		s.after = hosted.Earliest(s.after, hosted.DrainCheck)
 		return false
-	case len(successors) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
+	case len(standbys) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
 		return true
 	default:
 		s.after = hosted.Earliest(s.after, hosted.TurnCheck)

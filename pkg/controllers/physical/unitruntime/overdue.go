@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A pod is overdue if it is silent while its Unit needs hold values, or has conditions to watch. It gets an early successor.
+// A pod is overdue if it is silent while its Unit needs hold values, or has conditions to watch. It gets an early standby runtime.
 
 const (
 	// overdueCheck is the interval of the search for overdue pods.

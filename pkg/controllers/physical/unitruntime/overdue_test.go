@@ -32,7 +32,7 @@ type cluster struct {
 	heard     map[types.UID]time.Time
 	// maxSize is the largest size for which the nodes have room, or nil.
 	maxSize *fieldpod.Size
-	// handsOver lets a successor take over from a writer that answers.
+	// handsOver lets a standby runtime take over from an active runtime that answers.
 	handsOver bool
 	// sent has all Events.
 	sent string
@@ -87,11 +87,11 @@ func (c *cluster) schedule(pod *corev1.Pod) {
 	}
 }
 
-func (c *cluster) writerAnswers() bool {
+func (c *cluster) activeRuntimeAnswers() bool {
 	return c.clock.Since(c.heard[c.unit.Status.RuntimePodUID]) <= quiet
 }
 
-func (c *cluster) writerCreated() time.Time {
+func (c *cluster) activeRuntimeCreated() time.Time {
 	return c.pod(c.unit.Status.RuntimePodName).CreationTimestamp.Time
 }
 
@@ -106,7 +106,7 @@ func (c *cluster) run(duration time.Duration) {
 			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
 				pod.Status.Phase = corev1.PodRunning
 				c.heard[pod.UID] = c.clock.Now()
-				if !c.writerAnswers() || (c.handsOver && pod.CreationTimestamp.After(c.writerCreated())) {
+				if !c.activeRuntimeAnswers() || (c.handsOver && pod.CreationTimestamp.After(c.activeRuntimeCreated())) {
 					c.unit = c.runs(c.unit, pod)
 				}
 			}
@@ -123,12 +123,12 @@ func (c *cluster) hang() { c.hangs[c.unit.Status.RuntimePodUID] = true }
 func (c *cluster) wantOneRuntime() {
 	c.t.Helper()
 	pods := c.pods()
-	require.True(c.t, c.writerAnswers(), "want one pod that answers")
+	require.True(c.t, c.activeRuntimeAnswers(), "want one pod that answers")
 	require.Len(c.t, pods, 1)
 }
 
 // Req: S-17
-func TestOnlyUnitsThatHoldGetEarlySuccessors(t *testing.T) {
+func TestOnlyUnitsThatHoldGetEarlyStandbys(t *testing.T) {
 	holds := []isa88.State{
 		isa88.Holding, isa88.Held, isa88.Stopping, isa88.Stopped, isa88.Aborting, isa88.Aborted, isa88.Completing, isa88.Complete,
 	}
@@ -136,7 +136,7 @@ func TestOnlyUnitsThatHoldGetEarlySuccessors(t *testing.T) {
 		c := newCluster(t, v1alpha1.UnitState(state), "a")
 		c.hang()
 		c.run(5 * time.Second)
-		assert.Equal(t, slices.Contains(holds, state), c.writerAnswers(), state)
+		assert.Equal(t, slices.Contains(holds, state), c.activeRuntimeAnswers(), state)
 	}
 }
 
@@ -161,12 +161,12 @@ func TestConditionsAreBlindForFiveSeconds(t *testing.T) {
 		c.run(5 * time.Second)
 		assert.Len(t, c.pods(), 1, name)
 		c.run(2 * time.Second)
-		assert.Equal(t, tc.early, c.writerAnswers(), name)
+		assert.Equal(t, tc.early, c.activeRuntimeAnswers(), name)
 	}
 }
 
 // Req: S-17
-func TestSuccessorFindsLivingNodeInTime(t *testing.T) {
+func TestStandbyFindsLivingNodeInTime(t *testing.T) {
 	for _, tc := range []struct{ nodes, dead []string }{
 		{[]string{"a", "b"}, []string{"a"}},
 		{[]string{"a", "b"}, []string{"b"}},
@@ -185,7 +185,7 @@ func TestSuccessorFindsLivingNodeInTime(t *testing.T) {
 }
 
 // Req: S-17
-func TestSlowSuccessorIsNotGivenUp(t *testing.T) {
+func TestSlowStandbyIsNotGivenUp(t *testing.T) {
 	c := newCluster(t, v1alpha1.UnitHolding, "a", "b")
 	c.startTime = 40 * time.Second
 	c.hang()

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Numbers of early successors within quotaPeriod. Runtimes also fall silent because of overload, and more pods would add to it.
+// Numbers of early standby runtimes within quotaPeriod. Runtimes also fall silent because of overload, and more pods would add to it.
 const (
 	quotaPeriod = time.Minute
 	unitQuota   = 6
@@ -22,7 +22,7 @@ const (
 	settledQuota = 16
 )
 
-// quota limits early successors. Each namespace has its own, so that no tenant delays the holds of another one.
+// quota limits early standby runtimes. Each namespace has its own, so that no tenant delays the holds of another one.
 type quota struct {
 	mu   sync.Mutex
 	used []quotaUse
@@ -33,7 +33,7 @@ type quotaUse struct {
 	at   time.Time
 }
 
-// allows reports whether a Unit may get an early successor.
+// allows reports whether a Unit may get an early standby runtime.
 func (q *quota) allows(unit *v1alpha1.Unit, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -53,7 +53,7 @@ func (q *quota) allows(unit *v1alpha1.Unit, now time.Time) bool {
 	return ofUnit < unitQuota/2 && ofNamespace < settledQuota
 }
 
-// use counts an early successor.
+// use counts an early standby runtime.
 func (q *quota) use(unit *v1alpha1.Unit, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

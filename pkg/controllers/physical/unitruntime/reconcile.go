@@ -147,13 +147,13 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 }
 
 // ensurePods creates, updates and deletes the pods of a runtime.
-// A runtime that is lost or must move gets a successor with another name, which does not wait for the former pod.
-// The former pod runs until the status names the successor; then it is deleted.
+// If a runtime is lost or must move, a standby runtime starts with another name, which does not wait for the former pod.
+// The former pod runs until the status names the standby runtime; then it is deleted.
 func (c *Controller) ensurePods(
 	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
 ) (time.Duration, problem, error) {
 	if s.former != nil {
-		want.Name = fieldpod.SuccessorName(unit.Name, s.former.UID)
+		want.Name = fieldpod.TakeoverName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
 	}
 	hosted.AvoidMaintenance(c.Nodes, want, s.cause == causeDrained)

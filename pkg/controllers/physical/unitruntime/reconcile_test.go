@@ -380,7 +380,7 @@ func (p *plant) runs(unit *v1alpha1.Unit, pod *corev1.Pod) *v1alpha1.Unit {
 }
 
 // Req: P-11, P-15, S-03, S-11
-func TestLostRuntimeGetsSuccessor(t *testing.T) {
+func TestLostRuntimeGetsStandby(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		node   corev1.ConditionStatus
@@ -412,25 +412,25 @@ func TestLostRuntimeGetsSuccessor(t *testing.T) {
 			p.expect("short silence", "mixer")
 
 			p.silent = tc.after
-			successor := fieldpod.SuccessorName("mixer", pod.UID)
+			standby := fieldpod.TakeoverName("mixer", pod.UID)
 			p.c.Silence = func(of *corev1.Pod) time.Duration {
-				if of.Name == successor {
+				if of.Name == standby {
 					return 0
 				}
 				return p.silent
 			}
-			p.expect("silence at the time limit", "mixer", "create pod "+successor, "update unit mixer", "update unit mixer")
+			p.expect("silence at the time limit", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
 			assert.Equal(t, 1, strings.Count(p.events(), tc.reason+". A new runtime starts"))
-			assert.Equal(t, "unit-runtime-mixer", p.pod(successor).Spec.Volumes[0].ConfigMap.Name)
+			assert.Equal(t, "unit-runtime-mixer", p.pod(standby).Spec.Volumes[0].ConfigMap.Name)
 
 			p.silent = 0
-			p.expect("response from the former runtime", "mixer", "delete pod "+successor)
+			p.expect("response from the former runtime", "mixer", "delete pod "+standby)
 			p.silent = tc.after
-			p.expect("second silence", "mixer", "create pod "+successor, "update unit mixer", "update unit mixer")
-			p.runs(mixer, p.pod(successor))
+			p.expect("second silence", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
+			p.runs(mixer, p.pod(standby))
 			want := []string{"delete pod unit-runtime-mixer"}
 			got := slices.DeleteFunc(p.settle("mixer"), func(write string) bool { return !strings.HasPrefix(write, "delete") })
-			assert.Equal(t, want, got, "after the successor took over")
+			assert.Equal(t, want, got, "after the standby runtime took over")
 		})
 	}
 }
@@ -448,7 +448,7 @@ func TestLostRuntimeIsDetected(t *testing.T) {
 		{"node lost, runtime responds", lost, time.Second, true, ""},
 		{"node lost", lost, hosted.NodeLostAfter, true, causeNodeLost},
 		{"no response, node healthy", hosted.NodeHealth{}, silentAfter, true, causeSilent},
-		{"successor without a response yet", hosted.NodeHealth{}, silentAfter, false, ""},
+		{"standby runtime without a response yet", hosted.NodeHealth{}, silentAfter, false, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			pod := &corev1.Pod{
@@ -463,7 +463,7 @@ func TestLostRuntimeIsDetected(t *testing.T) {
 }
 
 // Req: S-11 (planned moves)
-func TestMovingRuntimeRunsUntilSuccessorTakesOver(t *testing.T) {
+func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		moves func(p *plant, mixer *v1alpha1.Unit, pod *corev1.Pod)
@@ -508,8 +508,8 @@ func TestMovingRuntimeRunsUntilSuccessorTakesOver(t *testing.T) {
 
 			tc.moves(p, mixer, p.pod("unit-runtime-mixer"))
 			writes := p.settle("mixer")
-			successor := fieldpod.SuccessorName("mixer", pod.UID)
-			assert.Contains(t, writes, "create pod "+successor)
+			standby := fieldpod.TakeoverName("mixer", pod.UID)
+			assert.Contains(t, writes, "create pod "+standby)
 			assert.False(t, slices.ContainsFunc(writes, func(w string) bool { return strings.HasPrefix(w, "delete") }), "%q", writes)
 			// The device allows two connections, and its probe has one.
 			assert.Contains(t, p.config("mixer"), through, "two runtimes")
@@ -518,9 +518,9 @@ func TestMovingRuntimeRunsUntilSuccessorTakesOver(t *testing.T) {
 			assert.Equal(t, tc.want+". Another runtime takes over when it is connected to all devices", message)
 
 			mixer = p.known["units"]["mixer"].(*v1alpha1.Unit)
-			p.runs(mixer, p.pod(successor))
+			p.runs(mixer, p.pod(standby))
 			p.settle("mixer")
-			assert.Nil(t, p.pod(successor).DeletionTimestamp)
+			assert.Nil(t, p.pod(standby).DeletionTimestamp)
 			if old, err := p.host.CoreV1().Pods(ns).Get(context.Background(), pod.Name, metav1.GetOptions{}); err == nil {
 				assert.NotNil(t, old.DeletionTimestamp)
 			}

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// handover is enough time for a successor to start and take over.
+// handover is enough time for a standby runtime to start and take over.
 const handover = 2 * time.Second
 
 func newSizedCluster(t *testing.T, state v1alpha1.UnitState) *cluster {
@@ -55,7 +55,7 @@ func (c *cluster) upgrade() {
 	c.run(2 * handover)
 }
 
-func (c *cluster) writerSize() string {
+func (c *cluster) activeRuntimeSize() string {
 	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
 
@@ -111,7 +111,7 @@ func TestRuntimeKeepsItsSizeUntilItsNextPod(t *testing.T) {
 		assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
 		assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
 		c.upgrade()
-		assert.Equal(t, "l", c.writerSize(), state)
+		assert.Equal(t, "l", c.activeRuntimeSize(), state)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.run(quiet + overdueCheck)
 		c.become(v1alpha1.UnitStopping)
 		c.run(handover)
-		assert.True(t, c.writerAnswers())
+		assert.True(t, c.activeRuntimeAnswers())
 		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
 	})
 	t.Run("a move keeps the former size", func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.run(2 * handover)
 		c.wantOneRuntime()
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
-		assert.Equal(t, "s", c.writerSize())
+		assert.Equal(t, "s", c.activeRuntimeSize())
 	})
 }
 
@@ -159,7 +159,7 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 			c.queue(100)
 			c.hang()
 			c.run(quiet + handover)
-			assert.True(t, c.writerAnswers())
+			assert.True(t, c.activeRuntimeAnswers())
 			assert.Contains(t, c.sent, refusal.Error())
 		})
 	}
@@ -180,7 +180,7 @@ func TestRequestsOfTheTemplateCauseNoWarning(t *testing.T) {
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. A runtime that answers gets no successor. A hold always gets a runtime.
+// Random edits, commands, losses and full nodes. A runtime that answers is not replaced. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
 func TestRandomSizesNeverMoveARuntime(t *testing.T) {
@@ -199,8 +199,8 @@ func TestRandomSizesNeverMoveARuntime(t *testing.T) {
 					c.hang()
 					c.become(v1alpha1.UnitHolding)
 					c.run(quiet + 2*handover)
-					require.True(t, c.writerAnswers())
-					// Early successors have a quota.
+					require.True(t, c.activeRuntimeAnswers())
+					// Early standby runtimes have a quota.
 					c.c.quota.used = nil
 				case 1, 2:
 					c.maxSize = new(fieldpod.Size(random.IntN(5)))

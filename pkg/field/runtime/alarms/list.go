@@ -31,9 +31,9 @@ type List struct {
 	// byTag has the tags with limits. ofOutputs are the alarms of outputs that differ.
 	byTag     map[runtimeapi.TagKey]*alarm
 	ofOutputs []runtimeapi.Alarm
-	// running is true while the Unit is Running. resumed is true after the first order.
+	// running is true while the Unit is Running. resumed is true after the first desired state.
 	running, resumed bool
-	// active are the alarms at updatedAt, the most urgent first. Reports share the slice, so it is replaced but never changed.
+	// active are the alarms at updatedAt, the most urgent first. Reported states share the slice, so it is replaced but never changed.
 	active    []runtimeapi.Alarm
 	updatedAt time.Time
 }
@@ -84,7 +84,7 @@ func (l *List) SetRunning(running bool) {
 	}
 }
 
-// Resume continues the alarms of the former runtime, in the format of runtimeapi.Order. Only the first call has an effect.
+// Resume continues the alarms of the former runtime, in the format of runtimeapi.DesiredState. Only the first call has an effect.
 func (l *List) Resume(encoded string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,13 +113,13 @@ func (l *List) Update(ofOutputs []runtimeapi.Alarm) bool {
 	return l.clock.Since(l.updatedAt) >= pace && l.update()
 }
 
-// Report sets the alarms of a report.
-func (l *List) Report(report *runtimeapi.Report) {
+// AddTo sets the alarms of a reported state.
+func (l *List) AddTo(reported *runtimeapi.ReportedState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	report.Alarms = l.active[:min(len(l.active), runtimeapi.MaxAlarms)]
-	report.AlarmCount = len(l.active)
-	report.AlarmsKnown = l.resumed && !report.StoodDown
+	reported.Alarms = l.active[:min(len(l.active), runtimeapi.MaxAlarms)]
+	reported.AlarmCount = len(l.active)
+	reported.AlarmsKnown = l.resumed && !reported.StoodDown
 }
 
 // update finds bad measurements and lists the active alarms. It reports whether they changed. The caller holds the lock.

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// DrainTime is how long the response to an order waits for earlier writes to end. If they do not, the order is not reported as applied yet.
+// DrainTime is how long the response to a desired state waits for earlier writes to end. If they do not, it is not reported as applied yet.
 // Together with saveTime it is shorter than the timeout of the controllers.
 const DrainTime = 800 * time.Millisecond
 
@@ -23,7 +23,7 @@ const DrainTime = 800 * time.Millisecond
 type epoch struct {
 	writePolicy
 	number uint64
-	// revision is that of the order at the begin.
+	// revision is that of the desired state at the begin.
 	revision int64
 	// ctx ends with the epoch.
 	ctx    context.Context
@@ -43,17 +43,17 @@ func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) 
 // controlMode is what the runtime may do at one moment. Its parts are replaced but never changed.
 type controlMode struct {
 	*epoch
-	// order is the current order, or nil. fresh is true if it came since the program started.
-	order *runtimeapi.Order
-	fresh bool
-	latch *runtimeapi.Latch
-	// skipped are the tags in Order.Skipped.
+	// desired is the current desired state, or nil. fresh is true if it came since the program started.
+	desired *runtimeapi.DesiredState
+	fresh   bool
+	latch   *runtimeapi.Latch
+	// skipped are the tags in DesiredState.Skipped.
 	skipped map[runtimeapi.TagKey]bool
-	// stored is true if the state file has the order and the latch.
+	// stored is true if the state file has the desired state and the latch.
 	stored bool
-	// stoodDown is true if another pod's runtime is the writer. This one writes nothing until its program ends.
+	// stoodDown is true if another pod has the active runtime. This one writes nothing until its program ends.
 	stoodDown bool
-	// lastContact is the time of the last order. endRequested is when the program was asked to end, or zero.
+	// lastContact is the time of the last desired state. endRequested is when the program was asked to end, or zero.
 	lastContact, endRequested time.Time
 	// config is nil before the first one. judged is the config that verdict is about.
 	config, judged *config.Config
@@ -63,13 +63,15 @@ type controlMode struct {
 
 func (m controlMode) holds() bool { return m.permission == allowHoldValues }
 
-// names reports whether the order names a pod as the writer.
-func (m controlMode) names(pod string) bool { return m.order != nil && m.order.Writer == pod }
+// names reports whether the desired state names a pod as the active runtime.
+func (m controlMode) names(pod string) bool {
+	return m.desired != nil && m.desired.ActiveRuntime == pod
+}
 
-// isWriter reports whether a pod is in charge, as far as it knows.
-func (m controlMode) isWriter(pod string) bool { return m.names(pod) && !m.stoodDown }
+// isActiveRuntime reports whether a pod is in charge, as far as it knows.
+func (m controlMode) isActiveRuntime(pod string) bool { return m.names(pod) && !m.stoodDown }
 
-// Gate decides what may be written, from the orders of the server and the runtime's own hold.
+// Gate decides what may be written, from the desired state from the server and the runtime's own hold.
 type Gate struct {
 	options   *Options
 	setpoints *setpoints
@@ -77,8 +79,8 @@ type Gate struct {
 	// controlModes notifies of each new control mode.
 	controlModes notify.Broadcaster
 
-	// orderMu serializes changes of the order and the latch, including the state file.
-	orderMu sync.Mutex
+	// desiredMu serializes changes of the desired state and the latch, including the state file.
+	desiredMu sync.Mutex
 	// saved is the state in the file, or empty if it is unknown.
 	saved State
 
@@ -91,22 +93,23 @@ type Gate struct {
 	inFlight map[*epoch]int
 }
 
-// newGate returns a gate with the order and the latch from the state file.
+// newGate returns a gate with the desired state and the latch from the state file.
 func newGate(o *Options, s *setpoints) *Gate {
 	g := &Gate{options: o, setpoints: s, started: o.Clock.Now(), inFlight: map[*epoch]int{}}
-	// Count the start as a contact, so that a new runtime does not hold the Unit before its first order.
+	// Count the start as a contact, so that a new runtime does not hold the Unit before its first desired state.
 	g.current = controlMode{stored: true, lastContact: g.started}
 	state, err := o.State.Load()
 	if err != nil {
 		o.Metrics.StateErrors.Inc()
-		o.Log.Error(err, "The state file is unusable; the previous order is unknown")
+		o.Log.Error(err, "The state file is unusable; the previous desired state is unknown")
 	}
-	if state.Order != nil {
-		o.Log.Info("Loaded the previous order", "state", state.Order.State, "revision", state.Order.Revision, "latched", state.Latch != nil)
+	if state.Desired != nil {
+		o.Log.Info("Loaded the previous desired state",
+			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.Latch != nil)
 	}
 	o.Store.SetBeforeHold(state.BeforeHold)
 	g.update(func(m *controlMode) {
-		m.order = state.Order
+		m.desired = state.Desired
 		m.latch = state.Latch
 	})
 	return g
@@ -134,14 +137,14 @@ func (g *Gate) update(change func(*controlMode)) {
 	before := *m
 	change(m)
 	g.schedule(before, m)
-	order := ptr.Deref(m.order, runtimeapi.Order{})
-	m.skipped = order.SkippedTags()
-	g.options.SetRunning(order.State == isa88.Running)
+	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
+	m.skipped = desired.SkippedTags()
+	g.options.SetRunning(desired.State == isa88.Running)
 	if m.epoch != nil && m.goal.EndsWithHoldValues() && !before.goal.EndsWithHoldValues() && !m.stoodDown {
 		g.options.Store.RememberBeforeHold()
 		g.setpoints.forget()
 	}
-	next := &epoch{writePolicy: m.policy(g.options.PodUID), revision: order.Revision}
+	next := &epoch{writePolicy: m.policy(g.options.PodUID), revision: desired.Revision}
 	if former := m.epoch; former != nil {
 		if next.writePolicy == former.writePolicy {
 			return
@@ -157,12 +160,12 @@ func (g *Gate) schedule(before controlMode, m *controlMode) {
 	m.schedule(before, g.options.PodUID, len(g.setpoints.listOverwritten()) > 0, g.options.Clock.Now())
 }
 
-// admit registers a write if its epoch is still current. So a later order finds the write and waits until done is called.
+// admit registers a write if its epoch is still current. So a later desired state finds the write and waits until done is called.
 func (g *Gate) admit(e *epoch, needsContact bool) (done func(), ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	orderTooOld := needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Contact
-	if g.current.epoch != e || orderTooOld {
+	contactLost := needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Contact
+	if g.current.epoch != e || contactLost {
 		return nil, false
 	}
 	g.inFlight[e]++
@@ -204,11 +207,13 @@ func (g *Gate) await(ctx context.Context, limit time.Duration, done func() bool)
 	return true
 }
 
-// State returns the state in the current order, or "".
-func (g *Gate) State() isa88.State { return ptr.Deref(g.controlMode().order, runtimeapi.Order{}).State }
+// State returns the current DesiredState.State, or "".
+func (g *Gate) State() isa88.State {
+	return ptr.Deref(g.controlMode().desired, runtimeapi.DesiredState{}).State
+}
 
-// IsWriter reports whether the current order names this pod as the writer.
-func (g *Gate) IsWriter() bool { return g.controlMode().names(g.options.PodUID) }
+// IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
+func (g *Gate) IsActiveRuntime() bool { return g.controlMode().names(g.options.PodUID) }
 
 // StoodDown reports whether another runtime has taken over.
 func (g *Gate) StoodDown() bool { return g.controlMode().stoodDown }
@@ -216,17 +221,19 @@ func (g *Gate) StoodDown() bool { return g.controlMode().stoodDown }
 // Uptime returns the time since the program started.
 func (g *Gate) Uptime() time.Duration { return g.options.Clock.Since(g.started) }
 
-// SinceOrder returns the time since the last order, or since the program started.
-func (g *Gate) SinceOrder() time.Duration { return g.options.Clock.Since(g.controlMode().lastContact) }
+// SinceDesiredState returns the time since the last desired state, or since the program started.
+func (g *Gate) SinceDesiredState() time.Duration {
+	return g.options.Clock.Since(g.controlMode().lastContact)
+}
 
 // Standing is what the runtime knows about its Unit and about its own role.
 type Standing struct {
-	// State is that of the order, or Holding or Completing after the runtime's own decision. It is empty before the first order.
+	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
 	State   isa88.State
 	Latched bool
-	// InContact is true while the order is recent.
-	InContact         bool
-	Writer, Contested bool
+	// InContact is true while the desired state is recent.
+	InContact                  bool
+	IsActiveRuntime, Contested bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
 }
@@ -234,12 +241,12 @@ type Standing struct {
 // standing returns the present standing without SafeState.
 func (g *Gate) standing() Standing {
 	m := g.controlMode()
-	if m.order == nil {
+	if m.desired == nil {
 		return Standing{}
 	}
 	s := Standing{
-		State: m.order.State, Latched: m.latch.Holds(), InContact: m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
-		Writer: m.isWriter(g.options.PodUID), Contested: m.order.Contested,
+		State: m.desired.State, Latched: m.latch.Holds(), InContact: m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
+		IsActiveRuntime: m.isActiveRuntime(g.options.PodUID), Contested: m.desired.Contested,
 	}
 	if m.latch != nil {
 		s.State = m.observedState()

@@ -28,29 +28,29 @@ func (g *Gate) supervise(ctx context.Context) {
 }
 
 func (g *Gate) latchIfDue() {
-	g.orderMu.Lock()
-	defer g.orderMu.Unlock()
+	g.desiredMu.Lock()
+	defer g.desiredMu.Unlock()
 	m := g.controlMode()
 	if latch := g.nextLatch(m); latch != m.latch {
-		g.commit(State{Order: m.order, Latch: latch}, m.fresh)
+		g.commit(State{Desired: m.desired, Latch: latch}, m.fresh)
 	}
 }
 
-// nextLatch judges the conditions for a control mode, and returns its latch or a new one. The caller holds orderMu.
+// nextLatch judges the conditions for a control mode, and returns its latch or a new one. The caller holds desiredMu.
 func (g *Gate) nextLatch(m controlMode) *runtimeapi.Latch {
 	verdict := g.options.Conditions.Judge(m.observedState())
 	var latch *runtimeapi.Latch
-	// Only the writer has outputs to hold.
-	writer := m.isWriter(g.options.PodUID)
+	// Only the active runtime has outputs to hold.
+	inCharge := m.isActiveRuntime(g.options.PodUID)
 	now := g.options.Clock.Now()
-	if writer && m.holdable() {
+	if inCharge && m.holdable() {
 		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
 	}
-	if writer && m.commandsEquipment() {
+	if inCharge && m.commandsEquipment() {
 		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
 	}
-	quiet := writer && m.config != nil && latch == nil && m.latch == nil
-	sawBeginning := quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.order.State))
+	quiet := inCharge && m.config != nil && latch == nil && m.latch == nil
+	sawBeginning := quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.desired.State))
 	witness := m.witness || sawBeginning
 	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.
@@ -78,16 +78,16 @@ func (m controlMode) holdable() bool {
 	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
 		return m.executes() || m.failedToStart()
 	default:
-		return m.latch == nil && isa88.Holdable(m.order.State)
+		return m.latch == nil && isa88.Holdable(m.desired.State)
 	}
 }
 
 // causeOfLatch returns a latch without ID and time, or nil. failed are the required devices that have failed.
 // While the server is in contact, it decides what a failed device means.
-// A program that was asked to end holds the Unit if it has no contact, or if it gets no successor in time.
+// A program that was asked to end holds the Unit if it has no contact, or if no standby runtime takes over in time.
 func (m controlMode) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
-	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.order.Bypassed(i.Name, now) })
-	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.SuccessorLimit
+	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.desired.Bypassed(i.Name, now) })
+	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.TakeoverLimit
 	switch {
 	case first >= 0:
 		return &runtimeapi.Latch{Interlock: &verdict.Tripped[first]}

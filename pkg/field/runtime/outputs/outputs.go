@@ -3,9 +3,9 @@
 //
 // The Gate decides what may be written. While the Unit holds, the runtime pursues the safe state:
 //
-//	hold values, safeWhen, order ──┐
-//	                               ├─▶ compare ─▶ what is due: writes, reads, stop commands, alarms, the end of watchdogs
-//	readings, results of writes ───┘
+//	hold values, safeWhen, desired state ──┐
+//	                                       ├─▶ compare ─▶ what is due: writes, reads, stop commands, alarms, the end of watchdogs
+//	readings, results of writes ───────────┘
 //
 // Each device has its own goroutine for hold values, so that none delays another. Stop commands share one: their order spans devices.
 package outputs
@@ -40,7 +40,7 @@ type Options struct {
 	// PodUID is the UID of the runtime's own pod. NewID returns a unique ID.
 	PodUID string
 	NewID  func() string
-	// Changes is notified when the report changes. SetRunning is called with whether the Unit is Running.
+	// Changes is notified when the reported state changes. SetRunning is called with whether the Unit is Running.
 	Changes    *notify.Broadcaster
 	SetRunning func(bool)
 	Metrics    Metrics
@@ -137,18 +137,18 @@ func (o *Outputs) observe(readings []values.Reading) {
 	}
 }
 
-// Report returns a report with the order and the state of the outputs.
-func (o *Outputs) Report() runtimeapi.Report {
+// ReportedState returns the current desired state and the state of the outputs.
+func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	m := o.controlMode()
 	p := o.plan.Load()
 	drained := o.drained()
-	report := runtimeapi.Report{
-		Order:       m.order,
-		Latch:       m.latch,
-		HoldPlan:    p.config.HoldPlan,
-		StoodDown:   m.stoodDown && drained,
-		Overwritten: o.setpoints.listOverwritten(),
-		IsWriter:    m.fresh && m.names(o.options.PodUID),
+	reported := runtimeapi.ReportedState{
+		Desired:         m.desired,
+		Latch:           m.latch,
+		HoldPlan:        p.config.HoldPlan,
+		StoodDown:       m.stoodDown && drained,
+		Overwritten:     o.setpoints.listOverwritten(),
+		IsActiveRuntime: m.fresh && m.names(o.options.PodUID),
 
 		Interlocks:          m.verdict.Tripped,
 		UndecidedInterlocks: m.verdict.Undecided,
@@ -157,35 +157,35 @@ func (o *Outputs) Report() runtimeapi.Report {
 		Equipment:           o.stops.assess(m, p).equipment,
 	}
 	writesHoldValues := m.holds() && !m.due && drained && p.config.Hash != ""
-	report.BeforeHoldValues = m.goal.EndsWithHoldValues() && !writesHoldValues
+	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && !writesHoldValues
 	if m.execution != nil {
-		report.Sequence = &m.execution.SequenceStatus
+		reported.Sequence = &m.execution.SequenceStatus
 	}
 	if m.judged != p.config {
 		// The server must not start the Unit on the verdict about another config.
-		report.UndecidedInterlocks = nil
+		reported.UndecidedInterlocks = nil
 		for _, interlock := range p.config.Logic.Interlocks {
-			report.UndecidedInterlocks = append(report.UndecidedInterlocks, interlock.Name)
+			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
-		p.writers[name].report(m, &report)
+		p.writers[name].addTo(m, &reported)
 	}
 	if m.fresh && m.stored && drained && !m.stoodDown {
-		ordered := isa88.Holds(m.order.State)
-		waits := slices.ContainsFunc(report.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
-		stopping := report.Equipment != nil && report.Equipment.State == runtimeapi.EquipmentPending
-		report.Applied = ordered == m.holds() && !waits && !stopping && !m.unfinished()
+		wantsHold := isa88.Holds(m.desired.State)
+		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
+		stopping := reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending
+		reported.Applied = wantsHold == m.holds() && !waits && !stopping && !m.unfinished()
 	}
-	return report
+	return reported
 }
 
 // Standing returns what the runtime knows about its Unit now.
 func (o *Outputs) Standing() Standing {
 	s := o.standing()
 	if isa88.Holds(s.State) {
-		report := o.Report()
-		s.SafeState = string(report.SafeState())
+		reported := o.ReportedState()
+		s.SafeState = string(reported.SafeState())
 	}
 	return s
 }
@@ -207,8 +207,8 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 
 // AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
 // Outputs must not keep users' values when nothing supervises them any longer.
-// If the server is in contact, another runtime takes over, or the server orders a hold.
-// If neither happens within runtimeapi.SuccessorLimit, or there is no contact, the runtime holds the Unit.
+// If the server is in contact, another runtime takes over, or the server requests a hold.
+// If neither happens within runtimeapi.TakeoverLimit, or there is no contact, the runtime holds the Unit.
 func (o *Outputs) AwaitEnd(ctx context.Context) {
 	o.requestEnd()
 	if !o.await(ctx, runtimeapi.EndLimit, o.mayEnd) && ctx.Err() == nil {
@@ -216,12 +216,12 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 	}
 }
 
-// mayEnd reports whether the Unit is at rest, another runtime is the writer, or the equipment is in its safe state.
+// mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.
 func (o *Outputs) mayEnd() bool {
 	m := o.controlMode()
-	if !m.isWriter(o.options.PodUID) || !isa88.Active(m.order.State) {
+	if !m.isActiveRuntime(o.options.PodUID) || !isa88.Active(m.desired.State) {
 		return true
 	}
-	report := o.Report()
-	return m.holds() && m.stored && report.AtGoal()
+	reported := o.ReportedState()
+	return m.holds() && m.stored && reported.AtGoal()
 }

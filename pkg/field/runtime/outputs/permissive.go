@@ -19,36 +19,36 @@ type permissive struct {
 	config *config.Config
 }
 
-// resultFor returns the result if it answers the order of a control mode, or nil. p may be nil.
+// resultFor returns the result if it answers the desired state of a control mode, or nil. p may be nil.
 func (p *permissive) resultFor(m controlMode) *runtimeapi.Permissive {
-	if p == nil || m.order == nil || p.Check != m.order.Check || p.config != m.config {
+	if p == nil || m.desired == nil || p.Check != m.desired.Check || p.config != m.config {
 		return nil
 	}
 	return &p.Permissive
 }
 
-// answerChecks checks the permissive while the order asks for that, until ctx ends.
+// answerChecks checks the permissive while the desired state asks for that, until ctx ends.
 func (o *Outputs) answerChecks(ctx context.Context) {
-	ordered, cancel := o.controlModes.Subscribe()
+	modeChanged, cancel := o.controlModes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
 		wait := idleWait
-		if m := o.controlMode(); m.fresh && m.order.Check != "" && m.isWriter(o.options.PodUID) {
-			result := runtimeapi.Permissive{Check: m.order.Check, Blockers: o.checkPermissive(ctx, m)}
+		if m := o.controlMode(); m.fresh && m.desired.Check != "" && m.isActiveRuntime(o.options.PodUID) {
+			result := runtimeapi.Permissive{Check: m.desired.Check, Blockers: o.checkPermissive(ctx, m)}
 			o.permissive.Store(&permissive{result, m.config})
 			o.options.Changes.Notify()
 			wait = recheckPeriod
 		} else {
 			o.permissive.Store(nil)
 		}
-		notify.Wait(ctx, o.options.Clock, wait, ordered)
+		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
 	}
 }
 
 // checkPermissive reads the tags of all conditions, and returns why the Unit must not start.
 func (o *Outputs) checkPermissive(ctx context.Context, m controlMode) []runtimeapi.PermissiveBlocker {
 	began := o.options.Clock.Now()
-	bypassed := func(interlock string) bool { return m.order.Bypassed(interlock, began) }
+	bypassed := func(interlock string) bool { return m.desired.Bypassed(interlock, began) }
 	var reads sync.WaitGroup
 	for d, tags := range o.plan.Load().byDevice(o.options.Conditions.PermissiveTags(bypassed)) {
 		reads.Go(func() {

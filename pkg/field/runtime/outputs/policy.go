@@ -26,13 +26,13 @@ type writePolicy struct {
 	id int
 }
 
-// permissionOf derives the permission without steps from the current order, the latch, whether the order came since the program started,
-// and the runtime's own pod. After a restart, an old order still holds the Unit but does not allow users' values.
-func permissionOf(order *runtimeapi.Order, latch *runtimeapi.Latch, fresh bool, pod string) permission {
+// permissionOf derives the permission without steps from the current desired state, the latch, whether that state came since the program
+// started, and the runtime's own pod. After a restart, an old desired state still holds the Unit but does not allow users' values.
+func permissionOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool, pod string) permission {
 	switch {
-	case latch != nil, order != nil && isa88.Holds(order.State):
+	case latch != nil, desired != nil && isa88.Holds(desired.State):
 		return allowHoldValues
-	case order != nil && order.LetsUsersWrite(pod, 0) && fresh:
+	case desired != nil && desired.LetsUsersWrite(pod, 0) && fresh:
 		return allowUserValues
 	default:
 		return allowNothing

@@ -23,12 +23,12 @@ func TestPermissionInEachState(t *testing.T) {
 		if slices.Contains(holding, state) {
 			fresh, stale = allowHoldValues, allowHoldValues
 		}
-		order := &runtimeapi.Order{State: state}
+		desired := &runtimeapi.DesiredState{State: state}
 		latch := &runtimeapi.Latch{ID: "l"}
-		assert.Equal(t, fresh, permissionOf(order, nil, true, ""), "%s, ordered now", state)
-		assert.Equal(t, stale, permissionOf(order, nil, false, ""), "%s, ordered before the restart", state)
-		assert.Equal(t, allowHoldValues, permissionOf(order, latch, true, ""), "%s, latched", state)
-		assert.Equal(t, allowHoldValues, permissionOf(order, latch, false, ""), "%s, latched before the restart", state)
+		assert.Equal(t, fresh, permissionOf(desired, nil, true, ""), "%s, received now", state)
+		assert.Equal(t, stale, permissionOf(desired, nil, false, ""), "%s, received before the restart", state)
+		assert.Equal(t, allowHoldValues, permissionOf(desired, latch, true, ""), "%s, latched", state)
+		assert.Equal(t, allowHoldValues, permissionOf(desired, latch, false, ""), "%s, latched before the restart", state)
 	}
-	assert.Equal(t, allowNothing, permissionOf(nil, nil, false, ""), "without an order")
+	assert.Equal(t, allowNothing, permissionOf(nil, nil, false, ""), "without a desired state")
 }

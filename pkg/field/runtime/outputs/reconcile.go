@@ -87,7 +87,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m controlMode)
 func (w *writer) recordAttempt(ctx context.Context, m controlMode) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if ctx.Err() == nil && w.hold.epoch == m.number && (m.order.Command == "" || m.order.Command == w.hold.command) {
+	if ctx.Err() == nil && w.hold.epoch == m.number && (m.desired.Command == "" || m.desired.Command == w.hold.command) {
 		w.hold.attempted = true
 	}
 }

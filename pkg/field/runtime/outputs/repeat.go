@@ -9,7 +9,7 @@ import (
 
 // sendDueCommands ends pulses and repeats stop commands if that is due. It returns the time until its next call.
 func (o *Outputs) sendDueCommands(ctx context.Context, m controlMode) time.Duration {
-	if !m.isWriter(o.options.PodUID) || !m.stored {
+	if !m.isActiveRuntime(o.options.PodUID) || !m.stored {
 		return idleWait
 	}
 	// A new round may find pulses.

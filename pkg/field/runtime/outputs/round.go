@@ -92,7 +92,7 @@ func (p stopPlan) cutsPulse(module string, index int) bool {
 type round struct {
 	stopPlan
 	goalNumber int
-	// command and revision are from the order that began the round.
+	// command and revision are from the desired state that began the round.
 	command  string
 	revision int64
 	// deliveries has the commanded devices by the name of their module.
@@ -115,7 +115,7 @@ type round struct {
 // newRound returns a round in which all commands are due.
 func newRound(m controlMode, p stopPlan, now time.Time) *round {
 	r := &round{
-		goalNumber: m.goalNumber, command: m.order.Command, revision: m.order.Revision,
+		goalNumber: m.goalNumber, command: m.desired.Command, revision: m.desired.Revision,
 		stopPlan: p, deliveries: map[string]*delivery{}, since: now, wroteAt: now,
 	}
 	for _, module := range p.modules {

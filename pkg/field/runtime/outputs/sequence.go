@@ -20,7 +20,7 @@ const (
 
 // sequencing is the part of a control mode that decides about steps.
 type sequencing struct {
-	// goal is the sequence that the order or the latch asks for, or "". It also stays in the state after the sequence.
+	// goal is the sequence that the desired state or the latch asks for, or "". It also stays in the state after the sequence.
 	goal v1alpha1.SequenceName
 	// goalNumber increases with each goal, and with each new episode of a hold.
 	goalNumber int
@@ -31,9 +31,9 @@ type sequencing struct {
 	afterHold bool
 	// execution is the current or last sequence for goal, or nil.
 	execution *execution
-	// witness is true once this program, as the writer, has seen that nothing holds or completes the Unit. So a later cause is new.
+	// witness is true once this program, as the active runtime, has seen that nothing holds or completes the Unit. So a later cause is new.
 	witness bool
-	// handedOver is true if this program became the writer by a planned move.
+	// handedOver is true if this program became the active runtime by a planned move.
 	handedOver bool
 }
 
@@ -71,12 +71,12 @@ func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Nam
 // unfinished reports whether steps keep the state from ending.
 func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }
 
-// goalOf returns the sequence that an order and a latch ask for, and whether the latch does. Both may be nil.
-func goalOf(order *runtimeapi.Order, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
-	if order == nil {
+// goalOf returns the sequence that a desired state and a latch ask for, and whether the latch does. Both may be nil.
+func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1alpha1.SequenceName, byLatch bool) {
+	if desired == nil {
 		return "", false
 	}
-	switch final := isa88.HoldOf(order.State); {
+	switch final := isa88.HoldOf(desired.State); {
 	case final == isa88.Aborted:
 		return v1alpha1.SequenceAbort, false
 	case final == isa88.Stopped:
@@ -90,16 +90,16 @@ func goalOf(order *runtimeapi.Order, latch *runtimeapi.Latch) (goal v1alpha1.Seq
 	case latch != nil:
 		return v1alpha1.SequenceComplete, true
 	default:
-		return v1alpha1.UnitState(order.State).Sequence(), false
+		return v1alpha1.UnitState(desired.State).Sequence(), false
 	}
 }
 
 // schedule ends and begins sequences after a change of the control mode. overwritten is true if a former runtime seems to have held the
 // Unit.
 func (m *controlMode) schedule(before controlMode, pod string, overwritten bool, now time.Time) {
-	goal, byLatch := goalOf(m.order, m.latch)
+	goal, byLatch := goalOf(m.desired, m.latch)
 	if goal != m.goal {
-		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.order.State != isa88.Held
+		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.desired.State != isa88.Held
 		if !m.afterHold {
 			m.execution = nil
 		}
@@ -107,7 +107,7 @@ func (m *controlMode) schedule(before controlMode, pod string, overwritten bool,
 		m.goalNumber++
 		m.due = goal != ""
 		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten, now)
-	} else if goal == v1alpha1.SequenceHold && before.order.Episode != "" && before.order.Episode != m.order.Episode {
+	} else if goal == v1alpha1.SequenceHold && before.desired.Episode != "" && before.desired.Episode != m.desired.Episode {
 		// The equipment may have run in between.
 		m.goalNumber++
 	}
@@ -115,14 +115,14 @@ func (m *controlMode) schedule(before controlMode, pod string, overwritten bool,
 		return
 	}
 	steps := m.stepsOf(goal)
-	// The writer may still execute the hold sequence after STOP.
+	// The active runtime may still execute the hold sequence after STOP.
 	finishesHold := goal == v1alpha1.SequenceStop && len(m.stepsOf(v1alpha1.SequenceHold)) > 0
-	writerHasSteps := len(steps) > 0 || finishesHold
+	activeRuntimeHasSteps := len(steps) > 0 || finishesHold
 	switch {
-	case !byLatch && (!isa88.Transient(m.order.State) || m.order.Steps == runtimeapi.StepsNone):
+	case !byLatch && (!isa88.Transient(m.desired.State) || m.desired.Steps == runtimeapi.StepsNone):
 		m.due = false
-	case writerHasSteps && !m.names(pod):
-		// Hold values must not overtake the steps of the writer.
+	case activeRuntimeHasSteps && !m.names(pod):
+		// Hold values must not overtake the steps of the active runtime.
 		m.afterHold = false
 	case len(steps) == 0:
 		m.due = false
@@ -145,9 +145,9 @@ func (m *controlMode) begin(steps []v1alpha1.Step, now time.Time) {
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, overwritten bool, now time.Time) string {
-	wasWriter := m.handedOver || (before.fresh && before.names(pod))
-	// Only a runtime completes a run. So an order to complete is the work of another one.
-	sawBegin := wasWriter && m.goal != v1alpha1.SequenceComplete
+	wasActiveRuntime := m.handedOver || (before.fresh && before.names(pod))
+	// Only a runtime completes a run. So the desired state Completing is the work of another one.
+	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
 		sawBegin = m.witness
 	}
@@ -158,8 +158,8 @@ func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, over
 		return refusalInherited
 	case m.goal.EndsWithHoldValues():
 		return ""
-	case m.order.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Contact:
-		// An order that was delayed on its way cannot show that it has expired.
+	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Contact:
+		// A desired state that was delayed on its way cannot show that it has expired.
 		return refusalExpired
 	default:
 		return ""
@@ -171,7 +171,7 @@ func (m *controlMode) inherited() bool { return m.refusal == refusalInherited }
 
 // arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
 func (m *controlMode) arrivedLate() bool {
-	return m.inherited() && isa88.Holds(m.order.State) && !isa88.Transient(m.order.State)
+	return m.inherited() && isa88.Holds(m.desired.State) && !isa88.Transient(m.desired.State)
 }
 
 // policy returns what may be written.
@@ -184,7 +184,7 @@ func (m *controlMode) policy(pod string) writePolicy {
 	case m.due && !m.afterHold:
 		return writePolicy{}
 	}
-	policy := writePolicy{permission: permissionOf(m.order, m.latch, m.fresh, pod)}
+	policy := writePolicy{permission: permissionOf(m.desired, m.latch, m.fresh, pod)}
 	if policy.permission == allowHoldValues {
 		policy.id = m.goalNumber
 	}
@@ -194,10 +194,10 @@ func (m *controlMode) policy(pod string) writePolicy {
 // observedState returns the state as the runtime knows it, which can be ahead of the server.
 func (m *controlMode) observedState() isa88.State {
 	switch {
-	case m.order == nil:
+	case m.desired == nil:
 		return ""
-	case isa88.Holds(m.order.State):
-		return m.order.State
+	case isa88.Holds(m.desired.State):
+		return m.desired.State
 	case m.latch.Holds():
 		return isa88.Holding
 	case m.latch != nil:
@@ -205,6 +205,6 @@ func (m *controlMode) observedState() isa88.State {
 	case (m.goal == v1alpha1.SequenceStart || m.goal == v1alpha1.SequenceRestart) && !m.unfinished():
 		return isa88.Running
 	default:
-		return m.order.State
+		return m.desired.State
 	}
 }

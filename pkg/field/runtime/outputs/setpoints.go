@@ -32,16 +32,16 @@ const (
 type setpoints struct {
 	mu    sync.Mutex
 	byKey map[runtimeapi.TagKey]*setpoint
-	// doubled and commanded are from the last order. doubtful is true if an order since the last hold was Doubtful.
+	// doubled and commanded are from the last desired state. doubtful is true if a desired state since the last hold was Doubtful.
 	doubled, doubtful bool
 	commanded         string
 	// doubledUntil is the time at which devices show the last writes of a former runtime that has stood down or ended.
 	doubledUntil time.Time
-	// handedOverAt is when this runtime became the writer by a planned move, or zero.
+	// handedOverAt is when this runtime became the active runtime by a planned move, or zero.
 	handedOverAt time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []runtimeapi.TagKey
-	// looked is true once this runtime has checked safeWhen as the writer. ran is true if safeWhen was then false in Running.
+	// looked is true once this runtime has checked safeWhen as the active runtime. ran is true if safeWhen was then false in Running.
 	looked, ran bool
 }
 
@@ -122,22 +122,22 @@ func (s *setpoints) recordHandover(now time.Time) {
 	s.handedOverAt = now
 }
 
-// expect takes what users wrote through former runtimes from an order. started are the steps with which the Unit became Running.
-func (s *setpoints) expect(o runtimeapi.Order, started []v1alpha1.Step, now time.Time) {
+// expect takes what users wrote through former runtimes from a desired state. started are the steps with which the Unit became Running.
+func (s *setpoints) expect(desired runtimeapi.DesiredState, started []v1alpha1.Step, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.doubled && !o.Doubled {
+	if s.doubled && !desired.Doubled {
 		s.doubledUntil = now.Add(holdValueSettles)
 	}
-	s.doubled = o.Doubled
-	if o.Commanded == s.commanded && (s.doubtful || !o.Doubtful) {
+	s.doubled = desired.Doubled
+	if desired.Commanded == s.commanded && (s.doubtful || !desired.Doubtful) {
 		return
 	}
-	s.doubtful = s.doubtful || o.Doubtful
-	s.commanded = o.Commanded
+	s.doubtful = s.doubtful || desired.Doubtful
+	s.commanded = desired.Commanded
 	var writes []runtimeapi.TagWrite
 	// Ignore invalid JSON: it has no values.
-	_ = json.Unmarshal([]byte(o.Commanded), &writes)
+	_ = json.Unmarshal([]byte(desired.Commanded), &writes)
 	last := map[runtimeapi.TagKey]*inheritedWrite{}
 	for _, step := range started {
 		if step.Write != nil {

@@ -24,16 +24,16 @@ const saveTime = time.Second
 
 // State survives a restart of the program, so that the runtime can continue without the server.
 type State struct {
-	// Order is the current order. It also identifies the Unit.
-	Order *runtimeapi.Order `json:"order,omitempty"`
-	Latch *runtimeapi.Latch `json:"latch,omitempty"`
+	// Desired is the current desired state. It also identifies the Unit.
+	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
+	Latch   *runtimeapi.Latch        `json:"latch,omitempty"`
 	// BeforeHold has the values of tags before the last hold.
 	BeforeHold []runtimeapi.TagWrite `json:"beforeHold,omitempty"`
 }
 
-// sameButRevision reports whether two states are equal except for the revision of the order. States without an order never are.
+// sameButRevision reports whether two states are equal except for the revision of the desired state. States without one never are.
 func (s State) sameButRevision(other State) bool {
-	return s.Order != nil && other.Order != nil && s.Order.SameTask(other.Order) && s.Latch == other.Latch &&
+	return s.Desired != nil && other.Desired != nil && s.Desired.SameTask(other.Desired) && s.Latch == other.Latch &&
 		slices.Equal(s.BeforeHold, other.BeforeHold)
 }
 
@@ -71,11 +71,11 @@ func (f *StateFile) Load() (State, error) {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
 	badLatch := s.Latch != nil && s.Latch.ID == ""
-	if s.Order == nil || !known(s.Order.State) || badLatch {
-		if s.Order == nil && s.Latch == nil {
+	if s.Desired == nil || !known(s.Desired.State) || badLatch {
+		if s.Desired == nil && s.Latch == nil {
 			return State{}, nil
 		}
-		return State{}, fmt.Errorf("%s: the order is missing or has an unknown state", f.path)
+		return State{}, fmt.Errorf("%s: the desired state is missing or unknown", f.path)
 	}
 	return s, nil
 }
@@ -109,7 +109,7 @@ func (f *StateFile) Save(s State) error {
 func (f *StateFile) write(s State) error {
 	data, err := json.Marshal(s)
 	if err == nil && len(data) > maxStateSize {
-		// The order is more important than BeforeHold.
+		// The desired state is more important than BeforeHold.
 		s.BeforeHold = nil
 		data, err = json.Marshal(s)
 	}

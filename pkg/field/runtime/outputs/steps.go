@@ -26,11 +26,11 @@ const (
 	firstAttempts = 3 * time.Second
 )
 
-var errNoRecentOrder = errors.New("the runtime has no recent order of the server")
+var errNoRecentDesiredState = errors.New("the runtime has no recent desired state from the server")
 
 // runSequences executes each sequence that the gate begins, and the stop commands after it, until ctx ends.
 func (o *Outputs) runSequences(ctx context.Context) {
-	ordered, cancel := o.controlModes.Subscribe()
+	modeChanged, cancel := o.controlModes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
 		m := o.controlMode()
@@ -41,7 +41,7 @@ func (o *Outputs) runSequences(ctx context.Context) {
 		case m.due && m.afterHold && m.holds():
 			o.awaitHoldValues(during, m)
 		default:
-			notify.Wait(ctx, o.options.Clock, o.sendDueCommands(during, m), ordered)
+			notify.Wait(ctx, o.options.Clock, o.sendDueCommands(during, m), modeChanged)
 		}
 		end()
 	}
@@ -50,7 +50,7 @@ func (o *Outputs) runSequences(ctx context.Context) {
 // awaitHoldValues lets a stop sequence begin when each hold value was tried.
 func (o *Outputs) awaitHoldValues(ctx context.Context, m controlMode) {
 	o.await(ctx, firstAttempts, func() bool {
-		return !slices.ContainsFunc(o.Report().Outstanding, func(w runtimeapi.HoldWrite) bool { return w.Reason == "" })
+		return !slices.ContainsFunc(o.ReportedState().Outstanding, func(w runtimeapi.HoldWrite) bool { return w.Reason == "" })
 	})
 	o.update(func(current *controlMode) { current.afterHold = current.afterHold && current.epoch != m.epoch })
 }
@@ -159,12 +159,12 @@ func (o *Outputs) writeStep(ctx context.Context, m controlMode, sequence v1alpha
 		defer cancel()
 	} else {
 		limits = d.Range(ctx, t)
-		// The first order of a server that has just started does not yet confirm the writer.
+		// The first desired state of a server that has just started does not yet confirm the active runtime.
 		o.await(ctx, runtimeapi.KeepAlive, func() bool { return o.allowsMotion(sequence) })
 	}
 	mayMove := !p.onlyStops(sequence, t, step)
 	if mayMove && !o.allowsMotion(sequence) {
-		return writeResult{notSent, errNoRecentOrder}
+		return writeResult{notSent, errNoRecentDesiredState}
 	}
 	if err := checkRange(t, step.Value, slices.Concat(t.Limits, limits)); err != nil {
 		return invalid(reasonOutOfRange, "%w", err)
@@ -234,15 +234,15 @@ func verify(ctx context.Context, d *values.Device, r route, path driver.Device) 
 	return d.Verify(ctx, path)
 }
 
-// allowsMotion reports whether the order allows the steps of a sequence that may set equipment in motion.
+// allowsMotion reports whether the desired state allows the steps of a sequence that may set equipment in motion.
 // A sequence that stops needs only to know that no other runtime has replaced this one. So it also runs during a move or an upgrade.
 func (g *Gate) allowsMotion(sequence v1alpha1.SequenceName) bool {
 	m := g.controlMode()
 	age := g.options.Clock.Since(m.lastContact)
 	if sequence.EndsWithHoldValues() {
-		return m.fresh && m.order.IsWriter(g.options.PodUID, age)
+		return m.fresh && m.desired.IsActiveRuntime(g.options.PodUID, age)
 	}
-	return m.fresh && m.order.IsSoleWriter(g.options.PodUID, age)
+	return m.fresh && m.desired.IsOnlyActiveRuntime(g.options.PodUID, age)
 }
 
 // waitStep executes a step that is no write.

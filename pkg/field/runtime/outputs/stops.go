@@ -68,7 +68,8 @@ func summarize(feedback []conditions.Feedback) summary {
 	return s
 }
 
-// assess compares the goal with what is observed now. Reports, alarms and the loop all call it, so a claim expires even if the loop hangs.
+// assess compares the goal with what is observed now. The reported state, alarms and the loop all use it, so a claim expires even if the
+// loop hangs.
 func (s *stops) assess(m controlMode, p *plan) assessment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,7 +85,7 @@ func (s *stops) assess(m controlMode, p *plan) assessment {
 	feedback := s.options.Conditions.Feedback()
 	// The conditions are those of another config for a moment, and after the program has stopped.
 	knowsConfig := p.config.Hash != "" && len(feedback) == len(p.config.Logic.SafeWhen)
-	pursues := m.holds() && !m.due && m.isWriter(s.options.PodUID) && knowsConfig
+	pursues := m.holds() && !m.due && m.isActiveRuntime(s.options.PodUID) && knowsConfig
 	if pursues {
 		s.follow(m, p, commands)
 	}
@@ -120,8 +121,8 @@ func (s *stops) follow(m controlMode, p *plan, commands stopPlan) {
 				d.owed = false
 			}
 		}
-	case m.order.Revision < former.revision:
-	case m.order.Command != "" && m.order.Command != former.command:
+	case m.desired.Revision < former.revision:
+	case m.desired.Command != "" && m.desired.Command != former.command:
 		s.begin(m, commands, now)
 		if former.safeSince.IsZero() && !former.failed {
 			s.round.since = former.since

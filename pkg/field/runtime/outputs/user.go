@@ -17,8 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Write writes users' values. It refuses the whole request unless the current order allows users' values. Otherwise each write has its own
-// result. Writes to one device are sent in the order of the request, writes to different devices concurrently.
+// Write writes users' values. It refuses the whole request unless the current desired state allows users' values. Otherwise each write has
+// its own result. Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
 	m := o.controlMode()
 	if refusal := cmp.Or(o.checkUnit(request.UID), o.checkWriteRequest(request, m)); refusal != nil {
@@ -69,17 +69,17 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m controlMo
 			cmp.Or(strings.Join(m.latch.Modules, ", "), "none"))
 	case !m.fresh:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
-	case m.order.State != isa88.Running && !(isa88.AcceptsParameters(m.order.State) && o.onlyParameters(request.Writes)):
-		return conflict("the Unit is %s: values can be written only while it is Running, parameters also in Idle and Held", m.order.State)
-	case m.stoodDown || m.order.Writer != o.options.PodUID:
+	case m.desired.State != isa88.Running && !(isa88.AcceptsParameters(m.desired.State) && o.onlyParameters(request.Writes)):
+		return conflict("the Unit is %s: values can be written only while it is Running, parameters also in Idle and Held", m.desired.State)
+	case m.stoodDown || m.desired.ActiveRuntime != o.options.PodUID:
 		return conflict("another runtime of the Unit has taken over; try again")
-	case m.order.Partial:
+	case m.desired.Partial:
 		return conflict("the runtime is older than the server; try again when it has been replaced")
-	case m.order.Contested:
+	case m.desired.Contested:
 		return conflict("the Unit's previous runtime may still write; try again in 15 seconds")
 	case o.options.Clock.Since(m.lastContact) > runtimeapi.Contact:
 		return conflict("the runtime has had no contact with the server for %s", runtimeapi.Contact)
-	case m.order.State == isa88.Running && m.permission != allowUserValues:
+	case m.desired.State == isa88.Running && m.permission != allowUserValues:
 		return conflict("the Unit is just starting; try again")
 	case request.Revision != 0 && request.Revision < m.revision:
 		return conflict("the Unit has restarted since the request; write again if you still want the values")

@@ -75,7 +75,7 @@ func nextValue(dataType driver.DataType, count uint64) string {
 func (dog *watchdog) record(started time.Time, result writeResult) {
 	switch {
 	case result.superseded():
-		// An order came first. If the value is still needed, it is still due.
+		// A desired state came first. If the value is still needed, it is still due.
 	case result.response == accepted:
 		*dog = watchdog{tag: dog.tag, count: dog.count + 1, due: started.Add(dog.tag.Period)}
 	default:
@@ -88,7 +88,7 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 }
 
 // supervises reports whether the device may rely on this runtime. Only then its watchdogs get new values. The conditions are:
-//   - An order since the start of the program names this pod as the writer. A replaced runtime must not vouch for its successor.
+//   - A desired state since the start of the program names this pod as the active runtime. A replaced one must not vouch for the next.
 //   - The device answers, and was not exchanged.
 //   - While the Unit holds, each output that would be rewritten has its hold value. Otherwise the device must use its own safe state.
 //   - The equipment has not failed to stop, for the same reason.
@@ -98,7 +98,7 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 func (w *writer) supervises(m controlMode) bool {
 	s := w.device.State()
 	lost := s.Lost() && s.Failing
-	if !m.fresh || !m.isWriter(w.options.PodUID) || lost || w.device.Exchanged() != nil {
+	if !m.fresh || !m.isActiveRuntime(w.options.PodUID) || lost || w.device.Exchanged() != nil {
 		return false
 	}
 	if w.outOfService() {

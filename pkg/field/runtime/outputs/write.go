@@ -57,7 +57,7 @@ type target struct {
 	device *values.Device
 	path   driver.Device
 	epoch  *epoch
-	// needsContact is true for a write that needs a recent order. Watchdogs do not, because the runtime can still hold the Unit.
+	// needsContact is true for a write that needs a recent desired state. Watchdogs do not, because the runtime can still hold the Unit.
 	needsContact bool
 }
 

@@ -26,7 +26,7 @@ const (
 	readPeriod = time.Second
 	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
 	idleWait = time.Hour
-	// maxExplained limits the outputs whose errors are in a report. The server limits its size.
+	// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
 	maxExplained = 64
 
 	differenceResponse = "The output is not in its safe state. Check the equipment locally, then repeat the command"
@@ -68,7 +68,7 @@ type writer struct {
 
 // hold is the state of one device during one hold.
 type hold struct {
-	// epoch and command identify the hold. revision is that of its first order.
+	// epoch and command identify the hold. revision is that of its first desired state.
 	epoch    uint64
 	command  string
 	revision int64
@@ -155,7 +155,7 @@ func (w *writer) stopLoops() {
 
 // loop calls step after each change, and after the time that step returns.
 func (w *writer) loop(ctx context.Context, d *values.Device, step func(context.Context, *values.Device, controlMode) time.Duration) {
-	ordered, unsubscribe := w.gate.controlModes.Subscribe()
+	modeChanged, unsubscribe := w.gate.controlModes.Subscribe()
 	defer unsubscribe()
 	woken, cancel := w.wake.Subscribe()
 	defer cancel()
@@ -166,7 +166,7 @@ func (w *writer) loop(ctx context.Context, d *values.Device, step func(context.C
 		end()
 		select {
 		case <-ctx.Done():
-		case <-ordered:
+		case <-modeChanged:
 		case <-woken:
 		case <-timer.C():
 		}
@@ -239,12 +239,13 @@ func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 // catchUp records a new hold, a repeated command, and a device that has reconnected, runs again or was exchanged.
 // The caller holds the lock.
 func (w *writer) catchUp(m controlMode) {
-	order := ptr.Deref(m.order, runtimeapi.Order{})
+	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	// The caller's control mode may be older than one that the writer has seen.
-	repeated := m.number == w.hold.epoch && order.Revision >= w.hold.revision && order.Command != "" && order.Command != w.hold.command
+	newCommand := desired.Command != "" && desired.Command != w.hold.command
+	repeated := m.number == w.hold.epoch && desired.Revision >= w.hold.revision && newCommand
 	begins := m.number > w.hold.epoch || repeated
 	if begins {
-		w.hold = hold{epoch: m.number, command: order.Command, revision: order.Revision}
+		w.hold = hold{epoch: m.number, command: desired.Command, revision: desired.Revision}
 		// A new runtime must not surprise people who work on a device.
 		w.hold.attempted = !repeated && m.arrivedLate()
 	}
@@ -286,23 +287,23 @@ func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfS
 
 func (o *output) writeOnce() bool { return o.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
-// report adds the module's outputs and watchdogs to a report.
-func (w *writer) report(m controlMode, report *runtimeapi.Report) {
+// addTo adds the module's outputs and watchdogs to a reported state.
+func (w *writer) addTo(m controlMode, reported *runtimeapi.ReportedState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for o, c := range w.compareAll(m) {
 		switch c.state {
 		case confirmed:
-			report.Confirmed++
+			reported.Confirmed++
 		case sent:
-			report.Sent = append(report.Sent, o.tag.TagKey)
+			reported.Sent = append(reported.Sent, o.tag.TagKey)
 		default:
 			entry := entryOf(o.tag, c.problem)
 			entry.Unreachable = c.state == unreachable
-			if len(report.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
+			if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
 				entry.Message = ""
 			}
-			report.Outstanding = append(report.Outstanding, entry)
+			reported.Outstanding = append(reported.Outstanding, entry)
 		}
 	}
 	if w.device == nil {
@@ -311,20 +312,20 @@ func (w *writer) report(m controlMode, report *runtimeapi.Report) {
 	for _, o := range w.outputs {
 		limits, _ := w.device.KnownRange(o.tag)
 		if err := checkRange(o.tag, *o.tag.HoldValue, limits); err != nil {
-			report.OutOfRange = append(report.OutOfRange, entryOf(o.tag, problem{reasonOutOfRange, err.Error()}))
+			reported.OutOfRange = append(reported.OutOfRange, entryOf(o.tag, problem{reasonOutOfRange, err.Error()}))
 		}
 	}
 	for _, r := range w.config.References {
 		if t := w.config.Tag(r.Tag); r.Write != nil && t != nil && t.IOModule == w.device.Module().Name {
 			limits, _ := w.device.KnownRange(t)
 			if err := checkRange(t, r.Write.Value, limits); err != nil {
-				report.OutOfRange = append(report.OutOfRange, entryOf(t, problem{runtimeapi.ReasonStepOutOfRange, err.Error()}))
+				reported.OutOfRange = append(reported.OutOfRange, entryOf(t, problem{runtimeapi.ReasonStepOutOfRange, err.Error()}))
 			}
 		}
 	}
 	for _, dog := range w.watchdogs {
 		if dog.failure.reason != "" && w.supervises(m) {
-			report.Watchdogs = append(report.Watchdogs, entryOf(dog.tag, dog.failure))
+			reported.Watchdogs = append(reported.Watchdogs, entryOf(dog.tag, dog.failure))
 		}
 	}
 }

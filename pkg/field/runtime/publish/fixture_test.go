@@ -111,7 +111,7 @@ func (s *site) start(tags ...string) {
 func (s *site) newNode() *node {
 	n := &node{
 		t: s.t, settings: v1alpha1.UnitPublish{Broker: "mqtt://" + brokerAddress, Tags: []string{"*"}},
-		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, Writer: true},
+		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true},
 	}
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		socket, err := s.network.Dial(ctx, network, brokerAddress)

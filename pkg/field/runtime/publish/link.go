@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// flushTime is how long a runtime that ends may still send its queue. Its successor waits as long before it connects.
+	// flushTime is how long a runtime that ends may still send its queue. The next one waits as long before it connects.
 	flushTime = 2 * time.Second
 	// The pause after a failure doubles from firstPause to maxPause. It starts again after a connection that lasted for stableTime.
 	firstPause = time.Second
@@ -91,7 +91,8 @@ func (l *link) run(ctx context.Context) {
 
 // mayRetry reports whether the next connection is due. accepted is true if the broker had accepted the last one.
 //
-// Without the server, a runtime cannot know whether it has a successor. Both have the same client ID, so they would displace each other.
+// Without the server, a runtime cannot know whether another one has taken over. Both have the same client ID, so they would displace each
+// other.
 func mayRetry(reason string, accepted, inContact bool, pause, waited time.Duration) bool {
 	switch {
 	case inContact || !accepted || reason == v1alpha1.ReasonPrimaryHostOffline:

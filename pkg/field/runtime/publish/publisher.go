@@ -26,19 +26,19 @@ import (
 const (
 	// checkPeriod is how often the publisher checks the Unit and its link.
 	checkPeriod = 250 * time.Millisecond
-	// maxContest is the longest wait for a former writer. If its node is lost, the contest can last until a user acts.
+	// maxContest is the longest wait for a former runtime. If its node is lost, the contest can last until a user acts.
 	maxContest = 30 * time.Second
 )
 
 // Unit is what the runtime knows about its Unit.
 type Unit struct {
-	// State is empty before the first order. Latched is true while the runtime holds the Unit by itself.
+	// State is empty before the first desired state. Latched is true while the runtime holds the Unit by itself.
 	State   isa88.State
 	Latched bool
-	// InContact is true while the orders of the server are recent.
+	// InContact is true while the desired state from the server is recent.
 	InContact bool
-	// Writer is true if this runtime is the writer. Contested is true while the former writer may still be active.
-	Writer, Contested bool
+	// IsActiveRuntime is true if this is the active runtime. Contested is true while the former one may still run.
+	IsActiveRuntime, Contested bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
 }
@@ -65,7 +65,7 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// Publisher publishes while its runtime is the writer of the Unit.
+// Publisher publishes while its runtime is the active runtime of the Unit.
 type Publisher struct {
 	options   Options
 	recorder  *recorder
@@ -85,8 +85,8 @@ type Publisher struct {
 	// observeMu keeps the states of the Unit in order, and guards the fields below.
 	observeMu sync.Mutex
 	stopped   bool
-	// successor is true if another runtime was the writer, until this one has connected.
-	successor bool
+	// takesOver is true if another runtime was the active runtime, until this one has connected.
+	takesOver bool
 }
 
 // New returns a publisher that does nothing before Apply.
@@ -121,15 +121,15 @@ func (p *Publisher) Observe() Unit {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()
 	u := p.options.Unit()
-	u.Writer = u.Writer && !p.stopped
-	if u.State != "" && (!u.Writer || u.Contested) {
-		p.successor = true
+	u.IsActiveRuntime = u.IsActiveRuntime && !p.stopped
+	if u.State != "" && (!u.IsActiveRuntime || u.Contested) {
+		p.takesOver = true
 	}
 	p.recorder.recordUnit(u)
 	return u
 }
 
-// Status returns the status for the report, or nil if the Unit does not publish.
+// Status returns the status for the reported state, or nil if the Unit does not publish.
 func (p *Publisher) Status() *runtimeapi.Publishing { return p.status.Load() }
 
 // Stop sends the queue for at most 2 s, and closes the connection. Nothing is published after it.
@@ -175,7 +175,7 @@ type supervisor struct {
 	// link may be nil. stopping is true after its stop.
 	link     *link
 	stopping bool
-	// uncontestedAt is the last time at which this runtime did not wait for a former writer.
+	// uncontestedAt is the last time at which this runtime did not wait for a former runtime.
 	uncontestedAt time.Time
 
 	target    target
@@ -185,34 +185,34 @@ type supervisor struct {
 }
 
 func (s *supervisor) updateLink(wanted target, u Unit) {
-	if s.link != nil && (s.link.target != wanted || !u.Writer) {
+	if s.link != nil && (s.link.target != wanted || !u.IsActiveRuntime) {
 		s.stopping = true
 		s.link.stop()
 	}
 	if s.link != nil && s.link.hasEnded() {
 		s.link = nil
 		s.stopping = false
-		if !u.Writer {
+		if !u.IsActiveRuntime {
 			s.discard()
 		}
 	}
-	if !u.Writer || !u.Contested {
+	if !u.IsActiveRuntime || !u.Contested {
 		s.uncontestedAt = s.options.Clock.Now()
 	}
 	waits := u.Contested && s.options.Clock.Since(s.uncontestedAt) < maxContest
-	if s.link == nil && wanted != (target{}) && u.Writer && !waits {
+	if s.link == nil && wanted != (target{}) && u.IsActiveRuntime && !waits {
 		s.link = s.startLink(wanted, s.takeDelay())
 	}
 }
 
-// takeDelay returns the time that the former writer gets to send its queue.
+// takeDelay returns the time that the former runtime gets to send its queue.
 func (p *Publisher) takeDelay() time.Duration {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()
-	if !p.successor {
+	if !p.takesOver {
 		return 0
 	}
-	p.successor = false
+	p.takesOver = false
 	return flushTime
 }
 
@@ -233,7 +233,7 @@ func (s *supervisor) updateStatus(selection *Selection, u Unit) {
 	if s.link != nil && !s.stopping {
 		state = s.link.state.Load()
 	}
-	s.enabled.Store(u.Writer && selection.wanted())
+	s.enabled.Store(u.IsActiveRuntime && selection.wanted())
 	s.connected.Store(state == connected)
 	if selection.target != s.target {
 		// A user waits for the result of the edit.

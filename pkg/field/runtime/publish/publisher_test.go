@@ -78,7 +78,7 @@ func TestStateIsUncertainWithoutTheServer(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		assert.Equal(t, "Running Good", s.history.Current("State"))
-		s.setUnit(func(u *Unit) { *u = Unit{State: isa88.Holding, Latched: true, Writer: true} })
+		s.setUnit(func(u *Unit) { *u = Unit{State: isa88.Holding, Latched: true, IsActiveRuntime: true} })
 		after(time.Second)
 		assert.Equal(t, "Holding Uncertain", s.history.Current("State"))
 		assert.Equal(t, "true Good", s.history.Current("HeldByRuntime"))
@@ -105,7 +105,7 @@ func TestSafeStateIsPublishedWithoutNotification(t *testing.T) {
 func TestSafeStateEndsWithItsRuntime(t *testing.T) {
 	for name, end := range map[string]func(*site){
 		"stop":        func(s *site) { s.Stop() },
-		"replacement": func(s *site) { s.setUnit(func(u *Unit) { u.Writer = false }) },
+		"replacement": func(s *site) { s.setUnit(func(u *Unit) { u.IsActiveRuntime = false }) },
 		"lost socket": func(s *site) { s.with(func() { _ = s.sockets[0].Close() }) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -334,27 +334,29 @@ func TestMessagesFitTheLimitsOfTheBroker(t *testing.T) {
 func TestHandoverHasOneSessionAndNoLoss(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start("pump/speed")
-		successor := s.newNode()
-		successor.settings = s.settings
-		successor.setUnit(func(u *Unit) { u.Writer = false })
-		successor.apply("pump/speed")
+		next := s.newNode()
+		next.settings = s.settings
+		next.setUnit(func(u *Unit) { u.IsActiveRuntime = false })
+		next.apply("pump/speed")
 		count := func(first, last int) {
 			for number := first; number <= last; number++ {
 				s.set("pump/speed", int16(number))
-				successor.set("pump/speed", int16(number))
+				next.set("pump/speed", int16(number))
 				after(30 * time.Millisecond)
 			}
 		}
 		count(1, 100)
-		successor.setUnit(func(u *Unit) { *u = Unit{State: isa88.Running, InContact: true, Writer: true, Contested: true} })
-		assert.Zero(t, successor.dials())
-		s.setUnit(func(u *Unit) { u.Writer = false })
-		successor.setUnit(func(u *Unit) { u.Contested = false })
+		next.setUnit(func(u *Unit) {
+			*u = Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, Contested: true}
+		})
+		assert.Zero(t, next.dials())
+		s.setUnit(func(u *Unit) { u.IsActiveRuntime = false })
+		next.setUnit(func(u *Unit) { u.Contested = false })
 		count(101, 200)
 		after(time.Minute)
 		assert.Equal(t, numbers(0, 200), s.texts("pump/speed"))
-		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), successor.dials()})
-		assert.Equal(t, v1alpha1.ReasonBrokerConnected, successor.reason())
+		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), next.dials()})
+		assert.Equal(t, v1alpha1.ReasonBrokerConnected, next.reason())
 	})
 }
 
@@ -363,33 +365,33 @@ func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.start()
 		s.setUnit(func(u *Unit) { u.InContact = false })
-		successor := s.newNode()
-		successor.apply()
+		next := s.newNode()
+		next.apply()
 		after(time.Hour)
-		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), successor.dials()})
+		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), next.dials()})
 		assert.Equal(t, v1alpha1.ReasonSessionTakenOver, s.reason())
 
-		successor.Stop()
+		next.Stop()
 		s.setUnit(func(u *Unit) { u.InContact = true })
 		after(5 * time.Second)
-		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason(), "the server confirms that it is the writer")
+		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason(), "the server confirms that it is the active runtime")
 	})
 }
 
 // Req: R-02
-func TestSuccessorOfLostRuntimeDoesNotWaitForever(t *testing.T) {
+func TestTakeoverFromLostRuntimeDoesNotWaitForever(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		s.setUnit(func(u *Unit) { u.InContact = false })
-		successor := s.newNode()
-		successor.settings = s.settings
-		successor.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, Writer: true, Contested: true} })
-		successor.apply()
+		next := s.newNode()
+		next.settings = s.settings
+		next.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, IsActiveRuntime: true, Contested: true} })
+		next.apply()
 		after(maxContest - time.Second)
-		assert.Zero(t, successor.dials())
+		assert.Zero(t, next.dials())
 		after(10 * time.Minute)
 		assert.Equal(t, "Held Good", s.history.Current("State"))
-		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), successor.dials()})
+		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), next.dials()})
 	})
 }
 

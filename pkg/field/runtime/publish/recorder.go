@@ -31,8 +31,8 @@ type recorder struct {
 	latest []tracked
 	queue  queue.Queue
 	target target
-	// queueing is true while the Unit has a target, and this runtime is its writer.
-	writer, queueing bool
+	// queueing is true while the Unit has a target, and this is its active runtime.
+	isActiveRuntime, queueing bool
 	// sampledAt is the last time at which the recorder itself has put a time on samples.
 	sampledAt int64
 }
@@ -85,7 +85,7 @@ func (r *recorder) apply(s *Selection) {
 	r.layout = next
 	r.latest = latest
 	r.target = s.target
-	r.setWriter(r.writer)
+	r.setActiveRuntime(r.isActiveRuntime)
 	for i, deadband := range s.deadbands {
 		r.setDeadband(firstTagPlace+i, deadband)
 	}
@@ -147,15 +147,15 @@ func (r *recorder) recordUnit(u Unit) {
 	if u.Latched {
 		latch.Bits = 1
 	}
-	r.setWriter(u.Writer)
+	r.setActiveRuntime(u.IsActiveRuntime)
 	r.note(statePlace, &state)
 	r.note(latchPlace, &latch)
 	r.note(safeStatePlace, &queue.Sample{Time: now, Kind: reading.KindString, Text: u.SafeState})
 }
 
-func (r *recorder) setWriter(writer bool) {
-	r.writer = writer
-	r.queueing = writer && r.target != target{}
+func (r *recorder) setActiveRuntime(isActiveRuntime bool) {
+	r.isActiveRuntime = isActiveRuntime
+	r.queueing = isActiveRuntime && r.target != target{}
 }
 
 // note queues a sample if it differs enough from the last one. The caller holds the lock.

@@ -70,7 +70,7 @@ func (p *Publisher) registerMetrics(registry *prometheus.Registry) {
 	registry.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_mqtt_enabled",
-			Help: "1 if the Unit has spec.publish, and this runtime is its writer.",
+			Help: "1 if the Unit has spec.publish, and this is its active runtime.",
 		}, func() float64 { return oneIf(p.enabled.Load()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_runtime_mqtt_connected",

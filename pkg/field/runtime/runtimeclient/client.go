@@ -1,4 +1,5 @@
-// Package runtimeclient is the server's client for the runtime of a Unit: it watches reports and tags, and sends orders.
+// Package runtimeclient is the server's client for the runtime of a Unit: it watches the reported state and tags, and sends the desired
+// state.
 package runtimeclient
 
 import (
@@ -13,20 +14,21 @@ import (
 )
 
 const (
-	// readTimeout limits Report and Tags. orderTimeout limits Put: an order that takes longer is sent again.
-	readTimeout  = 10 * time.Second
-	orderTimeout = 2 * time.Second
+	// readTimeout limits ReportedState and Tags. putTimeout limits Put: a desired state that takes longer is sent again.
+	readTimeout = 10 * time.Second
+	putTimeout  = 2 * time.Second
 	// writeTimeout limits WriteTags. A device may need several of its own timeouts.
 	writeTimeout = 15 * time.Second
-	// maxReport and maxTags limit one document. Users who can edit the namespace control the pod, and this process serves all namespaces.
-	maxReport = 4 << 20
-	maxTags   = 16 << 20
+	// maxReportedState and maxTags limit one document. Users who can edit the namespace control the pod, and this process serves all
+	// namespaces.
+	maxReportedState = 4 << 20
+	maxTags          = 16 << 20
 )
 
 // Client is a client of one runtime.
 type Client struct {
-	// requests opens a connection for each request. orders keeps its connection, because orders are sent every few seconds.
-	requests, orders wire.Client
+	// requests opens a connection for each request. desiredStates keeps its connection, because it is used every few seconds.
+	requests, desiredStates wire.Client
 }
 
 // New returns a client of the runtime at address (host:port) in the namespace. It reads the credentials again for every connection. For the
@@ -34,25 +36,25 @@ type Client struct {
 func New(address, namespace string, credentials wire.Credentials, dial wire.Dial, c clock.Clock) *Client {
 	requests := wire.Client{Peer: "the runtime", URL: "https://" + address, Clock: c}
 	requests.HTTP = wire.HTTPClient(namespace, credentials, dial, false, 0)
-	orders := requests
-	orders.HTTP = wire.HTTPClient(namespace, credentials, dial, true, 0)
-	return &Client{requests: requests, orders: orders}
+	desiredStates := requests
+	desiredStates.HTTP = wire.HTTPClient(namespace, credentials, dial, true, 0)
+	return &Client{requests: requests, desiredStates: desiredStates}
 }
 
 // Close closes the connection that Put keeps.
-func (c *Client) Close() { c.orders.HTTP.CloseIdleConnections() }
+func (c *Client) Close() { c.desiredStates.HTTP.CloseIdleConnections() }
 
-// Report returns the state of the runtime and its Unit. It takes at most 10 s. All methods return a *wire.Error if the runtime refuses the
-// request.
-func (c *Client) Report(ctx context.Context) (*runtimeapi.Report, error) {
-	request := wire.Request{Path: runtimeapi.UnitPath, Timeout: readTimeout, Limit: maxReport}
-	return wire.Call[runtimeapi.Report](ctx, c.requests, request)
+// ReportedState returns the state of the runtime and its Unit. It takes at most 10 s. All methods return a *wire.Error if the runtime
+// refuses the request.
+func (c *Client) ReportedState(ctx context.Context) (*runtimeapi.ReportedState, error) {
+	request := wire.Request{Path: runtimeapi.UnitPath, Timeout: readTimeout, Limit: maxReportedState}
+	return wire.Call[runtimeapi.ReportedState](ctx, c.requests, request)
 }
 
-// Put sends an order. It takes at most 2 s. If the order is older than the current one or for another Unit, the *wire.Error has code 409.
-func (c *Client) Put(ctx context.Context, order runtimeapi.Order) (*runtimeapi.Report, error) {
-	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.UnitPath, Body: order, Timeout: orderTimeout, Limit: maxReport}
-	return wire.Call[runtimeapi.Report](ctx, c.orders, request)
+// Put sends a desired state within 2 s. If that is older than the current one or for another Unit, the *wire.Error has code 409.
+func (c *Client) Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error) {
+	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.UnitPath, Body: desired, Timeout: putTimeout, Limit: maxReportedState}
+	return wire.Call[runtimeapi.ReportedState](ctx, c.desiredStates, request)
 }
 
 // Tags returns the tags that a query selects, with their values. It takes at most 10 s.
@@ -64,14 +66,14 @@ func (c *Client) Tags(ctx context.Context, query runtimeapi.TagQuery) (*runtimea
 // WriteTags writes values. It takes at most 15 s. After a *wire.ConnectError or a *wire.Error nothing was written.
 // After any other error, values may or may not have been written.
 func (c *Client) WriteTags(ctx context.Context, writes runtimeapi.WriteRequest) (*runtimeapi.WriteResponse, error) {
-	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.TagsPath, Body: writes, Timeout: writeTimeout, Limit: maxReport}
+	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.TagsPath, Body: writes, Timeout: writeTimeout, Limit: maxReportedState}
 	return wire.Call[runtimeapi.WriteResponse](ctx, c.requests, request)
 }
 
-// WatchReports calls handle with the current report and every later one. It ends like wire.Watch.
-func (c *Client) WatchReports(ctx context.Context, handle func(runtimeapi.Report)) error {
-	return wire.Watch(ctx, c.requests, runtimeapi.UnitPath, maxReport, func(report runtimeapi.Report) error {
-		handle(report)
+// WatchReportedState calls handle with the current reported state and every later one. It ends like wire.Watch.
+func (c *Client) WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error {
+	return wire.Watch(ctx, c.requests, runtimeapi.UnitPath, maxReportedState, func(reported runtimeapi.ReportedState) error {
+		handle(reported)
 		return nil
 	})
 }
@@ -79,6 +81,6 @@ func (c *Client) WatchReports(ctx context.Context, handle func(runtimeapi.Report
 // WatchTags calls handle with every event of the tags that the patterns select, including heartbeats. It ends like wire.Watch.
 func (c *Client) WatchTags(ctx context.Context, patterns []string, handle func(runtimeapi.TagEvent) error) error {
 	selection := runtimeapi.TagSelection{Tags: patterns}
-	request := wire.Request{Method: http.MethodPost, Path: runtimeapi.TagWatchPath, Body: selection, Limit: maxReport}
+	request := wire.Request{Method: http.MethodPost, Path: runtimeapi.TagWatchPath, Body: selection, Limit: maxReportedState}
 	return wire.Follow(ctx, c.requests, request, handle)
 }

@@ -67,7 +67,7 @@ func TestRequestsOfClient(t *testing.T) {
 		request = r.Method + " " + r.URL.String() + " " + string(body)
 		switch {
 		case r.URL.Path == runtimeapi.UnitPath:
-			send(t, w, runtimeapi.Report{Applied: true})
+			send(t, w, runtimeapi.ReportedState{Applied: true})
 		case r.Method == http.MethodPut:
 			send(t, w, runtimeapi.WriteResponse{Results: []runtimeapi.WriteResult{{Done: true}}})
 		default:
@@ -79,12 +79,12 @@ func TestRequestsOfClient(t *testing.T) {
 		call func() (bool, error)
 		want string
 	}{
-		{"a report", func() (bool, error) {
-			r, err := c.Report(t.Context())
+		{"a reported state", func() (bool, error) {
+			r, err := c.ReportedState(t.Context())
 			return r != nil && r.Applied, err
 		}, `GET /v1/unit `},
-		{"an order", func() (bool, error) {
-			r, err := c.Put(t.Context(), runtimeapi.Order{UID: "u", Revision: 7, State: isa88.Holding})
+		{"a desired state", func() (bool, error) {
+			r, err := c.Put(t.Context(), runtimeapi.DesiredState{UID: "u", Revision: 7, State: isa88.Holding})
 			return r != nil && r.Applied, err
 		}, `PUT /v1/unit {"uid":"u","revision":7,"state":"Holding"}`},
 		{"the tags", func() (bool, error) {
@@ -112,10 +112,10 @@ func TestRequestsOfClient(t *testing.T) {
 }
 
 // Req: P-16b
-func TestOrdersShareOneConnection(t *testing.T) {
-	c, dials := serveCounting(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { send(t, w, runtimeapi.Report{}) })
+func TestDesiredStatesShareOneConnection(t *testing.T) {
+	c, dials := serveCounting(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { send(t, w, runtimeapi.ReportedState{}) })
 	for i := range 5 {
-		_, err := c.Put(t.Context(), runtimeapi.Order{Revision: int64(i)})
+		_, err := c.Put(t.Context(), runtimeapi.DesiredState{Revision: int64(i)})
 		require.NoError(t, err)
 	}
 	assert.EqualValues(t, 1, dials.Load())
@@ -126,7 +126,7 @@ func TestClientReturnsTypedErrors(t *testing.T) {
 	answer := func(http.ResponseWriter) {}
 	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { answer(w) })
 	put := func() error {
-		_, err := c.Put(t.Context(), runtimeapi.Order{})
+		_, err := c.Put(t.Context(), runtimeapi.DesiredState{})
 		return err
 	}
 	answer = func(w http.ResponseWriter) {
@@ -151,7 +151,7 @@ func TestClientReturnsTypedErrors(t *testing.T) {
 	answer = func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"applied":`) }
 	assert.Error(t, put(), "have no error for an incomplete response, want one")
 	answer = func(w http.ResponseWriter) {
-		_, _ = io.WriteString(w, `{"applied":true}`+strings.Repeat(" ", maxReport))
+		_, _ = io.WriteString(w, `{"applied":true}`+strings.Repeat(" ", maxReportedState))
 	}
 	assert.ErrorContains(t, put(), "exceeds 4 MiB", "endless response")
 }
@@ -185,10 +185,10 @@ func TestConnectErrorMeansNothingWasSent(t *testing.T) {
 func TestWatchFailsAfterThreeMissedHeartbeats(t *testing.T) {
 	fake := clocktesting.NewFakeClock(time.Unix(0, 0))
 	c := serve(t, fake, func(w http.ResponseWriter, r *http.Request) {
-		send(t, w, runtimeapi.Report{})
+		send(t, w, runtimeapi.ReportedState{})
 		<-r.Context().Done()
 	})
-	err := c.WatchReports(t.Context(), func(runtimeapi.Report) {
+	err := c.WatchReportedState(t.Context(), func(runtimeapi.ReportedState) {
 		// The timer was just set to three seconds.
 		go fake.Step(3 * time.Second)
 	})
@@ -217,13 +217,13 @@ func TestWatchTagsReturnsAllEvents(t *testing.T) {
 
 func TestWatchEndsWithContextOrLongMessage(t *testing.T) {
 	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, r *http.Request) {
-		send(t, w, runtimeapi.Report{})
-		_, _ = fmt.Fprintf(w, "%q\n", strings.Repeat("x", maxReport))
+		send(t, w, runtimeapi.ReportedState{})
+		_, _ = fmt.Fprintf(w, "%q\n", strings.Repeat("x", maxReportedState))
 		<-r.Context().Done()
 	})
 	ctx, cancel := context.WithCancel(t.Context())
-	assert.ErrorIs(t, c.WatchReports(ctx, func(runtimeapi.Report) { cancel() }), context.Canceled)
-	reports := 0
-	assert.Error(t, c.WatchReports(t.Context(), func(runtimeapi.Report) { reports++ }))
-	assert.Equal(t, 1, reports)
+	assert.ErrorIs(t, c.WatchReportedState(ctx, func(runtimeapi.ReportedState) { cancel() }), context.Canceled)
+	received := 0
+	assert.Error(t, c.WatchReportedState(t.Context(), func(runtimeapi.ReportedState) { received++ }))
+	assert.Equal(t, 1, received)
 }

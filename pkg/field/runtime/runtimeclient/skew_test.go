@@ -15,14 +15,14 @@ import (
 // Req: S-16
 func TestUnknownFieldsInResponsesAreIgnored(t *testing.T) {
 	ctx := t.Context()
-	checkVariants(t, func(c *Client) (*runtimeapi.Report, error) { return c.Put(ctx, runtimeapi.Order{}) })
+	checkVariants(t, func(c *Client) (*runtimeapi.ReportedState, error) { return c.Put(ctx, runtimeapi.DesiredState{}) })
 	checkVariants(t, func(c *Client) (*runtimeapi.TagList, error) { return c.Tags(ctx, runtimeapi.TagQuery{}) })
 	checkVariants(t, func(c *Client) (*runtimeapi.WriteResponse, error) {
 		return c.WriteTags(ctx, runtimeapi.WriteRequest{Writes: make([]runtimeapi.TagWrite, 1)})
 	})
 	// A watch always ends with an error.
-	checkVariants(t, func(c *Client) (last *runtimeapi.Report, _ error) {
-		_ = c.WatchReports(ctx, func(r runtimeapi.Report) { last = &r })
+	checkVariants(t, func(c *Client) (last *runtimeapi.ReportedState, _ error) {
+		_ = c.WatchReportedState(ctx, func(r runtimeapi.ReportedState) { last = &r })
 		return last, nil
 	})
 	checkVariants(t, func(c *Client) (last *runtimeapi.TagEvent, _ error) {

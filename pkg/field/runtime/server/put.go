@@ -12,15 +12,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
 
-// putOrder executes an order. It does not refuse unknown fields, because the order may be to hold.
-func (s *server) putOrder(ctx context.Context, body []byte) (any, *wire.Error) {
-	var order runtimeapi.Order
-	unknown, err := kjson.UnmarshalStrict(body, &order)
+// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold.
+func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.Error) {
+	var desired runtimeapi.DesiredState
+	unknown, err := kjson.UnmarshalStrict(body, &desired)
 	if err != nil {
 		return nil, wire.Invalid(err.Error())
 	}
-	order.Partial = len(unknown) > 0
-	return s.Unit.PutOrder(ctx, order)
+	desired.Partial = len(unknown) > 0
+	return s.Unit.PutDesiredState(ctx, desired)
 }
 
 // putTags writes users' values. It refuses unknown fields, because they may change what the write means.

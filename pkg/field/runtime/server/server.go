@@ -29,24 +29,24 @@ const (
 	MaxWrites = 1024
 	// eventInterval is the minimum time between two passes through the tags of a watch.
 	eventInterval = 100 * time.Millisecond
-	// reportInterval is the minimum time between two reports of a watch, because each confirmed hold value changes the report.
-	reportInterval = 20 * time.Millisecond
+	// watchInterval is the minimum time between two reported states of a watch, because each confirmed hold value is a change.
+	watchInterval = 20 * time.Millisecond
 )
 
 // Unit is the runtime behind the API.
 type Unit interface {
 	Info() runtimeapi.RuntimeInfo
-	Report() runtimeapi.Report
+	ReportedState() runtimeapi.ReportedState
 	// Config returns the current config. It is empty before the first valid one.
 	Config() *config.Config
-	PutOrder(context.Context, runtimeapi.Order) (runtimeapi.Report, *wire.Error)
+	PutDesiredState(context.Context, runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error)
 	Write(context.Context, runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error)
 }
 
 // Options are the dependencies of the API.
 type Options struct {
 	Unit Unit
-	// Changes notifies of changes of the report.
+	// Changes notifies of changes of the reported state.
 	Changes *notify.Broadcaster
 	Store   *values.Store
 	Trends  *trends.Recorder
@@ -62,23 +62,25 @@ type server struct {
 	writers chan struct{}
 }
 
-// New returns the handler for the report, the tags and their metrics. It must only be reachable over TLS with wire.ServerConfig. It accepts
-// orders and writes only from the controllers.
+// New returns the handler for the reported state, the tags and their metrics. It must only be reachable over TLS with wire.ServerConfig. It
+// accepts desired states and writes only from the controllers.
 func New(o Options) http.Handler {
 	s := &server{Options: o, writers: make(chan struct{}, maxWriters)}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(newTagMetrics(o.Unit, o.Store))
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+runtimeapi.UnitPath, wire.GetOrWatch(o.Log, o.Watches, s.getReport, s.watchUnit))
+	mux.HandleFunc("GET "+runtimeapi.UnitPath, wire.GetOrWatch(o.Log, o.Watches, s.getReportedState, s.watchUnit))
 	mux.HandleFunc("GET "+runtimeapi.TagsPath, s.serveTags)
 	mux.HandleFunc("POST "+runtimeapi.TagWatchPath, wire.LimitWatches(o.Log, o.Watches, s.watchTags))
-	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(s.putOrder))
+	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(s.putDesiredState))
 	mux.HandleFunc("PUT "+runtimeapi.TagsPath, s.servePut(s.putTags))
 	mux.Handle("GET "+pod.MetricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	return mux
 }
 
-func (s *server) getReport(*http.Request) (any, *wire.Error) { return s.Unit.Report(), nil }
+func (s *server) getReportedState(*http.Request) (any, *wire.Error) {
+	return s.Unit.ReportedState(), nil
+}
 
 func (s *server) serveTags(w http.ResponseWriter, req *http.Request) {
 	list, refusal := s.getTags(req)

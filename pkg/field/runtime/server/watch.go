@@ -11,15 +11,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// watchUnit sends a report at once, after every change, and every heartbeat.
+// watchUnit sends a reported state at once, after every change, and every heartbeat.
 func (s *server) watchUnit(w http.ResponseWriter, req *http.Request) {
 	changes, cancel := s.Changes.Subscribe()
 	defer cancel()
 	wire.ServeStream(w, req, wire.Stream{
-		First:       s.Unit.Report(),
-		Next:        func(bool) any { return s.Unit.Report() },
+		First:       s.Unit.ReportedState(),
+		Next:        func(bool) any { return s.Unit.ReportedState() },
 		Changes:     changes,
-		MinInterval: reportInterval,
+		MinInterval: watchInterval,
 		Clock:       s.Clock,
 	})
 }

@@ -121,7 +121,7 @@ func (r *Runtimes) WriteTags(
 	return resultForAll(writes, runtimeapi.WriteResult{Uncertain: true, Message: "no response from the runtime: " + err.Error()})
 }
 
-// revisionOf returns the resourceVersion as the number in the controllers' orders, or 0.
+// revisionOf returns the resourceVersion as the number in the controllers' desired states, or 0.
 func revisionOf(unit *physical.Unit) int64 {
 	revision, err := strconv.ParseInt(unit.ResourceVersion, 10, 64)
 	if err != nil {

@@ -205,7 +205,7 @@ func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 			within(t, 30*time.Second, "the other tags are read", func() bool { return readAt().After(before) })
 			old := fmt.Sprintf("m/other-1 and %d more", line.requests*d.perRequest-1)
 			during(20*time.Second, func() {
-				modules := neighbour.Report()
+				modules := neighbour.Connections()
 				require.Equal(t, old, modules[len(modules)-1].OldTags)
 			})
 		})
@@ -247,7 +247,7 @@ func TestReadsBesideKeepTheFaultTime(t *testing.T) {
 				assert.Equal(t, driver.StatusBadNoCommunication, u.status("other-1"))
 				d.blackhole(false)
 			}
-			assert.Empty(t, u.Report()[0].OldTags, "an outage is no slow line")
+			assert.Empty(t, u.Connections()[0].OldTags, "an outage is no slow line")
 		})
 	}
 }
@@ -267,7 +267,7 @@ func TestOldTagsFollowThePeriod(t *testing.T) {
 				u.apply([]string{"a"}, interlocked, append(d.others("a", 100, period), level)...)
 				time.Sleep(20 * time.Second)
 				during(time.Minute, func() {
-					require.Equal(t, want, u.Report()[0].OldTags, period)
+					require.Equal(t, want, u.Connections()[0].OldTags, period)
 					require.True(t, want != "" || u.status("other-1").Good(), period)
 					require.Empty(t, u.Failed())
 				})
@@ -306,7 +306,7 @@ func TestLostProbeLeavesTimeForConditions(t *testing.T) {
 			level.take()
 			time.Sleep(time.Minute)
 			assert.Less(t, level.take(), 4500*time.Millisecond)
-			assert.Empty(t, neighbour.Report()[0].Problem)
+			assert.Empty(t, neighbour.Connections()[0].Problem)
 		})
 	}
 }

@@ -40,7 +40,7 @@ type Device struct {
 	settings atomic.Pointer[settings]
 	// wake notifies of new tags, and that the device is back.
 	wake notify.Broadcaster
-	// unreadableTags and oldTags are the texts for the report, or nil before the first read.
+	// unreadableTags and oldTags are the texts for the reported state, or nil before the first read.
 	unreadableTags, oldTags atomic.Pointer[string]
 
 	mu       sync.Mutex
@@ -227,8 +227,8 @@ func readAll(ctx context.Context, from driver.Device, channels []driver.Channel)
 	return samples, err
 }
 
-// report returns the state for a report.
-func (d *Device) report() runtimeapi.ModuleConnection {
+// moduleConnection returns the device's part of the reported state.
+func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	module := d.Module()
 	s := d.State()
 	m := runtimeapi.ModuleConnection{

@@ -28,7 +28,7 @@ type Options struct {
 	Seed uint64
 	// Paused returns the longest time since a given time for which this process was paused. Nil: it never is.
 	Paused func(since time.Time) time.Duration
-	// Changed is called when the report of a device changes. Measured is called after each scheduled read or check.
+	// Changed is called when the reported state of a device changes. Measured is called after each scheduled read or check.
 	Changed  func()
 	Measured func(err error, took time.Duration)
 	Log      logr.Logger
@@ -70,7 +70,7 @@ func NewDevices(o Options) *Devices {
 func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	former := all.current.Load()
 	tags := config.ByModule(c.Tags)
-	next, successors := all.open(c, former)
+	next, replacements := all.open(c, former)
 	sources := map[string]*source{}
 	for name := range tags {
 		if d := next.Devices[name]; d != nil {
@@ -85,11 +85,11 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 
 	// Otherwise frequent edits would hide that a device is lost. Hold values are still written meanwhile.
 	var edited []*device.Monitor
-	for old := range successors {
+	for old := range replacements {
 		edited = append(edited, old.Monitor)
 	}
 	device.Finish(all.options.Clock, edited)
-	for old, d := range successors {
+	for old, d := range replacements {
 		d.inherit(old)
 	}
 
@@ -109,10 +109,10 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	}
 }
 
-// open returns the devices of a config, and the successors of former devices whose settings were edited.
-func (all *Devices) open(c *config.Config, former *Set) (next *Set, successors map[*Device]*Device) {
+// open returns the devices of a config, and the replacements of former devices whose settings were edited.
+func (all *Devices) open(c *config.Config, former *Set) (next *Set, replacements map[*Device]*Device) {
 	next = &Set{Config: c, Devices: map[string]*Device{}, Errors: map[string]error{}}
-	successors = map[*Device]*Device{}
+	replacements = map[*Device]*Device{}
 	for name, m := range c.Modules {
 		old := former.Devices[name]
 		if old != nil && m.Err == nil && old.Module().SameConnection(m) {
@@ -129,13 +129,13 @@ func (all *Devices) open(c *config.Config, former *Set) (next *Set, successors m
 		d := newDevice(&all.options, m, opened, rand.New(rand.NewPCG(all.options.Seed, all.opened)))
 		next.Devices[name] = d
 		if old != nil && old.Module().SameDevice(m.Module) {
-			successors[old] = d
+			replacements[old] = d
 		}
 		if old != nil && old.Module().SameValues(m) {
 			d.source = old.source
 		}
 	}
-	return next, successors
+	return next, replacements
 }
 
 // Close closes all devices. The values stay as they are.
@@ -158,13 +158,13 @@ func (s *Set) closeExcept(kept *Set) {
 	closed.Wait()
 }
 
-// Report returns the state of each module, sorted by name.
-func (all *Devices) Report() []runtimeapi.ModuleConnection {
+// Connections returns the state of each module, sorted by name.
+func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 	s := all.current.Load()
 	var modules []runtimeapi.ModuleConnection
 	for _, name := range slices.Sorted(maps.Keys(s.Config.Modules)) {
 		if d := s.Devices[name]; d != nil {
-			modules = append(modules, d.report())
+			modules = append(modules, d.moduleConnection())
 			continue
 		}
 		err := s.Errors[name]
@@ -180,7 +180,7 @@ func (all *Devices) Report() []runtimeapi.ModuleConnection {
 func (all *Devices) Failed() []string {
 	var failed []string
 	for name, d := range all.current.Load().Devices {
-		if len(d.settings.Load().tags) > 0 && !d.OutOfService() && (d.State().Lost() || d.report().Problem.Holds()) {
+		if len(d.settings.Load().tags) > 0 && !d.OutOfService() && (d.State().Lost() || d.moduleConnection().Problem.Holds()) {
 			failed = append(failed, name)
 		}
 	}

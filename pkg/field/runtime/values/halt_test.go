@@ -88,7 +88,7 @@ func onEachPLC(t *testing.T, period time.Duration, test func(t *testing.T, u *un
 			u.apply([]string{"a"}, period < time.Second, tagEntry("level", "a", device.address, period))
 			time.Sleep(5 * time.Second)
 			require.Empty(t, u.Failed())
-			require.Equal(t, device.hasMode, u.Report()[0].ReportsMode)
+			require.Equal(t, device.hasMode, u.Connections()[0].ReportsMode)
 			test(t, u, device)
 		})
 	}
@@ -109,10 +109,10 @@ func TestHaltIsNoticedWithinOnePeriod(t *testing.T) {
 				assert.ErrorContains(t, u.device().Halted(), device.cause)
 				assert.EqualValues(t, runtimeapi.DeviceHalted, driver.ReasonOf(u.device().Halted()))
 				assert.Equal(t, []string{"a"}, u.Failed())
-				report := u.Report()[0]
-				assert.Equal(t, runtimeapi.DeviceHalted, report.Problem)
-				assert.Contains(t, report.ProblemMessage, device.cause)
-				assert.True(t, report.Connected)
+				connection := u.Connections()[0]
+				assert.Equal(t, runtimeapi.DeviceHalted, connection.Problem)
+				assert.Contains(t, connection.ProblemMessage, device.cause)
+				assert.True(t, connection.Connected)
 
 				channel := driver.Channel{Address: device.address, DataType: driver.Int16}
 				assert.NoError(t, u.device().Driver.Write(driver.ForHold(t.Context()), channel, int16(0)))
@@ -175,7 +175,7 @@ func TestHaltIsNoticedWithoutTheProbe(t *testing.T) {
 			require.False(t, u.halted())
 			device.halt(true)
 			within(t, 3*time.Second, "halted", u.halted)
-			assert.Equal(t, runtimeapi.DeviceHalted, u.Report()[0].Problem)
+			assert.Equal(t, runtimeapi.DeviceHalted, u.Connections()[0].Problem)
 			device.halt(false)
 			within(t, 3*time.Second, "resumed", func() bool { return !u.halted() })
 		})
@@ -232,6 +232,6 @@ func TestModbusExceptionHaltsNothing(t *testing.T) {
 		u := p.newUnit(1)
 		u.apply([]string{"a"}, false, tagEntry("level", "a", "holding:1", 10*time.Second))
 		during(30*time.Second, func() { require.Empty(t, u.Failed()) })
-		assert.False(t, u.Report()[0].ReportsMode)
+		assert.False(t, u.Connections()[0].ReportsMode)
 	})
 }

@@ -59,7 +59,7 @@ func (r *reader) run(ctx, polling context.Context) {
 	defer cancel()
 	r.schedule.phase = min(max(0, r.Due().Sub(r.now())), time.Second)
 	r.stateDue = r.Due()
-	reported := r.report()
+	reported := r.moduleConnection()
 	for polling.Err() == nil {
 		r.followSettings()
 		r.wait(polling, woken)
@@ -74,8 +74,8 @@ func (r *reader) run(ctx, polling context.Context) {
 			r.startBeside()
 		}
 		r.judgeGroups()
-		if report := r.report(); report != reported {
-			reported = report
+		if current := r.moduleConnection(); current != reported {
+			reported = current
 			r.options.Changed()
 		}
 	}
@@ -130,7 +130,7 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 	}
 }
 
-// judgeGroups updates the tags that the report names as unreadable or too old.
+// judgeGroups updates the tags that the reported state names as unreadable or too old.
 func (r *reader) judgeGroups() {
 	now := r.now()
 	unused := r.State().Failing || r.beside.failed || r.Exchanged() != nil

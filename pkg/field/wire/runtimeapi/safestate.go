@@ -7,7 +7,7 @@ import (
 )
 
 // SafeState reports whether the equipment of a Unit that holds shows its safe state. The Unit's condition and MQTT both use it.
-func (r *Report) SafeState() metav1.ConditionStatus {
+func (r *ReportedState) SafeState() metav1.ConditionStatus {
 	equipment := r.equipmentState()
 	missing := slices.ContainsFunc(r.Outstanding, func(w HoldWrite) bool { return w.Reason != "" && w.Reason != ReasonOutOfService })
 	switch {
@@ -21,14 +21,14 @@ func (r *Report) SafeState() metav1.ConditionStatus {
 }
 
 // AtGoal reports whether the runtime of a Unit that holds has nothing left to do: all equipment that it supervises is safe.
-func (r *Report) AtGoal() bool {
+func (r *ReportedState) AtGoal() bool {
 	supervised := func(w HoldWrite) bool { return w.Reason != ReasonOutOfService && w.Reason != ReasonSkipped }
 	equipment := r.equipmentState()
 	stopped := equipment == EquipmentSafe || equipment == EquipmentUnsupervised
 	return !r.BeforeHoldValues && stopped && !slices.ContainsFunc(r.Outstanding, supervised)
 }
 
-func (r *Report) equipmentState() EquipmentState {
+func (r *ReportedState) equipmentState() EquipmentState {
 	if r.Equipment == nil {
 		return EquipmentSafe
 	}

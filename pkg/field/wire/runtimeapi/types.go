@@ -19,8 +19,8 @@ import (
 const Port = 9443
 
 const (
-	// UnitPath returns a Report. With ?watch=true it returns a stream of Reports, one JSON document per line: the first at once, then one
-	// after every change and every wire.Heartbeat. The controllers PUT an Order and get a Report.
+	// UnitPath returns a ReportedState. With ?watch=true it returns a stream of them, one JSON document per line: the first at once, then
+	// one after every change and every wire.Heartbeat. The controllers PUT a DesiredState and get a ReportedState.
 	UnitPath = "/v1/unit"
 	// TagsPath returns a TagList; a TagQuery selects tags and adds trends.
 	// The controllers PUT a WriteRequest and get a WriteResponse.
@@ -30,22 +30,24 @@ const (
 )
 
 const (
-	// KeepAlive is how often the controllers repeat an unchanged Order.
+	// KeepAlive is how often the controllers repeat an unchanged DesiredState.
 	KeepAlive = 3 * time.Second
-	// Contact is how long after an Order the runtime assumes that it can reach the server.
+	// Contact is how long after a DesiredState the runtime assumes that it can reach the server.
 	Contact = 10 * time.Second
 	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for hold values
 	// before it removes the runtime of a deleted Unit.
 	EndLimit = 30 * time.Second
-	// SuccessorLimit is how long a runtime that was asked to end waits for a successor. After that it holds the Unit while it still can.
-	SuccessorLimit = 15 * time.Second
+	// TakeoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
+	// can.
+	TakeoverLimit = 15 * time.Second
 )
 
-// Order gives the runtime the state of its Unit. The controllers repeat it every KeepAlive.
-type Order struct {
-	// UID of the Unit. The runtime refuses an order for another Unit with 409.
+// DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
+// KeepAlive.
+type DesiredState struct {
+	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
 	UID string `json:"uid"`
-	// Revision increases with every change of the Unit. The runtime refuses an order with a lower revision than the current one with 409,
+	// Revision increases with every change of the Unit. The runtime refuses a lower revision than the current one with 409,
 	// because it comes from a previous leader.
 	Revision int64 `json:"revision"`
 	// State of the Unit. The runtime accepts users' values only in Running, and parameters also in Idle and Held. A state that ends in -ing
@@ -55,48 +57,49 @@ type Order struct {
 	Episode string `json:"episode,omitempty"`
 	// Command is the ID of the last command if it is HOLD, STOP or ABORT. A new one repeats all hold values and stop commands.
 	Command string `json:"command,omitempty"`
-	// Check is the ID of a START or RESTART that waits for Report.Permissive, or empty.
+	// Check is the ID of a START or RESTART that waits for ReportedState.Permissive, or empty.
 	Check string `json:"check,omitempty"`
 	// Steps limits the sequence of State.
 	Steps StepPolicy `json:"steps,omitempty"`
-	// Started is the sequence with which the Unit became Running, or empty. A new writer compares the outputs with its steps.
+	// Started is the sequence with which the Unit became Running, or empty. A new runtime compares the outputs with its steps.
 	Started v1alpha1.SequenceName `json:"started,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock, as JSON of a map[string]time.Time.
 	Bypasses string `json:"bypasses,omitempty"`
-	// Delays has the last Report.Delays of the former writer, as JSON of a FormerDelays. A new writer continues them.
+	// Delays has the last ReportedState.Delays of the former runtime, as JSON of a FormerDelays. A new runtime continues them.
 	Delays string `json:"delays,omitempty"`
 	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag, as JSON of a []TagKey.
 	Skipped string `json:"skipped,omitempty"`
 	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
-	// Writer is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
-	// Other runtimes that get this order write only hold values, and a previous writer stands down.
-	Writer string `json:"writer,omitempty"`
-	// Handover is true in the first order that reaches the writer after a planned move. The previous writer had no sequence to execute, and
-	// has not been the writer of a later state. So the new one may execute the sequence of this order.
+	// ActiveRuntime is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
+	// Other runtimes that get this desired state write only hold values, and a previous active runtime stands down.
+	ActiveRuntime string `json:"activeRuntime,omitempty"`
+	// Handover is true in the first desired state that reaches the active runtime after a planned move. The previous one had no sequence to
+	// execute, and has not operated the Unit in a later state. So the new one may execute the sequence of this desired state.
 	Handover bool `json:"handover,omitempty"`
-	// Contested is true while another runtime may still write users' values. The writer must wait.
+	// Contested is true while another runtime may still write users' values. The active runtime must wait.
 	Contested bool `json:"contested,omitempty"`
-	// Doubled is true while a previous writer may still run. The writer then reports outputs that change to their hold value without its
-	// own write.
+	// Doubled is true while a previous active runtime may still run. The new one then reports outputs that change to their hold value
+	// without its own write.
 	Doubled bool `json:"doubled,omitempty"`
-	// Commanded has the last values that users have written since the Unit runs, as JSON of a []TagWrite. A new writer compares the
+	// Commanded has the last values that users have written since the Unit runs, as JSON of a []TagWrite. A new runtime compares the
 	// outputs with them.
 	Commanded string `json:"commanded,omitempty"`
-	// Doubtful is true if a previous writer may have written hold values. The writer then reports the tags of Commanded that have theirs.
+	// Doubtful is true if a previous active runtime may have written hold values. The new one then reports the tags of Commanded that have
+	// theirs.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Alarms has the alarms in the status of the Unit, as JSON of a []Alarm. A runtime that has just started continues them until it has
 	// read their tags.
 	Alarms string `json:"alarms,omitempty"`
-	// Heard is the RuntimeInfo.Uptime in the last report that the server received. The age of the order counts from then, by the runtime's
-	// own clock. So a delayed order is old when it arrives.
+	// Heard is the RuntimeInfo.Uptime in the last reported state that the server received. The age of the desired state counts from then,
+	// by the runtime's own clock. So a delayed one is old when it arrives.
 	Heard time.Duration `json:"heard,omitempty"`
-	// Partial is set by the runtime if the order has fields that it does not know. Such an order allows no users' values.
+	// Partial is set by the runtime if the desired state has fields that it does not know. It then allows no users' values.
 	Partial bool `json:"partial,omitempty"`
 }
 
-// StepPolicy limits the sequence of an order. The zero value does not.
+// StepPolicy limits the sequence of a desired state. The zero value does not.
 type StepPolicy string
 
 const (
@@ -107,18 +110,18 @@ const (
 )
 
 // Bypassed reports whether an interlock is bypassed at a time.
-func (o *Order) Bypassed(interlock string, now time.Time) bool {
+func (d *DesiredState) Bypassed(interlock string, now time.Time) bool {
 	var ends map[string]time.Time
 	// Ignore invalid JSON: it has no bypasses.
-	_ = json.Unmarshal([]byte(o.Bypasses), &ends)
+	_ = json.Unmarshal([]byte(d.Bypasses), &ends)
 	return now.Before(ends[interlock])
 }
 
 // SkippedTags returns the tags in Skipped.
-func (o *Order) SkippedTags() map[TagKey]bool {
+func (d *DesiredState) SkippedTags() map[TagKey]bool {
 	var keys []TagKey
 	// Ignore invalid JSON: it has no tags.
-	_ = json.Unmarshal([]byte(o.Skipped), &keys)
+	_ = json.Unmarshal([]byte(d.Skipped), &keys)
 	skipped := make(map[TagKey]bool, len(keys))
 	for _, key := range keys {
 		skipped[key] = true
@@ -126,55 +129,58 @@ func (o *Order) SkippedTags() map[TagKey]bool {
 	return skipped
 }
 
-// LetsUsersWrite reports whether the order allows the runtime of a pod to write users' values.
-func (o *Order) LetsUsersWrite(pod string, age time.Duration) bool {
-	return o.State == isa88.Running && o.IsSoleWriter(pod, age)
+// LetsUsersWrite reports whether the desired state allows the runtime of a pod to write users' values.
+func (d *DesiredState) LetsUsersWrite(pod string, age time.Duration) bool {
+	return d.State == isa88.Running && d.IsOnlyActiveRuntime(pod, age)
 }
 
-// IsSoleWriter reports whether the runtime of a pod is certainly the only writer. All writes need it, except those that stop.
-func (o *Order) IsSoleWriter(pod string, age time.Duration) bool {
-	return o.IsWriter(pod, age) && !o.Contested && !o.Partial
+// IsOnlyActiveRuntime reports whether the runtime of a pod is certainly the only active runtime. All writes need it, except those that
+// stop.
+func (d *DesiredState) IsOnlyActiveRuntime(pod string, age time.Duration) bool {
+	return d.IsActiveRuntime(pod, age) && !d.Contested && !d.Partial
 }
 
-// IsWriter reports whether the order names the runtime of a pod, and is too young for a successor to have replaced it.
-func (o *Order) IsWriter(pod string, age time.Duration) bool {
-	return o.Writer == pod && age <= Contact
+// IsActiveRuntime reports whether the desired state names the runtime of a pod, and is too young for a standby runtime to have taken over.
+func (d *DesiredState) IsActiveRuntime(pod string, age time.Duration) bool {
+	return d.ActiveRuntime == pod && age <= Contact
 }
 
-// SameTask reports whether the runtime does the same for both orders.
-func (o *Order) SameTask(other *Order) bool {
-	order := *o
-	order.Revision = other.Revision
-	order.Alarms = other.Alarms
-	order.Commanded = other.Commanded
-	order.Check = other.Check
-	return order == *other
+// SameTask reports whether the runtime does the same for both desired states.
+func (d *DesiredState) SameTask(other *DesiredState) bool {
+	desired := *d
+	desired.Revision = other.Revision
+	desired.Alarms = other.Alarms
+	desired.Commanded = other.Commanded
+	desired.Check = other.Check
+	return desired == *other
 }
 
-// StandsDown reports whether the pod was the writer of the previous order and no longer is.
-func (o *Order) StandsDown(pod string, previous *Order) bool {
-	return previous != nil && previous.Writer == pod && o.Writer != pod && o.Writer != ""
+// StandsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
+func (d *DesiredState) StandsDown(pod string, previous *DesiredState) bool {
+	return previous != nil && previous.ActiveRuntime == pod && d.ActiveRuntime != pod && d.ActiveRuntime != ""
 }
 
-// Report is the state of the runtime and its Unit.
-type Report struct {
+// ReportedState is what the runtime observes of itself and its Unit.
+type ReportedState struct {
 	Runtime RuntimeInfo `json:"runtime"`
-	// Order is the current order, or nil.
-	Order *Order `json:"order,omitempty"`
-	// Applied is true while the order is complete. If it is to hold, Outstanding then has only Unreachable outputs, and
+	// Desired is the current desired state, or nil.
+	Desired *DesiredState `json:"desired,omitempty"`
+	// Applied is true while the desired state is reached. If it is a hold, Outstanding then has only Unreachable outputs, and
 	// Equipment is not pending.
 	Applied bool `json:"applied"`
-	// IsWriter is true if an order since the start of the program names this pod as the writer. Only then can a later order begin steps.
-	IsWriter bool `json:"isWriter,omitempty"`
-	// Sequence is the progress or the result of the steps for the order or the latch, or nil.
+	// IsActiveRuntime is true if a desired state since the start of the program names this pod as the active runtime. Only then can a later
+	// one begin steps.
+	IsActiveRuntime bool `json:"isActiveRuntime,omitempty"`
+	// Sequence is the progress or the result of the steps for the desired state or the latch, or nil.
 	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
 	// Interlocks are the tripped interlocks, including bypassed ones, the first to trip first. UndecidedInterlocks are those that a new
 	// runtime has not observed for long enough.
 	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
-	// Permissive is the result for Order.Check, or nil.
+	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
-	// Delays has the progress of the interlocks and completeWhen with for or unchangedFor. A change of it is no change of the report.
+	// Delays has the progress of the interlocks and completeWhen with for or unchangedFor. A change of it is no change of the reported
+	// state.
 	Delays []Delay `json:"delays,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
 	Equipment *Equipment `json:"equipment,omitempty"`
@@ -196,7 +202,7 @@ type Report struct {
 	Latch *Latch `json:"latch,omitempty"`
 	// Modules are the devices from the view of the runtime, sorted by name.
 	Modules []ModuleConnection `json:"modules,omitempty"`
-	// StoodDown is true if another runtime is the writer. This one has closed its devices and writes nothing until its program ends.
+	// StoodDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
 	StoodDown bool `json:"stoodDown,omitempty"`
 	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it,
 	// and the tags of a safeWhen that became true. There are at most MaxOverwritten.
@@ -205,8 +211,8 @@ type Report struct {
 	// once a second, and when the Unit leaves Running.
 	Alarms     []Alarm `json:"alarms,omitempty"`
 	AlarmCount int     `json:"alarmCount,omitempty"`
-	// AlarmsKnown is false before the first order since the program started, because the runtime does not know Order.Alarms yet, and after
-	// it has stood down. The status of the Unit then keeps its alarms.
+	// AlarmsKnown is false before the first desired state since the program started, because the runtime does not know DesiredState.Alarms
+	// yet, and after it has stood down. The status of the Unit then keeps its alarms.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
@@ -214,7 +220,7 @@ type Report struct {
 
 // Permissive is the result of reading the tags of all conditions before a start.
 type Permissive struct {
-	// Check is the Order.Check that it answers.
+	// Check is the DesiredState.Check that it answers.
 	Check string `json:"check"`
 	// Blockers are the reasons why the Unit must not start.
 	Blockers []PermissiveBlocker `json:"blockers,omitempty"`
@@ -290,7 +296,7 @@ type Alarm struct {
 
 // CanReplace reports whether the runtime can take over from another one of the Unit without a gap: it reaches every device that the other
 // reaches, it has decided all interlocks, and the other does not execute steps.
-func (r Report) CanReplace(other Report) bool {
+func (r ReportedState) CanReplace(other ReportedState) bool {
 	executes := other.Sequence != nil && other.Sequence.Phase == v1alpha1.SequenceRunning
 	if len(r.UndecidedInterlocks) > 0 || executes {
 		return false
@@ -305,10 +311,10 @@ func (r Report) CanReplace(other Report) bool {
 // MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
 const MaxListed = 30_000
 
-// MaxAlarms is the maximum number of alarms in a Report and in the status of a Unit.
+// MaxAlarms is the maximum number of alarms in a ReportedState and in the status of a Unit.
 const MaxAlarms = 32
 
-// MaxOverwritten is the maximum number of overwritten tags in a Report.
+// MaxOverwritten is the maximum number of overwritten tags in a ReportedState.
 const MaxOverwritten = 8
 
 // RuntimeInfo describes the runtime in every response.
@@ -334,7 +340,7 @@ const ReasonNotKept = "NotKept"
 // ReasonStepOutOfRange means that the value of a step is outside the range that its device reports.
 const ReasonStepOutOfRange = "StepOutOfRange"
 
-// ReasonSkipped means that the tag is in Order.Skipped.
+// ReasonSkipped means that the tag is in DesiredState.Skipped.
 const ReasonSkipped = "Skipped"
 
 // ReasonOutOfService means that the output does not show its hold value, and that its device is out of service.
@@ -352,7 +358,8 @@ type HoldWrite struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Latch is the runtime's own decision to hold or to complete the Unit. If it names no cause, the program had to end with no successor.
+// Latch is the runtime's own decision to hold or to complete the Unit. If it names no cause, the program had to end before a standby
+// runtime took over.
 type Latch struct {
 	// ID identifies the latch.
 	ID string `json:"id"`
@@ -532,8 +539,8 @@ func (k TagKey) Compare(other TagKey) int {
 	return cmp.Or(strings.Compare(k.ControlModule, other.ControlModule), strings.Compare(k.Name, other.Name))
 }
 
-// WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current order is for the same UID, its
-// state allows the writes, and there is no latch.
+// WriteRequest asks the runtime to write users' values. The runtime refuses it with 409 unless the current desired state is for the same
+// UID, its state allows the writes, and there is no latch.
 type WriteRequest struct {
 	UID string `json:"uid"`
 	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request

@@ -56,7 +56,7 @@ spec:
     expression: request.namespace == variables.serverNamespace
   - name: ofFieldPod
     expression: >-
-      variables.name.matches('^(network-io-probe|controller-io-probe|unit-runtime|unit-successor|device-scan)($|-)') &&
+      variables.name.matches('^(network-io-probe|controller-io-probe|unit-runtime|unit-takeover|device-scan)($|-)') &&
       has(variables.target.metadata.labels) &&
       'app.kubernetes.io/managed-by' in variables.target.metadata.labels &&
       variables.target.metadata.labels['app.kubernetes.io/managed-by'] == 'fieldplane'

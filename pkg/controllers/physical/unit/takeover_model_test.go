@@ -16,9 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// This model has two runtimes of one Unit: the first one and its successor.
+// This model has two runtimes of one Unit: the first one and the one that takes over.
 // Each can lose the server, hold the Unit by itself, come back, or end.
-// The model uses the real runtimeOf, decide, orderOf and methods of runtimeapi.Order, and tries the steps in every order (breadth first).
+// The model uses the real runtimeOf, decide, desiredStateOf and methods of runtimeapi.DesiredState, and tries the steps in every order
+// (breadth first).
 //
 // It proves for every reachable state:
 //
@@ -36,10 +37,10 @@ const (
 
 func silences() []time.Duration { return []time.Duration{0, 5 * time.Second, writesEnd, time.Hour} }
 
-// saying is the report of a runtime.
+// saying is the reported state of a runtime.
 type saying struct {
-	order                          runtimeapi.Order
-	ordered                        bool
+	desired                        runtimeapi.DesiredState
+	hasDesired                     bool
 	stoodDown, latched, overwrites bool
 }
 
@@ -47,34 +48,34 @@ type modelRuntime struct {
 	runs, cut bool
 	// gone: it has ended, and may have written hold values before.
 	gone bool
-	// is is the current report, said the last one that the server received. known: the server received one.
+	// is is the current reported state, said the last one that the server received. known: the server received one.
 	is, said saying
 	known    bool
 	silence  uint8
-	// old: the order is older than runtimeapi.Contact.
+	// old: the desired state is older than runtimeapi.Contact.
 	old bool
 }
 
 type doubled struct {
 	state   isa88.State
-	writer  types.UID
+	active  types.UID
 	episode bool
 	restart bool
 	passed  bool
-	// order is the order of the server.
-	order    runtimeapi.Order
+	// desired is the desired state of the server.
+	desired  runtimeapi.DesiredState
 	runtimes [2]modelRuntime
 	// commanded: a user has written to the output since the last hold. overwritten: after that, a runtime wrote the hold value by itself.
 	commanded, overwritten bool
 	left                   uint8
 }
 
-type writerModel struct {
+type takeoverModel struct {
 	policy  v1alpha1.RuntimeLostPolicy
 	decide  func(facts) decision
-	order   func(*v1alpha1.Unit, runtime) runtimeapi.Order
-	permits func(order *runtimeapi.Order, pod string, age time.Duration) bool
-	// onArrival: the age of an order counts from its arrival.
+	desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
+	permits func(desired *runtimeapi.DesiredState, pod string, age time.Duration) bool
+	// onArrival: the age of a desired state counts from its arrival.
 	onArrival bool
 	// planned: the first runtime has to move. None is lost.
 	planned bool
@@ -87,7 +88,7 @@ type writerModel struct {
 
 func podUID(i int) types.UID { return [...]types.UID{"pod-0", "pod-1"}[i] }
 
-func (m *writerModel) fail(w doubled, format string, args ...any) {
+func (m *takeoverModel) fail(w doubled, format string, args ...any) {
 	if m.violation == "" {
 		m.violation = fmt.Sprintf(format, args...) + fmt.Sprintf("\nin %+v", w)
 	}
@@ -111,18 +112,18 @@ func (w *doubled) contacts() []runtimelink.Contact {
 			Gone:      r.gone,
 		}
 		if r.known {
-			c.Report.Runtime.UID = "uid-of-reactor"
-			c.Report.StoodDown = r.said.stoodDown
-			if r.said.ordered {
-				order := r.said.order
-				c.Report.Order = &order
-				c.Report.Applied = true
+			c.Reported.Runtime.UID = "uid-of-reactor"
+			c.Reported.StoodDown = r.said.stoodDown
+			if r.said.hasDesired {
+				desired := r.said.desired
+				c.Reported.Desired = &desired
+				c.Reported.Applied = true
 			}
 			if r.said.latched {
-				c.Report.Latch = &runtimeapi.Latch{ID: string(podUID(i)), At: begin()}
+				c.Reported.Latch = &runtimeapi.Latch{ID: string(podUID(i)), At: begin()}
 			}
 			if r.said.overwrites {
-				c.Report.Overwritten = []runtimeapi.TagKey{{ControlModule: "drive", Name: "speed"}}
+				c.Reported.Overwritten = []runtimeapi.TagKey{{ControlModule: "drive", Name: "speed"}}
 			}
 		}
 		all = append(all, c)
@@ -131,9 +132,9 @@ func (w *doubled) contacts() []runtimelink.Contact {
 }
 
 // serve calls reconcile with the part of a state that the server knows, or uses a known result.
-func (m *writerModel) serve(w doubled) doubled {
+func (m *takeoverModel) serve(w doubled) doubled {
 	visible := w
-	visible.order = runtimeapi.Order{}
+	visible.desired = runtimeapi.DesiredState{}
 	visible.overwritten = false
 	visible.left = 0
 	for i := range visible.runtimes {
@@ -153,11 +154,11 @@ func (m *writerModel) serve(w doubled) doubled {
 	return next
 }
 
-// reconcile lets the server decide, store the status and set the order.
-func (m *writerModel) reconcile(w doubled) doubled {
+// reconcile lets the server decide, store the status and set the desired state.
+func (m *takeoverModel) reconcile(w doubled) doubled {
 	unit := unitIn(w.state)
 	unit.Spec.OnRuntimeLost = m.policy
-	unit.Status.RuntimePodUID = w.writer
+	unit.Status.RuntimePodUID = w.active
 	if w.commanded {
 		unit.Status.Writes = []v1alpha1.TagWriteRecord{
 			{Tag: "drive/speed", Value: "7", RequestedAt: &metav1.MicroTime{Time: begin()}, Outcome: v1alpha1.WriteDone},
@@ -184,7 +185,7 @@ func (m *writerModel) reconcile(w doubled) doubled {
 	}
 	d := m.decide(f)
 	w.state = isa88.State(d.status.State)
-	w.writer = d.status.RuntimePodUID
+	w.active = d.status.RuntimePodUID
 	w.episode = d.status.Hold != nil
 	if c := d.status.LastCommand; w.restart && c.Outcome != v1alpha1.CommandAccepted {
 		w.restart = false
@@ -193,28 +194,28 @@ func (m *writerModel) reconcile(w doubled) doubled {
 		w.passed = len(d.status.Overridden) > 0
 	}
 	unit.Status = d.status
-	w.order = m.order(unit, f.runtime)
+	w.desired = m.desired(unit, f.runtime)
 	return w
 }
 
-// deliver gives the order to a runtime. The age of the order counts from the last report that the server received.
-func (m *writerModel) deliver(w doubled, i int) doubled {
+// deliver gives the desired state to a runtime. Its age counts from the last reported state that the server received.
+func (m *takeoverModel) deliver(w doubled, i int) doubled {
 	r := &w.runtimes[i]
-	if r.is.ordered && w.order.StandsDown(string(podUID(i)), &r.is.order) {
+	if r.is.hasDesired && w.desired.StandsDown(string(podUID(i)), &r.is.desired) {
 		r.is.stoodDown = true
 	}
-	r.is.order = w.order
-	r.is.ordered = true
+	r.is.desired = w.desired
+	r.is.hasDesired = true
 	r.old = r.silence >= silentForWritesEnd && !m.onArrival
-	if r.is.latched && w.order.LatchAcknowledged == string(podUID(i)) && !isa88.Holdable(w.order.State) {
+	if r.is.latched && w.desired.LatchAcknowledged == string(podUID(i)) && !isa88.Holdable(w.desired.State) {
 		r.is.latched = false
 	}
-	if w.order.Doubtful && w.order.Commanded != "" && w.order.Writer == string(podUID(i)) {
+	if w.desired.Doubtful && w.desired.Commanded != "" && w.desired.ActiveRuntime == string(podUID(i)) {
 		// It finds outputs with values that no user wrote.
 		r.is.overwrites = r.is.overwrites || w.overwritten
 	}
-	if isa88.Holds(w.order.State) && !r.is.stoodDown {
-		// Every output has its hold value, as ordered.
+	if isa88.Holds(w.desired.State) && !r.is.stoodDown {
+		// Every output has its hold value, as desired.
 		r.is.overwrites = false
 		w.overwritten = false
 		w.commanded = false
@@ -222,7 +223,7 @@ func (m *writerModel) deliver(w doubled, i int) doubled {
 	return w
 }
 
-// hear gives the report of a runtime to the server.
+// hear gives the reported state of a runtime to the server.
 func (w doubled) hear(i int) doubled {
 	r := &w.runtimes[i]
 	r.said = r.is
@@ -243,7 +244,7 @@ func (w doubled) pass(i int) doubled {
 	return w
 }
 
-func (m *writerModel) steps(w doubled, add func(doubled)) {
+func (m *takeoverModel) steps(w doubled, add func(doubled)) {
 	add(m.serve(w))
 	for i := range w.runtimes {
 		switch r := w.runtimes[i]; {
@@ -253,7 +254,7 @@ func (m *writerModel) steps(w doubled, add func(doubled)) {
 		default:
 			add(m.deliver(w, i))
 			add(w.hear(i))
-			if m.writes(r, i) && w.writer == podUID(i) && w.state == isa88.Running {
+			if m.writes(r, i) && w.active == podUID(i) && w.state == isa88.Running {
 				n := w
 				n.commanded = true
 				n.overwritten = false
@@ -279,7 +280,7 @@ func (m *writerModel) steps(w doubled, add func(doubled)) {
 	for i := range w.runtimes {
 		r := w.runtimes[i]
 		if !r.runs {
-			// A silent runtime gets a successor.
+			// If a runtime is silent, a standby runtime starts.
 			if first := w.runtimes[0]; i == 1 && (!first.runs || first.silence >= silentForWritesEnd) {
 				n := w
 				n.runtimes[i] = modelRuntime{runs: true}
@@ -295,13 +296,13 @@ func (m *writerModel) steps(w doubled, add func(doubled)) {
 			n.runtimes[i] = modelRuntime{gone: true, said: r.said, known: r.known, silence: silentForLong}
 		}
 		add(n)
-		if r.old && r.is.ordered && isa88.Holdable(r.is.order.State) && r.is.order.Writer == string(podUID(i)) && !r.is.stoodDown &&
-			!r.is.latched {
+		named := r.is.hasDesired && r.is.desired.ActiveRuntime == string(podUID(i))
+		if r.old && named && isa88.Holdable(r.is.desired.State) && !r.is.stoodDown && !r.is.latched {
 			// It loses a device and writes the hold values by itself. Outputs that already have them do not change.
 			n = w
 			n.runtimes[i].is.latched = true
 			n.overwritten = w.commanded
-			if other := &n.runtimes[1-i]; w.commanded && other.runs && other.is.order.Doubled && !other.is.stoodDown {
+			if other := &n.runtimes[1-i]; w.commanded && other.runs && other.is.desired.Doubled && !other.is.stoodDown {
 				other.is.overwrites = true
 			}
 			if !r.cut {
@@ -313,23 +314,23 @@ func (m *writerModel) steps(w doubled, add func(doubled)) {
 }
 
 // writes reports whether a runtime may write users' values.
-func (m *writerModel) writes(r modelRuntime, i int) bool {
+func (m *takeoverModel) writes(r modelRuntime, i int) bool {
 	age := time.Duration(0)
 	if r.old {
 		age = runtimeapi.Contact + time.Second
 	}
-	return r.runs && r.is.ordered && !r.is.stoodDown && !r.is.latched && m.permits(&r.is.order, string(podUID(i)), age)
+	return r.runs && r.is.hasDesired && !r.is.stoodDown && !r.is.latched && m.permits(&r.is.desired, string(podUID(i)), age)
 }
 
 // check checks both rules for one state.
-func (m *writerModel) check(w doubled) {
-	writers := 0
+func (m *takeoverModel) check(w doubled) {
+	writing := 0
 	for i, r := range w.runtimes {
 		if m.writes(r, i) {
-			writers++
+			writing++
 		}
 	}
-	if writers > 1 {
+	if writing > 1 {
 		m.fail(w, "two runtimes may write")
 	}
 	end := w
@@ -345,7 +346,7 @@ func (m *writerModel) check(w doubled) {
 		}
 	}
 	if m.planned && (w.state != isa88.Running || (w.runtimes[1].runs && !m.writes(end.runtimes[1], 1))) {
-		m.fail(w, "the Unit is %s, and in the end its writer is %s", w.state, end.writer)
+		m.fail(w, "the Unit is %s, and in the end its active runtime is %s", w.state, end.active)
 	}
 	if !isa88.Holdable(end.state) {
 		return
@@ -358,9 +359,9 @@ func (m *writerModel) check(w doubled) {
 	}
 }
 
-func (m *writerModel) explore(left uint8) {
+func (m *takeoverModel) explore(left uint8) {
 	m.served = map[doubled]doubled{}
-	begins := doubled{state: isa88.Running, writer: podUID(0), commanded: true, left: left}
+	begins := doubled{state: isa88.Running, active: podUID(0), commanded: true, left: left}
 	begins.runtimes[0].runs = true
 	begins = m.deliver(m.serve(begins.hear(0)), 0).hear(0)
 	// seen has the most events left with which a state was reached. That covers all lower numbers.
@@ -385,14 +386,14 @@ func (m *writerModel) explore(left uint8) {
 	m.reached = len(seen)
 }
 
-func newWriterModel(policy v1alpha1.RuntimeLostPolicy) *writerModel {
-	return &writerModel{policy: policy, decide: decide, order: orderOf, permits: (*runtimeapi.Order).LetsUsersWrite}
+func newTakeoverModel(policy v1alpha1.RuntimeLostPolicy) *takeoverModel {
+	return &takeoverModel{policy: policy, decide: decide, desired: desiredStateOf, permits: (*runtimeapi.DesiredState).LetsUsersWrite}
 }
 
 // Req: S-03, S-11
-func TestModelHasOneWriter(t *testing.T) {
+func TestModelHasOneActiveRuntime(t *testing.T) {
 	for _, policy := range []v1alpha1.RuntimeLostPolicy{v1alpha1.RuntimeLostReplace, v1alpha1.RuntimeLostHold} {
-		m := newWriterModel(policy)
+		m := newTakeoverModel(policy)
 		began := time.Now()
 		events := uint8(4)
 		if testing.Short() {
@@ -406,7 +407,7 @@ func TestModelHasOneWriter(t *testing.T) {
 
 // Req: S-11 (planned moves)
 func TestRuntimeMovesWithoutHold(t *testing.T) {
-	m := newWriterModel(v1alpha1.RuntimeLostHold)
+	m := newTakeoverModel(v1alpha1.RuntimeLostHold)
 	m.planned = true
 	m.explore(0)
 	assert.Empty(t, m.violation)
@@ -414,16 +415,16 @@ func TestRuntimeMovesWithoutHold(t *testing.T) {
 }
 
 // Req: S-11
-func TestPickWriter(t *testing.T) {
+func TestPickActiveRuntime(t *testing.T) {
 	runtime := func(pod int, inContact bool, reaches ...string) runtimelink.Contact {
 		c := runtimelink.Contact{UID: podUID(pod), Created: begin().Add(time.Duration(pod) * time.Minute), InContact: inContact}
 		for _, device := range reaches {
-			c.Report.Modules = append(c.Report.Modules, runtimeapi.ModuleConnection{UID: device, Known: true, Connected: true})
+			c.Reported.Modules = append(c.Reported.Modules, runtimeapi.ModuleConnection{UID: device, Known: true, Connected: true})
 		}
 		return c
 	}
 	stoodDown := runtime(0, true, "pump")
-	stoodDown.Report.StoodDown = true
+	stoodDown.Reported.StoodDown = true
 	for _, tc := range []struct {
 		name     string
 		contacts []runtimelink.Contact
@@ -431,41 +432,41 @@ func TestPickWriter(t *testing.T) {
 		want     int
 	}{
 		{"only runtime, silent", []runtimelink.Contact{runtime(0, false)}, false, 0},
-		{"successor without a connection to every device",
+		{"standby without a connection to every device",
 			[]runtimelink.Contact{runtime(0, true, "pump", "valve"), runtime(1, true, "pump")}, false, 0},
-		{"successor with a connection to every device", []runtimelink.Contact{runtime(0, true, "pump"), runtime(1, true, "pump", "valve")},
+		{"standby with a connection to every device", []runtimelink.Contact{runtime(0, true, "pump"), runtime(1, true, "pump", "valve")},
 			false, 1},
-		{"writer silent", []runtimelink.Contact{runtime(0, false, "pump"), runtime(1, true)}, false, 1},
+		{"active runtime silent", []runtimelink.Contact{runtime(0, false, "pump"), runtime(1, true)}, false, 1},
 		{"both silent", []runtimelink.Contact{runtime(0, false), runtime(1, false)}, false, 0},
-		{"new controllers, writer silent", []runtimelink.Contact{runtime(0, false), runtime(1, true)}, true, 0},
+		{"new controllers, active runtime silent", []runtimelink.Contact{runtime(0, false), runtime(1, true)}, true, 0},
 		{"new controllers, both respond", []runtimelink.Contact{runtime(0, true), runtime(1, true)}, true, 1},
-		{"writer stopped writing", []runtimelink.Contact{stoodDown, runtime(1, true)}, false, 1},
+		{"active runtime stopped writing", []runtimelink.Contact{stoodDown, runtime(1, true)}, false, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			unit := unitIn(isa88.Running)
 			unit.Status.RuntimePodUID = podUID(0)
-			writer := pickWriter(tc.contacts, unit, tc.young)
-			require.NotNil(t, writer)
-			assert.Equal(t, podUID(tc.want), writer.UID)
+			active := pickActiveRuntime(tc.contacts, unit, tc.young)
+			require.NotNil(t, active)
+			assert.Equal(t, podUID(tc.want), active.UID)
 		})
 	}
 }
 
 // Req: S-11, E-02
-func TestPlannedMoveWaitsForLateReports(t *testing.T) {
+func TestPlannedMoveWaitsForLateReportedStates(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
-		change   func(writer, successor *runtimelink.Contact)
+		change   func(active, standby *runtimelink.Contact)
 		want     int
 		handover bool
 	}{
 		{"both know the state", func(_, _ *runtimelink.Contact) {}, 1, true},
-		{"writer knows a former state", func(w, _ *runtimelink.Contact) { w.Report.Order.State = isa88.Starting }, 0, false},
-		{"successor knows a former state", func(_, s *runtimelink.Contact) { s.Report.Order.State = isa88.Starting }, 0, false},
-		{"successor has no order", func(_, s *runtimelink.Contact) { s.Report.Order = nil }, 0, false},
-		{"writer holds by itself", func(w, _ *runtimelink.Contact) { w.Report.Latch = &runtimeapi.Latch{ID: "latch"} }, 0, false},
-		{"writer is silent", func(w, _ *runtimelink.Contact) { w.InContact = false }, 1, false},
-		{"writer is gone", func(w, _ *runtimelink.Contact) { w.Gone = true }, 1, false},
+		{"active runtime knows a former state", func(a, _ *runtimelink.Contact) { a.Reported.Desired.State = isa88.Starting }, 0, false},
+		{"standby runtime knows a former state", func(_, s *runtimelink.Contact) { s.Reported.Desired.State = isa88.Starting }, 0, false},
+		{"standby runtime has no desired state", func(_, s *runtimelink.Contact) { s.Reported.Desired = nil }, 0, false},
+		{"active runtime holds by itself", func(a, _ *runtimelink.Contact) { a.Reported.Latch = &runtimeapi.Latch{ID: "latch"} }, 0, false},
+		{"active runtime is silent", func(a, _ *runtimelink.Contact) { a.InContact = false }, 1, false},
+		{"active runtime is gone", func(a, _ *runtimelink.Contact) { a.Gone = true }, 1, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			unit := unitIn(isa88.Running)
@@ -474,12 +475,12 @@ func TestPlannedMoveWaitsForLateReports(t *testing.T) {
 			contacts := make([]runtimelink.Contact, 2)
 			for i := range contacts {
 				contacts[i] = runtimelink.Contact{UID: podUID(i), Created: begin().Add(time.Duration(i) * time.Minute), InContact: true}
-				contacts[i].Report.Order = &runtimeapi.Order{State: isa88.Running, Writer: string(podUID(0))}
+				contacts[i].Reported.Desired = &runtimeapi.DesiredState{State: isa88.Running, ActiveRuntime: string(podUID(0))}
 			}
 			tc.change(&contacts[0], &contacts[1])
 			r := runtimeOf(contacts, unit, false)
 			assert.Equal(t, podUID(tc.want), r.uid)
-			assert.Equal(t, tc.handover, orderOf(unit, r).Handover)
+			assert.Equal(t, tc.handover, desiredStateOf(unit, r).Handover)
 		})
 	}
 }
@@ -487,41 +488,45 @@ func TestPlannedMoveWaitsForLateReports(t *testing.T) {
 // Each case breaks one rule, and the model must detect it.
 //
 // Req: S-03, S-11
-func TestWriterModelFindsBrokenRules(t *testing.T) {
+func TestTakeoverModelFindsBrokenRules(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		breaks func(*writerModel)
+		breaks func(*takeoverModel)
 		want   string
 	}{
-		{"every runtime with an order to run writes", func(m *writerModel) {
-			m.permits = func(order *runtimeapi.Order, _ string, _ time.Duration) bool { return order.State == isa88.Running }
+		{"every runtime with the desired state Running writes", func(m *takeoverModel) {
+			m.permits = func(desired *runtimeapi.DesiredState, _ string, _ time.Duration) bool {
+				return desired.State == isa88.Running
+			}
 		}, "two runtimes may write"},
-		{"old orders are valid", func(m *writerModel) {
-			m.permits = func(order *runtimeapi.Order, pod string, _ time.Duration) bool { return order.LetsUsersWrite(pod, 0) }
+		{"old desired states are valid", func(m *takeoverModel) {
+			m.permits = func(desired *runtimeapi.DesiredState, pod string, _ time.Duration) bool {
+				return desired.LetsUsersWrite(pod, 0)
+			}
 		}, "two runtimes may write"},
-		{"the age of an order counts from its arrival", func(m *writerModel) { m.onArrival = true }, "two runtimes may write"},
-		{"a Unit continues to run without a runtime", func(m *writerModel) {
+		{"the age of a desired state counts from its arrival", func(m *takeoverModel) { m.onArrival = true }, "two runtimes may write"},
+		{"a Unit continues to run without a runtime", func(m *takeoverModel) {
 			m.decide = func(f facts) decision {
 				f.runtime.lostFor = 0
 				f.inState = 0
 				return decide(f)
 			}
 		}, "without a runtime"},
-		{"overwritten outputs are ignored", func(m *writerModel) {
+		{"overwritten outputs are ignored", func(m *takeoverModel) {
 			m.decide = func(f facts) decision {
-				f.runtime.report.Overwritten = nil
+				f.runtime.reported.Overwritten = nil
 				return decide(f)
 			}
 		}, "output is overwritten"},
-		{"the latch of a runtime that comes back is ignored", func(m *writerModel) {
+		{"the latch of a runtime that comes back is ignored", func(m *takeoverModel) {
 			m.decide = func(f facts) decision {
-				f.runtime.report.Latch = nil
+				f.runtime.reported.Latch = nil
 				return decide(f)
 			}
 		}, "output is overwritten"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := newWriterModel(v1alpha1.RuntimeLostReplace)
+			m := newTakeoverModel(v1alpha1.RuntimeLostReplace)
 			tc.breaks(m)
 			m.explore(5)
 			assert.Contains(t, m.violation, tc.want, "after %d states", m.reached)

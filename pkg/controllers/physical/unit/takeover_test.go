@@ -22,13 +22,15 @@ func TestPlannedMoveInheritsNoSettledDoubt(t *testing.T) {
 	}{
 		"it hands over": {func(*contact, *v1alpha1.Unit) {}, false},
 		"it has stood down": {func(c *contact, unit *v1alpha1.Unit) {
-			c.Report.StoodDown = true
+			c.Reported.StoodDown = true
 			unit.Status.RuntimePodUID = "next"
 		}, false},
-		"it does not answer":    {func(c *contact, _ *v1alpha1.Unit) { c.InContact = false }, true},
-		"it has just started":   {func(c *contact, _ *v1alpha1.Unit) { c.Created = start.Add(time.Hour - time.Second) }, true},
-		"it found a hold value": {func(c *contact, _ *v1alpha1.Unit) { c.Report.Overwritten = []runtimeapi.TagKey{{Name: "pump"}} }, true},
-		"it has held the Unit":  {func(c *contact, _ *v1alpha1.Unit) { c.Report.Latch = &runtimeapi.Latch{} }, true},
+		"it does not answer":  {func(c *contact, _ *v1alpha1.Unit) { c.InContact = false }, true},
+		"it has just started": {func(c *contact, _ *v1alpha1.Unit) { c.Created = start.Add(time.Hour - time.Second) }, true},
+		"it found a hold value": {func(c *contact, _ *v1alpha1.Unit) {
+			c.Reported.Overwritten = []runtimeapi.TagKey{{Name: "pump"}}
+		}, true},
+		"it has held the Unit": {func(c *contact, _ *v1alpha1.Unit) { c.Reported.Latch = &runtimeapi.Latch{} }, true},
 	} {
 		unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{State: v1alpha1.UnitRunning, RuntimePodUID: "moving"}}
 		contacts := []contact{
@@ -39,6 +41,6 @@ func TestPlannedMoveInheritsNoSettledDoubt(t *testing.T) {
 		tc.change(&contacts[1], unit)
 		r := runtimeOf(contacts, unit, false)
 		assert.EqualValues(t, "next", r.uid, name)
-		assert.Equal(t, tc.doubtful, orderOf(unit, r).Doubtful, name)
+		assert.Equal(t, tc.doubtful, desiredStateOf(unit, r).Doubtful, name)
 	}
 }

@@ -11,35 +11,35 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// orderOf returns the order for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every change, also when
-// the leader changes.
-func orderOf(unit *v1alpha1.Unit, r runtime) runtimeapi.Order {
-	order := runtimeapi.Order{
+// desiredStateOf returns the desired state for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every
+// change, also when the leader changes.
+func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
+	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
-		Writer: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
+		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
 		Alarms: continuedAlarms(unit), Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 		Handover: r.handover,
 	}
-	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(order.State) {
-		order.Started = s.Name
+	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(desired.State) {
+		desired.Started = s.Name
 	}
 	if stoppedFromIdle(unit) {
-		order.Skipped = r.skipped
+		desired.Skipped = r.skipped
 	}
-	if isa88.Holds(order.State) {
-		order.Command = holdCommand(&unit.Status)
+	if isa88.Holds(desired.State) {
+		desired.Command = holdCommand(&unit.Status)
 	}
-	if hold := unit.Status.Hold; isa88.HoldOf(order.State) == isa88.Held && hold != nil {
-		order.Episode = hold.Episode
+	if hold := unit.Status.Hold; isa88.HoldOf(desired.State) == isa88.Held && hold != nil {
+		desired.Episode = hold.Episode
 	}
 	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
-		order.LatchAcknowledged = latch.ID
+		desired.LatchAcknowledged = latch.ID
 	}
-	return order
+	return desired
 }
 
-// commanded returns the last values that users wrote since the Unit is Running, in the format of runtimeapi.Order.
+// commanded returns the last values that users wrote since the Unit is Running, in the format of runtimeapi.DesiredState.
 func commanded(unit *v1alpha1.Unit) string {
 	since := unit.Status.LastTransitionTime
 	if unit.Status.State != v1alpha1.UnitRunning || since == nil {

@@ -35,7 +35,7 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 	s := newSite(t)
 	defer func() { s.stop() }()
 	var modules, tags []string
-	// users and holds are true while such writes are allowed, according to the acknowledged orders.
+	// users and holds are true while such writes are allowed, according to the acknowledged desired states.
 	var users, holds atomic.Bool
 	var userWrites, holdWrites, forbidden atomic.Int64
 	for i := range devices {
@@ -72,29 +72,29 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Value: "1"},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "d0"}, Value: "2"},
 				}})
-				// A refused write does not block. Without this, each order would wait for the time slices of all writers.
+				// A refused write does not block. Without this, each desired state would wait for the time slices of all writers.
 				runtime.Gosched()
 			}
 		})
 	}
 	revision := int64(0)
-	order := func(state isa88.State, episode string) {
+	put := func(state isa88.State, episode string) {
 		revision++
-		s.order(revision, state, episode)
+		s.putState(revision, state, episode)
 	}
 	for i := range rounds {
-		// Allow writes before sending the order that allows them. Forbid writes after the response to the order that forbids them.
+		// Allow writes before sending the desired state that allows them. Forbid writes after the response to the one that forbids them.
 		users.Store(true)
-		order(isa88.Running, "")
+		put(isa88.Running, "")
 		holds.Store(false)
 		for userWrites.Load() == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(time.Duration(i%5) * time.Millisecond)
 		holds.Store(true)
-		order(isa88.Holding, fmt.Sprint("e", i))
+		put(isa88.Holding, fmt.Sprint("e", i))
 		users.Store(false)
-		for !s.Report().Applied {
+		for !s.ReportedState().Applied {
 			time.Sleep(100 * time.Microsecond)
 		}
 		for j := range devices {
@@ -103,7 +103,7 @@ func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 				assert.Equal(t, int16(0), d.values[name], "round %d", i)
 			})
 		}
-		order(isa88.Restarting, "")
+		put(isa88.Restarting, "")
 	}
 	cancel()
 	all.Wait()
@@ -119,7 +119,7 @@ func TestWaitingWritesAreNotSentAfterHold(t *testing.T) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		hangs := make(chan struct{})
 		io.with(func(d *fakeDevice) { d.writeHangs = hangs })
 		results := make(chan runtimeapi.WriteResult, 3)
@@ -131,12 +131,12 @@ func TestWaitingWritesAreNotSentAfterHold(t *testing.T) {
 			after(10 * time.Millisecond)
 		}
 		began := time.Now()
-		assert.False(t, s.order(2, isa88.Holding, "e").Applied, "have an applied order during an earlier write, want it not applied")
+		assert.False(t, s.putState(2, isa88.Holding, "e").Applied, "want the hold not applied during an earlier write")
 		assert.LessOrEqual(t, time.Since(began), outputs.DrainTime, "want at most outputs.DrainTime")
 		after(time.Second)
-		assert.False(t, s.Report().Applied, "have an applied order during an earlier write, want it not applied")
-		s.order(3, isa88.Restarting, "")
-		s.order(4, isa88.Running, "")
+		assert.False(t, s.ReportedState().Applied, "want the hold not applied during an earlier write")
+		s.putState(3, isa88.Restarting, "")
+		s.putState(4, isa88.Running, "")
 		io.with(func(d *fakeDevice) { d.writeHangs = nil })
 		close(hangs)
 		after(10 * time.Second)
@@ -162,7 +162,7 @@ func TestHangingWriteDoesNotBlockOtherDevices(t *testing.T) {
 		defer s.keepAlive()()
 		io, drive := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		hangs := make(chan struct{})
 		io.with(func(d *fakeDevice) { d.writeHangs = hangs })
 		go func() { _, _ = s.write("m/set", "11") }()
@@ -181,7 +181,7 @@ func TestHangingWriteDoesNotBlockOtherDevices(t *testing.T) {
 		result, failure := s.write("m/speed", "5")
 		require.Nil(t, failure, "other device")
 		assert.True(t, result.Done, "other device")
-		s.order(2, isa88.Holding, "e")
+		s.putState(2, isa88.Holding, "e")
 		after(10 * time.Second)
 		assert.Equal(t, "speed=5 speed=0", drive.writes(), "the other device")
 		assert.Empty(t, io.writes(), "hanging device")
@@ -189,54 +189,54 @@ func TestHangingWriteDoesNotBlockOtherDevices(t *testing.T) {
 		close(hangs)
 		after(2 * time.Second)
 		assert.Equal(t, "set=60 "+ioHolds, io.writes())
-		assert.True(t, s.Report().Applied)
+		assert.True(t, s.ReportedState().Applied)
 	})
 }
 
 // Req: P-16b
-func TestInvalidAndOldOrdersAreRefused(t *testing.T) {
+func TestInvalidAndOldDesiredStatesAreRefused(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		running := runtimeapi.Order{UID: "unit-1", Revision: 7, State: isa88.Running}
-		_, failure := s.PutOrder(t.Context(), running)
+		running := runtimeapi.DesiredState{UID: "unit-1", Revision: 7, State: isa88.Running}
+		_, failure := s.PutDesiredState(t.Context(), running)
 		require.NotNil(t, failure, "without a config")
 		assert.Equal(t, http.StatusServiceUnavailable, failure.Code, "without a config")
 		plant(s)
-		_, failure = s.PutOrder(t.Context(), running)
+		_, failure = s.PutDesiredState(t.Context(), running)
 		require.Nil(t, failure)
 		for _, c := range []struct {
-			name  string
-			order runtimeapi.Order
-			code  int
+			name    string
+			desired runtimeapi.DesiredState
+			code    int
 		}{
-			{"of a previous leader", runtimeapi.Order{UID: "unit-1", Revision: 6, State: isa88.Holding}, http.StatusConflict},
-			{"of another Unit", runtimeapi.Order{UID: "unit-2", Revision: 8, State: isa88.Holding}, http.StatusConflict},
-			{"without a Unit", runtimeapi.Order{Revision: 8, State: isa88.Holding}, http.StatusConflict},
-			{"with an unknown state", runtimeapi.Order{UID: "unit-1", Revision: 8, State: "Flying"}, http.StatusBadRequest},
-			{"of the same revision and another state", runtimeapi.Order{UID: "unit-1", Revision: 7, State: isa88.Held},
+			{"of a previous leader", runtimeapi.DesiredState{UID: "unit-1", Revision: 6, State: isa88.Holding}, http.StatusConflict},
+			{"of another Unit", runtimeapi.DesiredState{UID: "unit-2", Revision: 8, State: isa88.Holding}, http.StatusConflict},
+			{"without a Unit", runtimeapi.DesiredState{Revision: 8, State: isa88.Holding}, http.StatusConflict},
+			{"with an unknown state", runtimeapi.DesiredState{UID: "unit-1", Revision: 8, State: "Flying"}, http.StatusBadRequest},
+			{"of the same revision and another state", runtimeapi.DesiredState{UID: "unit-1", Revision: 7, State: isa88.Held},
 				http.StatusConflict},
 		} {
-			_, failure := s.PutOrder(t.Context(), c.order)
+			_, failure := s.PutDesiredState(t.Context(), c.desired)
 			require.NotNil(t, failure, c.name)
 			assert.Equal(t, c.code, failure.Code, c.name)
 			assert.NotEmpty(t, failure.Message, c.name)
 		}
-		assert.Equal(t, running, *s.Report().Order, "current order")
-		// Refused orders do not count as contact.
+		assert.Equal(t, running, *s.ReportedState().Desired, "current desired state")
+		// Refused desired states do not count as contact.
 		for range 20 {
 			after(time.Second)
-			_, _ = s.PutOrder(t.Context(), runtimeapi.Order{UID: "unit-1", Revision: 6, State: isa88.Running})
+			_, _ = s.PutDesiredState(t.Context(), runtimeapi.DesiredState{UID: "unit-1", Revision: 6, State: isa88.Running})
 		}
 		s.device("uid-io").cut()
 		after(5 * time.Second)
-		assert.NotNil(t, s.Report().Latch, "want one: orders of a previous leader are no contact")
+		assert.NotNil(t, s.ReportedState().Latch, "want one: desired states of a previous leader are no contact")
 	})
 }
 
 // Req: P-16b (a Unit that was deleted and created again)
-func TestOrderOfDeletedUnitIsRemoved(t *testing.T) {
+func TestDesiredStateOfDeletedUnitIsRemoved(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io, _ := plant(s)
-		s.order(100, isa88.Aborted, "e")
+		s.putState(100, isa88.Aborted, "e")
 		after(5 * time.Second)
 		_ = io.writes()
 		c, err := config.Parse([]byte(plantConfig()))
@@ -244,11 +244,11 @@ func TestOrderOfDeletedUnitIsRemoved(t *testing.T) {
 		c.Unit.UID = "unit-2"
 		s.Apply(c)
 		after(time.Second)
-		report := s.Report()
-		require.Nil(t, report.Order)
-		assert.Equal(t, "unit-2", report.Runtime.UID)
+		reported := s.ReportedState()
+		require.Nil(t, reported.Desired)
+		assert.Equal(t, "unit-2", reported.Runtime.UID)
 		assert.Empty(t, io.writes())
-		_, failure := s.PutOrder(t.Context(), runtimeapi.Order{UID: "unit-2", Revision: 1, State: isa88.Running})
+		_, failure := s.PutDesiredState(t.Context(), runtimeapi.DesiredState{UID: "unit-2", Revision: 1, State: isa88.Running})
 		assert.Nil(t, failure)
 	})
 }
@@ -259,12 +259,12 @@ func TestHoldIsExecutedIfItCannotBeStored(t *testing.T) {
 		defer s.keepAlive()()
 		io, _ := plant(s)
 		after(5 * time.Second)
-		s.order(1, isa88.Running, "")
+		s.putState(1, isa88.Running, "")
 		require.NoError(t, os.RemoveAll(filepath.Dir(s.state)))
-		report := s.order(2, isa88.Holding, "e")
+		reported := s.putState(2, isa88.Holding, "e")
 		after(time.Second)
-		if got := io.writes(); got != ioHolds || !s.Report().Applied {
-			t.Errorf("%q, %s", got, inJSON(report))
+		if got := io.writes(); got != ioHolds || !s.ReportedState().Applied {
+			t.Errorf("%q, %s", got, inJSON(reported))
 		}
 	})
 }
@@ -282,31 +282,31 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 			state, err := outputs.NewStateFile(s.state, s.options.Clock).Load()
 			require.NoError(t, err)
 			have := "nothing"
-			if state.Order != nil {
-				have = fmt.Sprintf("%s %d, %d values", state.Order.State, state.Order.Revision, len(state.BeforeHold))
+			if state.Desired != nil {
+				have = fmt.Sprintf("%s %d, %d values", state.Desired.State, state.Desired.Revision, len(state.BeforeHold))
 			}
 			assert.Equal(t, want, have, step)
 		}
-		s.order(1, isa88.Running, "")
-		report := s.order(2, isa88.Running, "")
-		assert.EqualValues(t, 2, report.Order.Revision, "the new revision is not applied")
-		assert.True(t, report.Applied, "the new revision is not applied")
+		s.putState(1, isa88.Running, "")
+		reported := s.putState(2, isa88.Running, "")
+		assert.EqualValues(t, 2, reported.Desired.Revision, "the new revision is not applied")
+		assert.True(t, reported.Applied, "the new revision is not applied")
 		stored("new revision", "Running 1, 0 values")
-		s.order(3, isa88.Holding, "e")
+		s.putState(3, isa88.Holding, "e")
 		after(time.Second)
 		stored("hold", "Holding 3, 2 values")
-		s.order(4, isa88.Running, "")
+		s.putState(4, isa88.Running, "")
 		_, failure := s.write("m/set", "77")
 		require.Nil(t, failure)
-		s.order(5, isa88.Running, "")
+		s.putState(5, isa88.Running, "")
 		stored("user has written the tag", "Running 5, 1 values")
 
 		// After an error, the next revision is stored.
 		require.NoError(t, os.RemoveAll(filepath.Dir(s.state)))
-		s.order(6, isa88.Holding, "f")
+		s.putState(6, isa88.Holding, "f")
 		stored("no disk", "nothing")
 		require.NoError(t, os.MkdirAll(filepath.Dir(s.state), 0o700))
-		s.order(7, isa88.Holding, "f")
+		s.putState(7, isa88.Holding, "f")
 		stored("disk is back", "Holding 7, 2 values")
 	})
 }
@@ -318,32 +318,32 @@ func TestStateFile(t *testing.T) {
 		f := outputs.NewStateFile(path, s.options.Clock)
 		state, err := f.Load()
 		require.NoError(t, err, "before the first save")
-		assert.Nil(t, state.Order, "before the first save")
+		assert.Nil(t, state.Desired, "before the first save")
 		want := outputs.State{
-			Order: &runtimeapi.Order{UID: "u", Revision: 1 << 60, State: isa88.Running},
-			Latch: &runtimeapi.Latch{ID: "l", Modules: []string{"a"}},
+			Desired: &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
+			Latch:   &runtimeapi.Latch{ID: "l", Modules: []string{"a"}},
 		}
 		require.NoError(t, f.Save(want))
 		got, err := f.Load()
 		require.NoError(t, err)
 		assert.Equal(t, inJSON(want), inJSON(got))
 		for name, text := range map[string]string{
-			"truncated file":           `{"order":{"uid":"u","revision":1,"state":"Runn`,
-			"an unknown state":         `{"order":{"uid":"u","revision":1,"state":"Flying"}}`,
-			"a latch without an order": `{"latch":{"id":"l"}}`,
-			"JSON number":              `7`,
-			"empty file":               ``,
+			"truncated file":                  `{"desired":{"uid":"u","revision":1,"state":"Runn`,
+			"an unknown state":                `{"desired":{"uid":"u","revision":1,"state":"Flying"}}`,
+			"a latch without a desired state": `{"latch":{"id":"l"}}`,
+			"JSON number":                     `7`,
+			"empty file":                      ``,
 		} {
 			require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 			state, err := f.Load()
 			assert.Error(t, err, name)
-			require.Nil(t, state.Order, name)
+			require.Nil(t, state.Desired, name)
 			assert.Nil(t, state.Latch, name)
 		}
 		s.stop()
 		s.state = path
 		s.boot()
-		assert.Nil(t, s.Report().Order)
+		assert.Nil(t, s.ReportedState().Desired)
 	})
 }
 
@@ -361,17 +361,17 @@ func TestWritesFromBeforeHoldAreRefusedAfterRestart(t *testing.T) {
 			}})
 			return failure
 		}
-		s.order(10, isa88.Running, "")
+		s.putState(10, isa88.Running, "")
 		// Each recorded write changes the Unit and its revision.
-		s.order(14, isa88.Running, "")
+		s.putState(14, isa88.Running, "")
 		for _, revision := range []int64{11, 14, 15} {
 			assert.Nil(t, write(revision), "write of revision %d", revision)
 		}
 		for i, away := range []isa88.State{isa88.Holding, isa88.Stopping, isa88.Aborting, isa88.Idle} {
 			began := int64(100 * (i + 1))
-			s.order(began, away, "e")
+			s.putState(began, away, "e")
 			after(time.Second)
-			s.order(began+1, isa88.Running, "")
+			s.putState(began+1, isa88.Running, "")
 			io.with(func(d *fakeDevice) { d.values["set"] = int16(0) })
 			failure := write(began - 1)
 			require.NotNil(t, failure, "write from before %s", away)

@@ -1,0 +1,213 @@
+package unit
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// Only one runtime of a Unit, the active runtime, may write users' values. The status and each desired state name its pod. When it is lost
+// or has to move, a standby runtime starts. That one takes over when it can replace the active runtime without a gap, or when the active
+// runtime is silent. Then it waits until the former runtime can no longer write users' values: that one has stood down, has ended, or its
+// last desired state is too old.
+
+// writesEnd is the time after its last reported state in which a runtime can still write users' values.
+// A desired state is valid for runtimeapi.Contact, and a write takes up to 4 s.
+const writesEnd = runtimeapi.Contact + 5*time.Second
+
+// former is a runtime that was the active runtime, and is not known to have ended.
+type former struct {
+	pod string
+	uid types.UID
+}
+
+// runtimeOf returns the facts of a Unit's active runtime. young: the controllers have just started, so a silent runtime is not lost yet.
+func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) runtime {
+	active := pickActiveRuntime(contacts, unit, young)
+	r := runtime{awaited: young}
+	if active != nil {
+		r = runtime{
+			reported: active.Reported, pod: active.Pod, uid: active.UID, inContact: active.InContact && !active.Reported.StoodDown,
+			awaited: young && !active.InContact, terminating: active.Terminating,
+		}
+	}
+	for i := range contacts {
+		other := &contacts[i]
+		if other.UID == r.uid {
+			continue
+		}
+		if r.reported.Latch == nil && other.Reported.Latch != nil && !other.Gone {
+			// The latch of any runtime holds the Unit.
+			if r.reported.Runtime.UID == "" {
+				r.reported.Runtime = other.Reported.Runtime
+			}
+			if other.Reported.Runtime.UID == r.reported.Runtime.UID {
+				r.reported.Latch = other.Reported.Latch
+			}
+		}
+		if other.UID == unit.Status.RuntimePodUID {
+			r.handover = operates(other)
+		}
+		cutOff := mayWrite(other, active) && other.Silent >= runtimeapi.Contact
+		mayHaveHeld := other.Reported.Latch != nil || cutOff
+		unchecked := mayHaveHeld && !wasChecked(other, contacts, active, unit)
+		r.doubtful = r.doubtful || unchecked
+		// A former active runtime that answers gets the new desired state and stands down.
+		if !other.Gone && !other.InContact && mayWrite(other, active) {
+			r.formers = append(r.formers, former{other.Pod, other.UID})
+		}
+	}
+	if desired := r.reported.Desired; desired == nil || r.uid == "" || desired.ActiveRuntime != string(r.uid) || desired.Contested {
+		r.contestedFor = contestedFor(contacts, active)
+	} else {
+		r.established = true
+	}
+	return r
+}
+
+// wasChecked reports whether a later runtime has already looked for the hold values of a lost one, and then handed over to the active
+// runtime. Another look could only find what a device has changed since, and the planned move would hold the Unit.
+func wasChecked(lost *runtimelink.Contact, contacts []runtimelink.Contact, active *runtimelink.Contact, unit *v1alpha1.Unit) bool {
+	return active != nil && !lost.InContact && slices.ContainsFunc(contacts, func(c runtimelink.Contact) bool {
+		handedOver := c.Reported.StoodDown || (c.UID == unit.Status.RuntimePodUID && operates(&c))
+		hadTime := lost.Created.Before(c.Created) && active.Created.Sub(c.Created) >= runtimeapi.Contact
+		return handedOver && hadTime && len(c.Reported.Overwritten) == 0
+	})
+}
+
+// pickActiveRuntime returns the active runtime, or nil if the Unit has no runtime.
+func pickActiveRuntime(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) *runtimelink.Contact {
+	var active *runtimelink.Contact
+	for i := range contacts {
+		c := &contacts[i]
+		switch {
+		case c.Gone:
+		case c.UID == unit.Status.RuntimePodUID:
+			// It has replaced all older ones.
+			active = c
+		case c.Reported.StoodDown:
+		case active == nil || follows(c, active, unit, young):
+			active = c
+		}
+	}
+	return active
+}
+
+// follows reports whether a younger runtime takes over from the active runtime.
+// An older runtime never takes over. So an older one may have been the active runtime, and a younger one has not.
+func follows(c, active *runtimelink.Contact, unit *v1alpha1.Unit, young bool) bool {
+	switch named := active.UID == unit.Status.RuntimePodUID; {
+	case named && young && !active.InContact:
+		return false
+	case !operates(active):
+		return c.InContact || !named
+	default:
+		return c.InContact && c.Reported.CanReplace(active.Reported) && betweenSequences(unit, active.Reported, c.Reported)
+	}
+}
+
+// operates reports whether a runtime answers and has not stood down.
+func operates(c *runtimelink.Contact) bool { return c.InContact && !c.Gone && !c.Reported.StoodDown }
+
+// betweenSequences reports whether the active runtime can change without the loss of a step. The reported states are not enough: it may be
+// about to begin a sequence, or the status may not have its result yet.
+func betweenSequences(unit *v1alpha1.Unit, active, standby runtimeapi.ReportedState) bool {
+	if unit.Spec.Sequences == nil {
+		return true
+	}
+	state := stateOf(unit)
+	knowsState := func(r runtimeapi.ReportedState) bool { return r.Desired != nil && r.Desired.State == state }
+	if !knowsState(active) || !knowsState(standby) || active.Latch != nil {
+		return false
+	}
+	return !effective.HasSteps(unit, state) || stoppedFromIdle(unit) || stepsEnded(unit)
+}
+
+// mayWrite reports whether a runtime may still act as the active runtime.
+func mayWrite(c, active *runtimelink.Contact) bool {
+	isStandby := active != nil && !c.Gone && !c.Created.Before(active.Created)
+	if c.Reported.StoodDown || isStandby {
+		return false
+	}
+	desired := c.Reported.Desired
+	return desired == nil || desired.ActiveRuntime == "" || desired.ActiveRuntime == string(c.UID)
+}
+
+// contestedFor returns how long another runtime can still write users' values.
+func contestedFor(contacts []runtimelink.Contact, active *runtimelink.Contact) time.Duration {
+	remaining := time.Duration(0)
+	for i := range contacts {
+		if c := &contacts[i]; (active == nil || c.UID != active.UID) && mayWrite(c, active) {
+			remaining = max(remaining, writesEnd-c.Silent)
+		}
+	}
+	return remaining
+}
+
+// contested reports whether the active runtime has to wait. With spec.onRuntimeLost Hold it waits until the former runtime has ended, or a
+// user overrides that.
+func (r runtime) contested(unit *v1alpha1.Unit) bool {
+	return !r.established && (r.contestedFor > 0 || len(r.awaitedEnd(unit)) > 0)
+}
+
+// awaitedEnd returns the former runtimes that must end before the Unit runs again.
+func (r runtime) awaitedEnd(unit *v1alpha1.Unit) []former {
+	if unit.Spec.OnRuntimeLost != v1alpha1.RuntimeLostHold || r.established {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.formers), func(f former) bool {
+		return slices.ContainsFunc(unit.Status.Overridden, func(o v1alpha1.OverriddenObject) bool {
+			return o.Kind == v1alpha1.OverriddenPod && o.Name == f.pod && o.UID == f.uid
+		})
+	})
+}
+
+func (f former) describe() string {
+	return fmt.Sprintf("the former runtime %s may still run", f.pod)
+}
+
+// runtimeCauses returns the causes of a hold that come from the Unit's runtimes.
+func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
+	if !d.holdable() {
+		return nil
+	}
+	if d.runtime.contestedFor > 0 && !d.runtime.established {
+		d.recheckIn(d.runtime.contestedFor)
+	}
+	if formers := d.runtime.awaitedEnd(d.unit); len(formers) > 0 {
+		return systemCause(v1alpha1.ObjectRuntime, nil, formers[0].describe())
+	}
+	if d.runtime.inContact {
+		if over := d.runtime.reported.Overwritten; len(over) > 0 && d.runtime.reportsOn(d.unit) {
+			return systemCause(v1alpha1.ObjectOutputs, nil,
+				"a former runtime may have stopped the equipment. These tags show the safe state: "+tagNames(over))
+		}
+		return nil
+	}
+	if d.runtime.awaited {
+		d.recheckIn(awaitLimit)
+		return nil
+	}
+	limit := d.unknownHoldAfter()
+	since := d.status.LastTransitionTime
+	c := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeReady)
+	if c == nil || c.Reason != v1alpha1.ReasonRuntimeUnreachable {
+		since = nil
+	} else if since == nil || since.Before(&c.LastTransitionTime) {
+		since = &c.LastTransitionTime
+	}
+	if limit <= 0 || !d.elapsed(limit, min(d.runtime.lostFor, d.inState), since) {
+		return nil
+	}
+	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
+}
+
+func tagNames(keys []runtimeapi.TagKey) string { return joinSome(qualifiedNames(keys)) }

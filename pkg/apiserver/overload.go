@@ -21,8 +21,8 @@ const (
 	largeStrategicPatch = 4 << 10
 	// maxLarge is the number of large requests that may wait. Each takes up to 3 MiB.
 	maxLarge = 64
-	// largeTurn is the time after which the next large request does not wait any longer, for example for a slow client.
-	largeTurn = 2 * time.Second
+	// maxLockTime is the time after which the next large request does not wait any longer, for example for a slow client.
+	maxLockTime = 2 * time.Second
 )
 
 // limitLargeBodies processes only one write with a large body at a time. Then it pauses for as long as the write took. To decode,
@@ -30,7 +30,7 @@ const (
 // of other tenants. The server's own writes do not wait: a fault must be stored at once.
 func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer, maxBytes int64) http.Handler {
 	places := make(chan struct{}, maxLarge)
-	turn := make(chan struct{}, 1)
+	lock := make(chan struct{}, 1)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		large := int64(largeBody)
 		if mediaType(r) == string(types.StrategicMergePatchType) {
@@ -42,7 +42,7 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 			handler.ServeHTTP(w, r)
 			return
 		}
-		// A slow client must not delay others: its turn begins after the server has read the whole body.
+		// A slow client must not delay others: it gets the lock after the server has read the whole body.
 		if body, err := readBody(r, maxBytes); err == nil && int64(len(body)) >= large {
 			select {
 			case places <- struct{}{}:
@@ -53,13 +53,13 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 				return
 			}
 			select {
-			case turn <- struct{}{}:
+			case lock <- struct{}{}:
 				began := time.Now()
-				end := time.AfterFunc(largeTurn, func() { <-turn })
+				end := time.AfterFunc(maxLockTime, func() { <-lock })
 				defer func() {
 					// Caches, controllers and the garbage collector work on the object afterwards, for about as long again.
 					if took := time.Since(began); end.Stop() {
-						end.Reset(min(took, largeTurn-took))
+						end.Reset(min(took, maxLockTime-took))
 					}
 				}()
 			case <-r.Context().Done(): // The handler reports it.

@@ -17,10 +17,10 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 )
 
-// Requests with large bodies take turns. Other requests do not wait for them.
+// Requests with large bodies run one at a time. Other requests do not wait for them.
 //
 // Req: I-08
-func TestLargeBodiesTakeTurns(t *testing.T) {
+func TestLargeBodiesRunOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now, most atomic.Int32
 		handler := limitLargeBodies(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -69,6 +69,6 @@ func TestLargeBodiesTakeTurns(t *testing.T) {
 			assert.Equal(t, http.StatusOK, code, "%s by %s", verb, name)
 		}
 		clients.Wait()
-		time.Sleep(largeTurn)
+		time.Sleep(maxLockTime)
 	})
 }

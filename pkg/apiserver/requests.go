@@ -19,7 +19,7 @@ import (
 const (
 	// maxSelectorBytes limits a selector, because the server compares each of its terms with each object.
 	maxSelectorBytes = 4096
-	// maxDeleteBytes limits the options of a deletion, which does not wait for its turn as large writes do.
+	// maxDeleteBytes limits the options of a deletion, which does not wait for the lock of large writes.
 	maxDeleteBytes = 4096
 	// maxCopyBytes limits the bytes that the copy operations of one JSON patch add.
 	maxCopyBytes = 64 << 10

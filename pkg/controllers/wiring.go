@@ -48,7 +48,7 @@ type shared struct {
 	nodes            caches.Nodes
 
 	tracker       *failure.Tracker
-	rollout       *hosted.Rollout       // networkprobe and unitruntime take turns
+	rollout       *hosted.Rollout       // networkprobe and unitruntime share its slots
 	probeProblems networkprobe.Problems // networkprobe → iomodule
 
 	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe

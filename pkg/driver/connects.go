@@ -25,13 +25,13 @@ type ConnectLimit struct {
 	granted             uint64
 }
 
-// Turn is the position of one peer among the waiting ones. Its zero value is ready to use.
-type Turn struct{ last uint64 }
+// QueuePosition is the position of one peer among the waiting ones. Its zero value is ready to use.
+type QueuePosition struct{ last uint64 }
 
 type waiter struct {
-	suspect bool
-	turn    *Turn
-	ready   chan struct{}
+	suspect  bool
+	position *QueuePosition
+	ready    chan struct{}
 }
 
 // NewConnectLimit returns a limit with n places, n ≥ 1.
@@ -41,8 +41,8 @@ func NewConnectLimit(n int) *ConnectLimit {
 
 // Place is the right to establish a connection until Release.
 type Place struct {
-	limit *ConnectLimit
-	turn  *Turn
+	limit    *ConnectLimit
+	position *QueuePosition
 
 	// Guarded by the limit's mu.
 	suspect, occupied, released, dialling bool
@@ -50,15 +50,15 @@ type Place struct {
 
 // Acquire waits for a place to connect to peer until ctx ends. suspect means that the peer did not answer last time.
 // The caller must release the place. Errors have ReasonNotMeasured, or ReasonTimeout for a suspect.
-func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, turn *Turn) (*Place, error) {
-	p := &Place{limit: l, turn: turn}
+func (l *ConnectLimit) Acquire(ctx context.Context, peer string, suspect bool, position *QueuePosition) (*Place, error) {
+	p := &Place{limit: l, position: position}
 	if err := p.acquire(ctx, suspect); err != nil {
 		reason := ReasonNotMeasured
 		if suspect {
 			// There is no new information, and the last state was no response.
 			reason = ReasonTimeout
 		}
-		return nil, &Error{Reason: reason, Err: fmt.Errorf("no turn to connect to %s: %w", peer, err)}
+		return nil, &Error{Reason: reason, Err: fmt.Errorf("no free slot to connect to %s: %w", peer, err)}
 	}
 	return p, nil
 }
@@ -68,7 +68,7 @@ func (p *Place) acquire(ctx context.Context, suspect bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	w := &waiter{suspect: suspect, turn: p.turn, ready: make(chan struct{})}
+	w := &waiter{suspect: suspect, position: p.position, ready: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.grant()
@@ -109,7 +109,7 @@ func (l *ConnectLimit) grant() {
 			}
 			best := l.waiting[next]
 			healthier := best.suspect && !w.suspect
-			waitedLonger := best.suspect == w.suspect && w.turn.last < best.turn.last
+			waitedLonger := best.suspect == w.suspect && w.position.last < best.position.last
 			if healthier || waitedLonger {
 				next = i
 			}
@@ -120,7 +120,7 @@ func (l *ConnectLimit) grant() {
 		w := l.waiting[next]
 		l.waiting = append(l.waiting[:next], l.waiting[next+1:]...)
 		l.granted++
-		w.turn.last = l.granted
+		w.position.last = l.granted
 		l.inUse++
 		if w.suspect {
 			l.suspectInUse++

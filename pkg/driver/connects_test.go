@@ -18,7 +18,7 @@ func TestSuspectPeersLeavePlaces(t *testing.T) {
 		acquire := func(suspect bool) (*Place, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			defer cancel()
-			return limit.Acquire(ctx, "peer", suspect, &Turn{})
+			return limit.Acquire(ctx, "peer", suspect, &QueuePosition{})
 		}
 		var places []*Place
 		take := func(n int, suspect bool) {
@@ -45,7 +45,7 @@ func TestSuspectPeersLeavePlaces(t *testing.T) {
 		assert.Empty(t, limit.waiting, "after all were released")
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		_, err = limit.Acquire(ended, "peer", false, &Turn{})
+		_, err = limit.Acquire(ended, "peer", false, &QueuePosition{})
 		assert.ErrorIs(t, err, context.Canceled)
 	})
 }
@@ -54,18 +54,18 @@ func TestSuspectPeersLeavePlaces(t *testing.T) {
 func TestOrderOfConnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := NewConnectLimit(1)
-		turns := make([]Turn, 3)
-		for i := range turns {
-			place, err := limit.Acquire(t.Context(), "peer", true, &turns[i])
+		positions := make([]QueuePosition, 3)
+		for i := range positions {
+			place, err := limit.Acquire(t.Context(), "peer", true, &positions[i])
 			require.NoError(t, err)
 			place.Release()
 		}
-		holder, err := limit.Acquire(t.Context(), "peer", false, &Turn{})
+		holder, err := limit.Acquire(t.Context(), "peer", false, &QueuePosition{})
 		require.NoError(t, err)
 		order := make(chan string, 9)
-		wait := func(name string, suspect bool, turn *Turn) {
+		wait := func(name string, suspect bool, position *QueuePosition) {
 			go func() {
-				place, err := limit.Acquire(t.Context(), "peer", suspect, turn)
+				place, err := limit.Acquire(t.Context(), "peer", suspect, position)
 				if err != nil {
 					t.Error(err)
 					return
@@ -75,11 +75,11 @@ func TestOrderOfConnects(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		wait("third", true, &turns[2])
-		wait("first", true, &turns[0])
-		wait("second", true, &turns[1])
-		wait("never", true, &Turn{})
-		wait("healthy", false, &turns[2])
+		wait("third", true, &positions[2])
+		wait("first", true, &positions[0])
+		wait("second", true, &positions[1])
+		wait("never", true, &QueuePosition{})
+		wait("healthy", false, &positions[2])
 		holder.Release()
 		for _, want := range []string{"healthy", "never", "first", "second", "third"} {
 			assert.Equal(t, want, <-order)
@@ -100,7 +100,7 @@ func TestSlowConnectReleasesPlace(t *testing.T) {
 				return nil, ctx.Err()
 			}
 		}
-		place, err := limit.Acquire(t.Context(), "peer", true, &Turn{})
+		place, err := limit.Acquire(t.Context(), "peer", true, &QueuePosition{})
 		require.NoError(t, err)
 		dialled := make(chan error)
 		go func() {
@@ -111,7 +111,7 @@ func TestSlowConnectReleasesPlace(t *testing.T) {
 			dialled <- err
 		}()
 		began := time.Now()
-		other, err := limit.Acquire(t.Context(), "peer", true, &Turn{})
+		other, err := limit.Acquire(t.Context(), "peer", true, &QueuePosition{})
 		took := time.Since(began)
 		require.NoError(t, err, "want dialPatience and no error")
 		assert.Equal(t, dialPatience, took)

@@ -18,7 +18,7 @@ func TestMaybeDone(t *testing.T) {
 		{"refused by the device", &Error{Reason: ReasonDeviceFailure, Answered: true}, false},
 		{"timeout reported by the device", &Error{Reason: ReasonTimeout, Answered: true}, false},
 		{"connection refused", &Error{Reason: ReasonRefused}, false},
-		{"no turn on the line", &Error{Reason: ReasonNotMeasured}, false},
+		{"a busy line", &Error{Reason: ReasonNotMeasured}, false},
 		{"the value does not fit", &Error{Reason: ReasonConfigurationError}, false},
 		{"the probe cannot be reached", &Error{Reason: ReasonProbeUnavailable}, false},
 		{"no answer", &Error{Reason: ReasonTimeout}, true},

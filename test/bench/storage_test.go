@@ -19,10 +19,10 @@ import (
 const (
 	// writers is the number of clients that write at the same time.
 	writers = 16
-	// rounds is the number of turns of each server. Alternating turns spread other load on the machine over both.
+	// rounds is how often each server is measured. The servers alternate, to spread other load on the machine over both.
 	rounds = 4
-	// turnModules is the number of IOModules that a server gets in one turn.
-	turnModules = 300
+	// roundModules is the number of IOModules that a server gets in one round.
+	roundModules = 300
 	// lists is the number of lists per server.
 	lists = 5
 )
@@ -73,9 +73,9 @@ func BenchmarkCreate(b *testing.B) {
 	clear(took)
 	clear(used)
 	for range rounds {
-		round(turnModules)
+		round(roundModules)
 	}
-	rate := func(took time.Duration) float64 { return rounds * turnModules / took.Seconds() }
+	rate := func(took time.Duration) float64 { return rounds * roundModules / took.Seconds() }
 	peerRow(b, "create with a controller's status", rate(took["ours"]), "/s", "CRD", rate(took["twin"]), atLeast(1.2))
 	peerRow(b, "the same, if the CRD gets a status too", rate(took["ours"]), "/s",
 		"CRD", rate(took["twin"]+took["twin-status"]), atLeast(1.2))

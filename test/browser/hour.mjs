@@ -35,8 +35,8 @@ await run(async page => {
   }
   const places = ['unit/line-0007', 'devices', 'devices/line-0400', 'alarms', 'unit/line-0900', 'plant']
   for (let quarter = 1; quarter <= 4; quarter++) {
-    for (let turn = 0; received < (quarter * updates) / 4; turn++) {
-      await open(places[turn % places.length])
+    for (let visit = 0; received < (quarter * updates) / 4; visit++) {
+      await open(places[visit % places.length])
       for (let i = 0; i < 20; i++) {
         await page.evaluate(() => scrollBy(0, 900))
         await page.waitForTimeout(50)

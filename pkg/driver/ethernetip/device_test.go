@@ -634,7 +634,7 @@ func TestConnectionOfPreviousRun(t *testing.T) {
 }
 
 // Req: P-13
-func TestModuleWithoutTurnIsNotMeasured(t *testing.T) {
+func TestModuleOnBusyLineIsNotMeasured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
 		drv := newDriver()

@@ -206,7 +206,7 @@ func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 		if err := e.recentFailure(ctx, d, waitingSince); err != nil {
 			return err
 		}
-		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no turn on the line to %s", e.address)}
+		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("the line to %s stayed busy", e.address)}
 	}
 	defer e.line.Release()
 	if d.closed.Load() {

@@ -13,8 +13,8 @@ const (
 	// maxBits and maxRegisters are the maximum sizes of one read.
 	maxBits      = 2000
 	maxRegisters = 125
-	// maxTurns is how often one block waits for its turn on a busy line.
-	maxTurns = 3
+	// maxWaits is how often one block waits for a busy line.
+	maxWaits = 3
 	// maxSilences is how many reads in a row may time out. A device may ignore one unknown channel. After several, the link is the cause.
 	maxSilences = 3
 	// verifyTime limits the verification, together with half of the context's remaining time. Later channels are listed without
@@ -143,7 +143,7 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 		var raw []byte
 		var err error
 		var took time.Duration
-		for range maxTurns {
+		for range maxWaits {
 			started := time.Now()
 			raw, err = d.fetch(ctx, r, purpose{more: true, optional: true})
 			took = time.Since(started)

@@ -498,7 +498,7 @@ func TestWaitToConnectIsNotMeasured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
 		limit := driver.NewConnectLimit(1)
-		place, err := limit.Acquire(t.Context(), "peer", false, &driver.Turn{})
+		place, err := limit.Acquire(t.Context(), "peer", false, &driver.QueuePosition{})
 		require.NoError(t, err)
 		d := open(t, New(network.Dial, limit), Config{Endpoint: dev.Endpoint(), UnitID: 1})
 		mustFail(t, d, driver.ReasonNotMeasured)

@@ -76,7 +76,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	}
 	dev.verify = c.Verify
 	dev.writes = c.Writes
-	dev.rewriter = &rewriter{device: dev, turn: make(chan struct{}, 1)}
+	dev.rewriter = &rewriter{device: dev, lock: make(chan struct{}, 1)}
 	for _, channel := range c.Channels {
 		if r, err := dev.readRequest(channel); err == nil && channel.Access != driver.AccessWrite {
 			dev.probe = r

@@ -63,7 +63,7 @@ type missedRequest struct {
 //   - Holds go first, and always get their full timeout. Units that responded last time go next.
 //   - After a unit has failed, all silent or doubtful units share one timeout.
 //   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout.
-//   - If a request gets no turn, that counts against the device only if nothing behind the endpoint responded meanwhile.
+//   - If a request does not get the line, that counts against the device only if nothing behind the endpoint responded meanwhile.
 //
 // A gateway handles one request at a time. While it waits for a missing unit, no other unit can respond. So the time of a request starts
 // when the gateway has finished the earlier ones, and silent units are asked less often (load.go).
@@ -149,7 +149,7 @@ type query struct {
 	more bool
 }
 
-// exchange sends a query and parses its reply. d's timeout starts when it is its turn on the line.
+// exchange sends a query and parses its reply. d's timeout starts when it gets the line.
 func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	if d.otherFraming() {
 		return driver.ConfigurationError(
@@ -163,7 +163,7 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	waitingSince := time.Now()
-	if err := e.takeTurn(ctx, d, q, interrupt); err != nil {
+	if err := e.acquireLine(ctx, d, q, interrupt); err != nil {
 		return err
 	}
 	defer e.line.Release()
@@ -192,9 +192,9 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	return err
 }
 
-// takeTurn waits for the line, as long as ctx leaves time for the request. Waiting does not count against the device, unless the whole
+// acquireLine waits for the line, as long as ctx leaves time for the request. Waiting does not count against the device, unless the whole
 // endpoint is silent meanwhile.
-func (e *endpoint) takeTurn(ctx context.Context, d *device, q query, interrupt context.CancelCauseFunc) error {
+func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrupt context.CancelCauseFunc) error {
 	waitingSince := time.Now()
 	hold := driver.IsForHold(ctx)
 	waitCtx := ctx
@@ -234,7 +234,7 @@ func (e *endpoint) takeTurn(ctx context.Context, d *device, q query, interrupt c
 	case hopeless():
 		return &driver.Error{Reason: driver.ReasonTimeout, Err: fmt.Errorf("no unit at %s responds", e.address)}
 	}
-	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no turn on the line to %s", e.address)}
+	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("the line to %s stayed busy", e.address)}
 }
 
 // mustAwaitGateway reports whether u is silent and the gateway still works on older requests. A late reply can change this at any time.

@@ -24,8 +24,8 @@ const (
 // rewriter writes values together with their neighbours: blocks, and parts of registers by read-modify-write.
 type rewriter struct {
 	device *device
-	// turn has one element from a read until its write has ended. It also guards the other fields.
-	turn   chan struct{}
+	// lock has one element from a read until its write has ended. It also guards the other fields.
+	lock   chan struct{}
 	recent []change
 	// reads counts the answered reads of the present write.
 	reads int
@@ -41,8 +41,8 @@ type change struct {
 // write sends a block with the data of one value, which is from encode.
 func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, data []byte) error {
 	select {
-	case w.turn <- struct{}{}:
-		defer func() { <-w.turn }()
+	case w.lock <- struct{}{}:
+		defer func() { <-w.lock }()
 	case <-ctx.Done():
 		return notWritten(plan, ctx.Err())
 	}
@@ -56,7 +56,7 @@ func (w *rewriter) write(ctx context.Context, plan *address.Rewrite, r request, 
 	return err
 }
 
-// readAndWrite does the work of write. The caller has the turn.
+// readAndWrite does the work of write. The caller holds the lock.
 func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r request, data []byte) error {
 	before, err := w.readSettled(ctx, plan)
 	if err = cmp.Or(err, ctx.Err()); err != nil {

@@ -43,8 +43,8 @@ type connection struct {
 	opener      opener
 	credentials Credentials
 	connects    *driver.ConnectLimit
-	// turnToConnect is the connection's position among all that wait for a place to connect.
-	turnToConnect driver.Turn
+	// connectPosition is the connection's position among all that wait for a place to connect.
+	connectPosition driver.QueuePosition
 
 	ctx     context.Context // ends with the last device
 	cancel  context.CancelFunc
@@ -151,7 +151,7 @@ func (c *connection) acquire(ctx context.Context) (s *session, fresh bool, err e
 		default:
 			if !unreachable {
 				return nil, true, &driver.Error{
-					Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no turn to connect to %s: %w", c.opener.hostPort, ctx.Err()),
+					Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no free slot to connect to %s: %w", c.opener.hostPort, ctx.Err()),
 				}
 			}
 		}
@@ -234,7 +234,7 @@ func (c *connection) open(ctx context.Context, a *attempt, unreachable bool) {
 
 // connect waits for a place and opens the session.
 func (c *connection) connect(ctx context.Context, a *attempt, unreachable bool, secrets secrets) (*session, error) {
-	place, err := c.connects.Acquire(ctx, c.opener.hostPort, unreachable, &c.turnToConnect)
+	place, err := c.connects.Acquire(ctx, c.opener.hostPort, unreachable, &c.connectPosition)
 	if err != nil {
 		return nil, err
 	}

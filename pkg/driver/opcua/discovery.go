@@ -110,7 +110,7 @@ func (c *connection) browse(ctx context.Context) (leave func(), err error) {
 		return func() { <-c.browsing }, nil
 	case <-ctx.Done():
 		return nil, &driver.Error{
-			Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no turn to browse %s: %w", c.opener.hostPort, ctx.Err()),
+			Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no free slot to browse %s: %w", c.opener.hostPort, ctx.Err()),
 		}
 	}
 }

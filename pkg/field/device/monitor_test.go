@@ -19,7 +19,7 @@ import (
 
 var (
 	silent      = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no answer")}
-	notMeasured = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("no turn")}
+	notMeasured = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
 	connect     = []error{nil, nil}
 	lose        = []error{silent, silent, silent}
 	loseSoon    = `"failureThreshold":1,"successThreshold":1`

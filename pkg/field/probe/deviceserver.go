@@ -49,7 +49,7 @@ func (p *Probe) handleDevices(mux *http.ServeMux) {
 func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.CheckRequest) (any, error) {
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
-	result, err := callInTurn(ctx, p, to, driver.Device.Check)
+	result, err := callAsReader(ctx, p, to, driver.Device.Check)
 	return probeapi.CheckResponse{
 		Reason: result.Reason, Message: result.Message, Health: result.Health, Readiness: result.Readiness, Mode: result.Mode,
 		Error: probeapi.DeviceErrorOf(err),
@@ -59,7 +59,7 @@ func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.C
 func (p *Probe) serveIdentify(ctx context.Context, to probeapi.Target, r probeapi.CheckRequest) (any, error) {
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
-	identity, err := callInTurn(ctx, p, to, driver.Device.Identify)
+	identity, err := callAsReader(ctx, p, to, driver.Device.Identify)
 	return probeapi.IdentifyResponse{Identity: identity, Error: probeapi.DeviceErrorOf(err)}, err
 }
 
@@ -205,8 +205,8 @@ func replacingErrorIfEnded(s *supervisor, err error) error {
 	return err
 }
 
-// callInTurn makes a call that only reads. It takes turns with the device's checks and other readers, unless it is for a hold.
-func callInTurn[A any](
+// callAsReader makes a call that only reads. It waits for the device's checks and other readers, unless it is for a hold.
+func callAsReader[A any](
 	ctx context.Context, p *Probe, to probeapi.Target, do func(driver.Device, context.Context) (A, error),
 ) (result A, err error) {
 	s, ctx, leave, err := p.share(ctx, to)
@@ -219,14 +219,14 @@ func callInTurn[A any](
 		s.lastUnitRead.Store(new(s.clock.Now()))
 	}
 	if !driver.IsForHold(ctx) {
-		if err := s.turns.beginRead(ctx); err != nil {
+		if err := s.precedence.beginRead(ctx); err != nil {
 			return result, err
 		}
 		defer func() {
 			if driver.IsForCondition(ctx) {
 				s.RecordBeside(err)
 			}
-			s.turns.endRead(ctx, err)
+			s.precedence.endRead(ctx, err)
 		}()
 	}
 	defer s.Recover(&err)
@@ -249,7 +249,7 @@ func (p *Probe) readShared(ctx context.Context, to probeapi.Target, channels []p
 	return results, nil
 }
 
-// readValues reads the values of the channels on a page, in turns with the device's checks and other readers.
+// readValues reads the values of the channels on a page, between the device's checks and other readers.
 func (p *Probe) readValues(ctx context.Context, page *probeapi.ChannelPage) []reading.Result {
 	var spec v1alpha1.IOModuleSpec
 	portion := reading.Portion
@@ -276,7 +276,7 @@ func (s *supervisor) readByUnits() bool {
 
 // readDevice reads channels over the connection that supervises the device.
 func (p *Probe) readDevice(ctx context.Context, to probeapi.Target, channels []driver.Channel) ([]driver.Sample, error) {
-	return callInTurn(ctx, p, to, func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) })
+	return callAsReader(ctx, p, to, func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) })
 }
 
 func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.WriteRequest, value any) (err error) {

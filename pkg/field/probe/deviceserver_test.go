@@ -138,7 +138,7 @@ func TestWritesAreExecutedOnceAndInOrder(t *testing.T) {
 		answers := make([]string, 3)
 		others.Go(func() { _, answers[0] = post(t, url+probeapi.WritePath("uid-a"), write(1, "first")) })
 		<-began
-		// The second write waits for its turn while the third one arrives.
+		// The second write waits for the lock while the third one arrives.
 		others.Go(func() { _, answers[1] = post(t, url+probeapi.WritePath("uid-a"), write(2, "second")) })
 		time.Sleep(50 * time.Millisecond)
 		others.Go(func() { _, answers[2] = post(t, url+probeapi.WritePath("uid-a"), write(3, "hold")) })

@@ -14,8 +14,8 @@ import (
 
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
 // its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
-//   - readers take turns, and none starts while a check waits or runs;
-//   - readers of conditions take their own turns, beside the others. They also start while a check waits, because that may be long;
+//   - readers run one at a time, and none starts while a check waits or runs;
+//   - readers of conditions have their own queue, beside the others. They also start while a check waits, because that may be long;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - while checks get no response, readers fail at once without asking the device.
 //
@@ -32,9 +32,9 @@ type precedence struct {
 	silence error
 }
 
-// readers are readers that take turns.
+// readers is a queue of readers that run one at a time.
 type readers struct {
-	// waiting is sorted by age. Each receives nil when its turn comes, or an error.
+	// waiting is sorted by age. Each receives nil when it may start, or an error.
 	waiting []chan error
 	// done is closed when the current reader has finished. It is nil without one.
 	done chan struct{}
@@ -110,25 +110,25 @@ func (p *precedence) endCheck(err error) {
 	})
 }
 
-// beginRead waits for a reader's turn. It returns the device's error if the device is known to be silent.
+// beginRead waits until a reader may start. It returns the device's error if the device is known to be silent.
 func (p *precedence) beginRead(ctx context.Context) error {
 	r := p.readersOf(ctx)
-	turn := make(chan error, 1)
-	p.update(func() { r.waiting = append(r.waiting, turn) })
+	admitted := make(chan error, 1)
+	p.update(func() { r.waiting = append(r.waiting, admitted) })
 	select {
-	case err := <-turn:
+	case err := <-admitted:
 		return err
 	case <-ctx.Done():
 	}
 	waits := false
 	p.update(func() {
-		i := slices.Index(r.waiting, turn)
+		i := slices.Index(r.waiting, admitted)
 		if waits = i >= 0; waits {
 			r.waiting = slices.Delete(r.waiting, i, i+1)
 		}
 	})
-	if !waits && <-turn == nil {
-		// The turn came at the same moment: pass it on.
+	if !waits && <-admitted == nil {
+		// It was admitted at the same moment: let the next one start.
 		p.endRead(ctx, nil)
 	}
 	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not read: other readers took all the time")}

@@ -239,7 +239,7 @@ func (p *Probe) startSupervisor(e replacement) {
 		episode:       p.nextEpisode,
 		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
 		sharing:       newSharing(),
-		turns:         newPrecedence(),
+		precedence:    newPrecedence(),
 	}
 	s.generation.Store(m.Generation)
 	s.state = unmeasuredState(m, p.options.Clock.Now())

@@ -122,7 +122,7 @@ func refuses(context.Context) (driver.Answer, error) {
 }
 
 func notMeasured(context.Context) (driver.Answer, error) {
-	return driver.Answer{}, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("no turn")}
+	return driver.Answer{}, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("busy line")}
 }
 
 // site is a probe with fake devices, by endpoint.

@@ -57,8 +57,8 @@ const maxWriters = 64
 
 // writeOrder orders the writes to one module. It stays when the supervisor is replaced.
 type writeOrder struct {
-	// turn has one element while a client writes.
-	turn chan struct{}
+	// lock has one element while a client writes.
+	lock chan struct{}
 
 	mu sync.Mutex
 	// newest is the highest sequence number of each client. clients are sorted by their first write.
@@ -67,10 +67,10 @@ type writeOrder struct {
 }
 
 func newWriteOrder() *writeOrder {
-	return &writeOrder{turn: make(chan struct{}, 1), newest: map[string]uint64{}}
+	return &writeOrder{lock: make(chan struct{}, 1), newest: map[string]uint64{}}
 }
 
-// enter registers a write, so that earlier writes of the client are no longer executed, and waits for its turn.
+// enter registers a write, so that earlier writes of the client are no longer executed, and waits for the lock.
 func (o *writeOrder) enter(ctx context.Context, client string, sequence uint64) (leave func(), err *driver.Error) {
 	o.mu.Lock()
 	newest, known := o.newest[client]
@@ -89,11 +89,11 @@ func (o *writeOrder) enter(ctx context.Context, client string, sequence uint64) 
 	o.mu.Unlock()
 
 	select {
-	case o.turn <- struct{}{}:
+	case o.lock <- struct{}{}:
 	case <-ctx.Done():
 		return nil, &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: earlier writes took all the time")}
 	}
-	leave = func() { <-o.turn }
+	leave = func() { <-o.lock }
 	o.mu.Lock()
 	newest = o.newest[client]
 	o.mu.Unlock()

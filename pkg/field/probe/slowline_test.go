@@ -27,7 +27,7 @@ import (
 
 // serialBus is a gateway in fake time. It handles one request at a time for all connections.
 type serialBus struct {
-	turn chan struct{}
+	lock chan struct{}
 
 	mu sync.Mutex
 	// answer is the time for a response. missing is how long the gateway waits for a missing unit. warmUp is how long it ignores requests
@@ -39,7 +39,7 @@ type serialBus struct {
 }
 
 func newSerialBus(answer time.Duration) *serialBus {
-	return &serialBus{turn: make(chan struct{}, 1), answer: answer, dead: map[byte]bool{}}
+	return &serialBus{lock: make(chan struct{}, 1), answer: answer, dead: map[byte]bool{}}
 }
 
 func (b *serialBus) set(change func()) {
@@ -84,7 +84,7 @@ func (b *serialBus) serve(conn net.Conn, connected time.Time) {
 		}
 	}()
 	for request := range requests {
-		b.turn <- struct{}{}
+		b.lock <- struct{}{}
 		b.mu.Lock()
 		dead := b.dead[request[6]]
 		silent := b.silent
@@ -94,7 +94,7 @@ func (b *serialBus) serve(conn net.Conn, connected time.Time) {
 		}
 		b.mu.Unlock()
 		time.Sleep(takes)
-		<-b.turn
+		<-b.lock
 		reply := append([]byte{}, request[:8]...)
 		switch {
 		case silent:

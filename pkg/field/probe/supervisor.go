@@ -35,7 +35,7 @@ type supervisor struct {
 	episode       func() string
 	discovery     discovery
 	sharing       *sharing
-	turns         *precedence
+	precedence    *precedence
 	writes        *writeOrder
 
 	// generation is the newest generation with the same supervision.
@@ -103,7 +103,7 @@ func (s *supervisor) wait(ctx context.Context, d time.Duration) bool {
 			return false
 		case o := <-s.discovery.results:
 			s.recordDiscovery(s.clock.Now(), o)
-		case <-s.turns.checkNow:
+		case <-s.precedence.checkNow:
 			return true
 		case <-timer.C():
 			return true
@@ -115,11 +115,11 @@ func (s *supervisor) wait(ctx context.Context, d time.Duration) bool {
 func (s *supervisor) step(ctx context.Context, started time.Time) {
 	var answer driver.Answer
 	err := s.Call(ctx, 0, func(ctx context.Context) (err error) {
-		s.turns.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
+		s.precedence.beginCheck(ctx, s.clock, s.module.Spec.Probe.Timeout.Duration)
 		answer, err = s.device.Check(ctx)
 		return err
 	})
-	s.turns.endCheck(err)
+	s.precedence.endCheck(err)
 	if ctx.Err() != nil {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// Portion is the usual number of channels in one read. Between two portions, checks of the device and other clients have their turn.
+	// Portion is the usual number of channels in one read. Between two portions, checks of the device and other clients get the line.
 	Portion = 25
 	// readTime is the time after which no new portion starts.
 	readTime = 10 * time.Second

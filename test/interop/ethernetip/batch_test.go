@@ -24,7 +24,7 @@ func TestGroupReadsMatchSingleReads(t *testing.T) {
 	for i := range 300 {
 		names = append(names, fmt.Sprintf("Tag%04d", i))
 	}
-	theirs := run(t, order{Host: host, Slot: 2, Connected: true, Group: names})
+	theirs := run(t, clientInput{Host: host, Slot: 2, Connected: true, Group: names})
 	require.Empty(t, theirs.Error)
 	require.NotEmpty(t, fmt.Sprintf("%x", d.Services()))
 	require.Len(t, theirs.Values, len(names))

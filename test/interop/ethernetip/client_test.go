@@ -76,8 +76,8 @@ func controller(t *testing.T) *ethernetiptest.Device {
 	return d
 }
 
-// order is the input of client.js.
-type order struct {
+// clientInput is the input of client.js.
+type clientInput struct {
 	Host       string         `json:"host"`
 	Slot       int            `json:"slot"`
 	Connected  bool           `json:"connected"`
@@ -87,8 +87,8 @@ type order struct {
 	Structures []string       `json:"structures,omitempty"`
 }
 
-// outcome is the output of client.js.
-type outcome struct {
+// clientOutput is the output of client.js.
+type clientOutput struct {
 	Error    string `json:"error"`
 	Identity struct {
 		Name    string `json:"name"`
@@ -107,7 +107,7 @@ type outcome struct {
 	Structures map[string]map[string]any `json:"structures"`
 }
 
-func run(t *testing.T, o order) outcome {
+func run(t *testing.T, o clientInput) clientOutput {
 	t.Helper()
 	argument, err := json.Marshal(o)
 	require.NoError(t, err)
@@ -115,7 +115,7 @@ func run(t *testing.T, o order) outcome {
 	defer cancel()
 	output, err := exec.CommandContext(ctx, "node", filepath.Join("client", "client.js"), string(argument)).Output()
 	require.NoError(t, err, "client.js")
-	var got outcome
+	var got clientOutput
 	lines := strings.Split(strings.TrimSpace(string(output)), "\n")
 	require.NoError(t, json.Unmarshal([]byte(lines[len(lines)-1]), &got), "client.js printed %q", output)
 	return got
@@ -148,7 +148,7 @@ func TestStEthernetIPAndDriverSeeSameController(t *testing.T) {
 			require.NoError(t, err)
 			// Each client must read what the other writes.
 			require.NoError(t, ours.(discoverer).Write(t.Context(), driver.Channel{Address: "Counts[4]"}, int32(1234)))
-			theirs := run(t, order{
+			theirs := run(t, clientInput{
 				Host: host, Slot: 2, Connected: connected,
 				Write: map[string]any{"Tag0007": 77, "Mixer.Speed": 4.25, "Program:Other.Step": -5},
 				Read: []string{
@@ -194,7 +194,7 @@ func TestStEthernetIPAndDriverSeeSameController(t *testing.T) {
 
 // compareTags checks that both clients list the same tags with the same types. st-ethernet-ip lists structures as tags,
 // our driver lists their members.
-func compareTags(t *testing.T, ours driver.Device, theirs outcome) {
+func compareTags(t *testing.T, ours driver.Device, theirs clientOutput) {
 	t.Helper()
 	list, err := ours.(discoverer).Channels(t.Context(), 0)
 	require.NoError(t, err, "channels")
@@ -240,7 +240,7 @@ func TestStEthernetIPIsRefusedLikeOurDriver(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.prepare()
-			assert.NotEmpty(t, run(t, order{Host: host, Slot: c.slot, Connected: true}).Error, "st-ethernet-ip connected")
+			assert.NotEmpty(t, run(t, clientInput{Host: host, Slot: c.slot, Connected: true}).Error, "st-ethernet-ip connected")
 			drv := ethernetip.New((&net.Dialer{}).DialContext, driver.NewConnectLimit(20), 1)
 			ours, err := drv.Open(ethernetip.Config{Endpoint: d.Endpoint(), Path: fmt.Sprintf("1,%d", c.slot)})
 			require.NoError(t, err)

@@ -16,8 +16,8 @@ const (
 	maxReplacements = 10
 	// replacementTime is the time after which the next replacement does not wait for one any longer.
 	replacementTime = 2 * time.Minute
-	// TurnCheck is the time until the next attempt of a pod that waits for its turn.
-	TurnCheck = 2 * time.Second
+	// SlotCheck is the time until the next attempt of a pod that waits for a slot of the Rollout.
+	SlotCheck = 2 * time.Second
 )
 
 // Rollout decides when running pods are replaced after a change of their spec, or because their node is drained. Only a few are replaced
@@ -93,7 +93,7 @@ func SameSpec(have, want *corev1.Pod) bool {
 	return have.Annotations[fieldpod.SpecHashAnnotation] == want.Annotations[fieldpod.SpecHashAnnotation]
 }
 
-// KeepSpec makes Decide accept the spec of a pod that waits for its turn.
+// KeepSpec makes Decide accept the spec of a pod that waits for a slot of the Rollout.
 func KeepSpec(have, want *corev1.Pod) {
 	want.Annotations[fieldpod.SpecHashAnnotation] = have.Annotations[fieldpod.SpecHashAnnotation]
 }

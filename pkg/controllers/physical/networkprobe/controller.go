@@ -53,7 +53,7 @@ type Options struct {
 	CertificateErrors *watch.Topic[string]
 	// Problems takes the reasons why probes have no pod.
 	Problems *Problems
-	// Rollout contains the turns in which probes and runtimes are replaced.
+	// Rollout has the slots in which probes and runtimes are replaced.
 	Rollout *hosted.Rollout
 	// PlanMove returns what the Units need of the next node of a shared probe. It returns false while they cannot do without the probe.
 	PlanMove func(probe *corev1.Pod) (Move, bool)

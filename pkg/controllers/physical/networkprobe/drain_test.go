@@ -197,7 +197,7 @@ func TestProbeLeavesWhenAnotherNodeHasItsImage(t *testing.T) {
 	p.c.Rollout.Begin("runtime", mixer)
 	p.expect("a runtime moves")
 	p.c.Rollout.End("runtime", mixer)
-	p.expect("its turn", "delete pod network-io-probe", "create pod network-io-probe")
+	p.expect("a free slot", "delete pod network-io-probe", "create pod network-io-probe")
 	assert.Equal(t, []string{"edge-5"}, allowedNodes(p.pod(BaseName)))
 	assert.False(t, p.c.Rollout.Begin("runtime", mixer), "a runtime may move while the probe is away")
 	p.start(BaseName, "edge-5")

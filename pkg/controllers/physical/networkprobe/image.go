@@ -26,7 +26,7 @@ const imageKind = fieldpod.Kind("image")
 func ImagePodName(probe string) string { return probe + "-image" }
 
 // replace prepares the replacement of a probe whose spec changed, for example its image, or whose node is drained. The probe must wait
-// until its next node has the image, and until it is its turn. Until then, want gets the present spec.
+// until its next node has the image, and until the rollout has a slot for it. Until then, want gets the present spec.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
 	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
@@ -56,7 +56,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 		return 0, nil
 	}
 	hosted.KeepSpec(have, want)
-	return hosted.TurnCheck, err
+	return hosted.SlotCheck, err
 }
 
 // followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.
@@ -69,14 +69,14 @@ func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.
 	case have == nil || !hosted.Unschedulable(have):
 		return 0, nil
 	case c.Clock.Since(have.CreationTimestamp.Time) < hosted.RecreateInterval:
-		return hosted.TurnCheck, nil
+		return hosted.SlotCheck, nil
 	default:
 		// Without any probe, the Units would be held for certain.
-		return hosted.TurnCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
+		return hosted.SlotCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
 	}
 }
 
-// endReplacement gives up the turn of a probe, and deletes its image pod.
+// endReplacement frees the slot of a probe, and deletes its image pod.
 func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Pod) error {
 	c.Rollout.End(c.objects.Program, work.Key(probe))
 	if image == nil || image.DeletionTimestamp != nil {

@@ -49,7 +49,7 @@ func (c *Controller) leave(ctx context.Context, configMap *corev1.ConfigMap, ima
 	if prepared && err == nil && c.Rollout.Begin(c.objects.Program, work.Key(have)) {
 		err = c.objects.DeletePod(ctx, have, false, "its node is drained")
 	}
-	return hosted.TurnCheck, err
+	return hosted.SlotCheck, err
 }
 
 // checkingImagePod returns an image pod that connects to devices. It has the size of a small probe, so its node has room for one.

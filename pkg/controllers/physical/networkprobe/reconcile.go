@@ -254,10 +254,10 @@ func (c *Controller) ensure(
 		probe.Owner = hosted.Owner("Controller", s.controller)
 	}
 	want := fieldpod.Build(probe)
-	turn, replaceErr := c.replace(ctx, configMap, pod, want)
+	recheck, replaceErr := c.replace(ctx, configMap, pod, want)
 	hosted.AvoidMaintenance(c.Nodes, want, false)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
-	after = hosted.Earliest(after, turn)
+	after = hosted.Earliest(after, recheck)
 	if err := errors.Join(replaceErr, err); err != nil {
 		return after, err
 	}

@@ -324,7 +324,7 @@ func TestProbeIsReplacedWhenItsNewImageIsPulled(t *testing.T) {
 	p.c.Rollout.Begin("runtime", types.NamespacedName{Namespace: ns, Name: "mixer"})
 	p.expect("a runtime of the namespace is being replaced")
 	p.c.Rollout.End("runtime", types.NamespacedName{Namespace: ns, Name: "mixer"})
-	p.expect("its turn", "delete pod network-io-probe", "create pod network-io-probe")
+	p.expect("a free slot", "delete pod network-io-probe", "create pod network-io-probe")
 	probe := p.pod(BaseName)
 	assert.Equal(t, "io-probe:v2", probe.Spec.Containers[0].Image)
 	assert.Equal(t, []string{"edge-1"}, allowedNodes(probe))

@@ -42,7 +42,7 @@ type config struct {
 	// content is what the file was made of.
 	content content
 	// problem is set if the file has the former tags and modules.
-	problem problem
+	problem deployProblem
 }
 
 // tooLarge reports whether the file exceeds a limit.

@@ -61,7 +61,7 @@ type Options struct {
 	Silence hosted.Silence
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
 	CertificateErrors *watch.Topic[string]
-	// Rollout contains the turns in which probes and runtimes are replaced.
+	// Rollout has the slots in which probes and runtimes are replaced.
 	Rollout  *hosted.Rollout
 	Recorder record.EventRecorder
 }

@@ -20,26 +20,26 @@ import (
 // The ConfigMap is the memory of a Unit's hold plan. So a former plan also reaches a new runtime, and survives a restart of the server.
 
 // keepsFormerPlan returns why the former content stays in force, or no problem.
-func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit, former, wanted content) (problem, error) {
+func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit, former, wanted content) (deployProblem, error) {
 	removed, unresolved := former.holdPlan().Missing(wanted.holdPlan())
 	if former.Unit.UID != string(cached.UID) || len(removed)+len(unresolved) == 0 {
-		return problem{}, nil
+		return deployProblem{}, nil
 	}
 	// The cache may not know yet that the Unit runs.
 	unit, err := c.Client.Units(cached.Namespace).Get(ctx, cached.Name, metav1.GetOptions{})
 	if err != nil {
-		return problem{}, fmt.Errorf("state of Unit %s/%s: %w", cached.Namespace, cached.Name, err)
+		return deployProblem{}, fmt.Errorf("state of Unit %s/%s: %w", cached.Namespace, cached.Name, err)
 	}
 	switch needs := planNeedsOf(unit); {
 	case needs.allOutputs && len(removed) > 0:
-		return problem{
+		return deployProblem{
 			v1alpha1.ReasonOutputsLeaving, "An edit removes the output of " + describeTags(removed) + ". The Unit is held first",
 		}, nil
 	case needs.completePlan && len(unresolved) > 0:
-		return problem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) + ", or its IOModule, profile or channel," +
+		return deployProblem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) + ", or its IOModule, profile or channel," +
 			" is missing or invalid. The runtime keeps its former configuration until you correct that, or the Unit is Idle"}, nil
 	default:
-		return problem{}, nil
+		return deployProblem{}, nil
 	}
 }
 

@@ -89,9 +89,9 @@ func (c *Controller) podsOf(unit types.NamespacedName) []*corev1.Pod {
 func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) (observedState, error) {
 	named := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.UID == unit.Status.RuntimePodUID })
 	s := observedState{second: len(pods) > 1}
-	if c.waitsForTurn(unit, pods, want) {
+	if c.waitsForSlot(unit, pods, want) {
 		s.keepsSpec = true
-		s.after = hosted.TurnCheck
+		s.after = hosted.SlotCheck
 		want = want.DeepCopy()
 		hosted.KeepSpec(pods[0], want)
 	}
@@ -160,8 +160,8 @@ func (s observedState) keeps(pod *corev1.Pod) bool {
 	return pod == s.have || pod == s.slow || handsOver
 }
 
-// waitsForTurn reports whether a runtime keeps its present spec for now, because others are being replaced.
-func (c *Controller) waitsForTurn(unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) bool {
+// waitsForSlot reports whether a runtime keeps its present spec for now, because others are being replaced.
+func (c *Controller) waitsForSlot(unit *v1alpha1.Unit, pods []*corev1.Pod, want *corev1.Pod) bool {
 	if len(pods) != 1 {
 		return false
 	}
@@ -188,7 +188,7 @@ func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1
 	case len(standbys) > 0 || c.Rollout.Begin(c.objects.Program, work.Key(unit)):
 		return true
 	default:
-		s.after = hosted.Earliest(s.after, hosted.TurnCheck)
+		s.after = hosted.Earliest(s.after, hosted.SlotCheck)
 		return false
 	}
 }

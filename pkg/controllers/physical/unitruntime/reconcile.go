@@ -69,7 +69,7 @@ func (c *Controller) delete(ctx context.Context, pods []*corev1.Pod, configMap *
 // The returned problem is nil if the runtime was not checked.
 func (c *Controller) ensure(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
-) (time.Duration, *problem, error) {
+) (time.Duration, *deployProblem, error) {
 	certificateErr := c.certificates.ensure(ctx, unit.Namespace)
 	if certificateErr != nil && len(pods) == 0 {
 		// A new pod cannot start without the Secret.
@@ -81,7 +81,7 @@ func (c *Controller) ensure(
 
 func (c *Controller) ensureRuntime(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
-) (time.Duration, *problem, error) {
+) (time.Duration, *deployProblem, error) {
 	name := fieldpod.RuntimeName(unit.Name)
 	want := fieldpod.Build(fieldpod.Pod{
 		Namespace: unit.Namespace, Name: name, Config: name, Kind: fieldpod.Unit, Image: c.Image, Template: c.Template,
@@ -151,7 +151,7 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 // The former pod runs until the status names the standby runtime; then it is deleted.
 func (c *Controller) ensurePods(
 	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
-) (time.Duration, problem, error) {
+) (time.Duration, deployProblem, error) {
 	if s.former != nil {
 		want.Name = fieldpod.TakeoverName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
@@ -168,7 +168,7 @@ func (c *Controller) ensurePods(
 		p = s.moving()
 	}
 	if p.reason == "" && s.noDestination {
-		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
+		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
 	}
 	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }
@@ -176,9 +176,9 @@ func (c *Controller) ensurePods(
 // ensurePod creates, updates or deletes the pod that is or becomes the runtime.
 func (c *Controller) ensurePod(
 	ctx context.Context, unit *v1alpha1.Unit, s observedState, want *corev1.Pod,
-) (time.Duration, problem, error) {
+) (time.Duration, deployProblem, error) {
 	have := s.have
-	p := problem{}
+	p := deployProblem{}
 	if s.keepsSpec && have != nil {
 		hosted.KeepSpec(have, want)
 	}
@@ -193,7 +193,7 @@ func (c *Controller) ensurePod(
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
 		case hosted.IsRefusal(err):
-			p = problem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
+			p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
 		}
@@ -211,7 +211,7 @@ func (c *Controller) ensurePod(
 	}
 	if hosted.Unschedulable(have) {
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
-		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
+		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
 	}
 	if hosted.LacksRoom(have) {
 		p.message = hosted.NoRoom(have)

@@ -12,43 +12,43 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// problem is the reason and message of a runtime that is not as wanted. The zero value means no problem.
-type problem struct{ reason, message string }
+// deployProblem is the reason and message of a runtime that is not as wanted. The zero value means no problem.
+type deployProblem struct{ reason, message string }
 
-func tooLarge(c config, runs bool) problem {
+func tooLarge(c config, runs bool) deployProblem {
 	effect := "The Unit has no runtime"
 	if runs {
 		effect = "The runtime keeps its last configuration"
 	}
-	return problem{v1alpha1.ReasonConfigTooLarge, fmt.Sprintf(
+	return deployProblem{v1alpha1.ReasonConfigTooLarge, fmt.Sprintf(
 		"The configuration has %d KiB (%d KiB compressed), the limit is %d KiB (%d KiB compressed). %s. "+
 			"Move some of the %d tags to another Unit",
 		(c.text+1023)>>10, (len(c.file)+1023)>>10, MaxUnpackedBytes>>10, MaxConfigBytes>>10, effect, c.tags)}
 }
 
-func nameConflict(kind, name string) problem {
-	return problem{v1alpha1.ReasonRuntimeNameTaken, fmt.Sprintf(
+func nameConflict(kind, name string) deployProblem {
+	return deployProblem{v1alpha1.ReasonRuntimeNameTaken, fmt.Sprintf(
 		"%s %s does not belong to fieldplane, but the Unit's runtime needs its name. Rename or delete it", kind, name)}
 }
 
 // replaced is the problem of a runtime that is lost.
-func (s observedState) replaced() problem {
+func (s observedState) replaced() deployProblem {
 	reason := v1alpha1.ReasonRuntimeReplaced
 	if s.cause == causeNodeLost {
 		reason = v1alpha1.ReasonRuntimeNodeLost
 	}
-	return problem{reason, notice.Sentence(s.message) + ". A new runtime starts"}
+	return deployProblem{reason, notice.Sentence(s.message) + ". A new runtime starts"}
 }
 
 // moving is the problem of a runtime that hands over to another one.
-func (s observedState) moving() problem {
-	return problem{
+func (s observedState) moving() deployProblem {
+	return deployProblem{
 		v1alpha1.ReasonRuntimeMoving, notice.Sentence(s.message) + ". Another runtime takes over when it is connected to all devices",
 	}
 }
 
 // recordConditions updates the conditions ReferencesResolved and RuntimeDeployed, and sends an Event for a new problem.
-func (c *Controller) recordConditions(ctx context.Context, unit *v1alpha1.Unit, p problem) error {
+func (c *Controller) recordConditions(ctx context.Context, unit *v1alpha1.Unit, p deployProblem) error {
 	conditions := slices.Clone(unit.Status.Conditions)
 	changed := false
 	set := func(condition metav1.Condition) {

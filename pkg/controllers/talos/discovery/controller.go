@@ -112,7 +112,7 @@ func (c *Controller) Run(ctx context.Context) error {
 			work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: writeTimeout, Reconcile: c.reconcileUnswept}.Run(ctx,
 				c.unswept)
 		},
-		c.sweepInTurn)
+		c.runSweeps)
 }
 
 // clusterAdded handles a new cluster, or initially one that existed before this process started.

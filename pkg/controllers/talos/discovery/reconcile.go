@@ -18,24 +18,24 @@ import (
 // sweepStep names the sweeps in failures.
 const sweepStep = "sweep"
 
-// sweepInTurn sweeps the clusters that are due, one at a time, until ctx ends.
-func (c *Controller) sweepInTurn(ctx context.Context) {
+// runSweeps sweeps the clusters that are due, one at a time, until ctx ends.
+func (c *Controller) runSweeps(ctx context.Context) {
 	for {
-		turnCtx, t := c.schedule.next(ctx)
-		if t == nil {
+		jobCtx, j := c.schedule.next(ctx)
+		if j == nil {
 			return
 		}
 		var (
 			rest     *sweep
 			periodic bool
 		)
-		err := failure.Guard(ctx, sweepStep, failure.TalosCluster.Named(t.key), func() error {
-			rest, periodic = c.sweep(turnCtx, t)
+		err := failure.Guard(ctx, sweepStep, failure.TalosCluster.Named(j.key), func() error {
+			rest, periodic = c.sweep(jobCtx, j)
 			return nil
 		})
-		c.schedule.done(t, rest)
+		c.schedule.done(j, rest)
 		if periodic || err != nil {
-			c.schedule.addAfter(t.key, Interval)
+			c.schedule.addAfter(j.key, Interval)
 		}
 	}
 }
@@ -43,21 +43,21 @@ func (c *Controller) sweepInTurn(ctx context.Context) {
 // sweep asks all candidates of a cluster once. If it is suspended, it returns the rest.
 // periodic is true if the cluster needs periodic sweeps.
 // A cluster that is paused or has no ranges is swept after its next change.
-func (c *Controller) sweep(ctx context.Context, t *turn) (rest *sweep, periodic bool) {
-	logger := klog.FromContext(ctx).WithValues("cluster", t.key)
+func (c *Controller) sweep(ctx context.Context, j *job) (rest *sweep, periodic bool) {
+	logger := klog.FromContext(ctx).WithValues("cluster", j.key)
 	ctx = klog.NewContext(ctx, logger)
-	cluster := c.Clusters.ByKey(t.key)
+	cluster := c.Clusters.ByKey(j.key)
 	if cluster == nil || !needsSweeps(cluster) {
 		return nil, false // The cluster does not exist, or needs no sweep.
 	}
-	s := t.suspendedSweep
+	s := j.suspendedSweep
 	if s == nil {
 		candidates, _ := readiness(cluster)
-		s = c.newSweep(cluster, candidates, t.urgent)
+		s = c.newSweep(cluster, candidates, j.urgent)
 		c.findings.remember(cluster, c.Clock.Now())
 	}
 
-	done := c.runWithProgress(ctx, s, t.suspend)
+	done := c.runWithProgress(ctx, s, j.suspend)
 	if ctx.Err() != nil {
 		return nil, false // Stopped. A change of the cluster has requested the next sweep.
 	}

@@ -13,22 +13,22 @@ import (
 //
 // A sweep is periodic, or urgent because the ranges changed or a user requested it. An urgent sweep starts at once. It replaces the current
 // sweep of its cluster, or suspends the periodic sweep of another cluster, which continues later and cannot be suspended again. A cluster
-// cannot overtake a waiting periodic sweep twice, so every cluster gets its turn.
+// cannot overtake a waiting periodic sweep twice, so every cluster is swept.
 type schedule struct {
 	clock clock.Clock
 	// wake makes next check again.
 	wake chan struct{}
 
 	mu sync.Mutex
-	// due has at most one waiting turn for each cluster.
-	due     map[types.NamespacedName]turn
-	running *turn
-	// lastStart has the start of the last turn of each cluster.
+	// due has at most one waiting job for each cluster.
+	due     map[types.NamespacedName]job
+	running *job
+	// lastStart has the start of the last job of each cluster.
 	lastStart map[types.NamespacedName]time.Time
 }
 
-// turn allows a cluster to sweep.
-type turn struct {
+// job is a planned or running sweep of a cluster.
+type job struct {
 	key types.NamespacedName
 	// dueAt is the time at which it is due.
 	dueAt  time.Time
@@ -43,16 +43,16 @@ type turn struct {
 	stopped, suspended bool
 }
 
-func (t *turn) stop() {
-	t.stopped = true
-	t.cancel()
+func (j *job) stop() {
+	j.stopped = true
+	j.cancel()
 }
 
 func newSchedule(clk clock.Clock) *schedule {
 	return &schedule{
 		clock:     clk,
 		wake:      make(chan struct{}, 1),
-		due:       make(map[types.NamespacedName]turn),
+		due:       make(map[types.NamespacedName]job),
 		lastStart: make(map[types.NamespacedName]time.Time),
 	}
 }
@@ -70,7 +70,7 @@ func (s *schedule) addUrgent(key types.NamespacedName, changed bool) {
 	if waiting, ok := s.due[key]; ok && waiting.urgent {
 		at = waiting.dueAt
 	}
-	s.due[key] = turn{key: key, dueAt: at, urgent: true}
+	s.due[key] = job{key: key, dueAt: at, urgent: true}
 	switch running := s.running; {
 	case running == nil:
 	case running.key == key:
@@ -91,17 +91,17 @@ func (s *schedule) addPeriodic(key types.NamespacedName) { s.addAfter(key, 0) }
 func (s *schedule) addAfter(key types.NamespacedName, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.put(turn{key: key, dueAt: s.clock.Now().Add(d)})
+	s.put(job{key: key, dueAt: s.clock.Now().Add(d)})
 }
 
-func (s *schedule) put(t turn) {
-	if _, ok := s.due[t.key]; !ok {
-		s.due[t.key] = t
+func (s *schedule) put(j job) {
+	if _, ok := s.due[j.key]; !ok {
+		s.due[j.key] = j
 	}
 	s.signal()
 }
 
-// drop ends the turns of a cluster that needs no sweep.
+// drop ends the jobs of a cluster that needs no sweep.
 func (s *schedule) drop(key types.NamespacedName) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,12 +119,12 @@ func (s *schedule) forget(key types.NamespacedName) {
 	delete(s.lastStart, key)
 }
 
-// next waits for the next turn and returns it with its context. The turn is nil when ctx ends. Call done before the next call.
-func (s *schedule) next(ctx context.Context) (context.Context, *turn) {
+// next waits for the next job and returns it with its context. The job is nil when ctx ends. Call done before the next call.
+func (s *schedule) next(ctx context.Context) (context.Context, *job) {
 	for ctx.Err() == nil {
-		turnCtx, t, wait := s.begin(ctx)
-		if t != nil {
-			return turnCtx, t
+		jobCtx, j, wait := s.begin(ctx)
+		if j != nil {
+			return jobCtx, j
 		}
 		var timer clock.Timer
 		var elapsed <-chan time.Time
@@ -144,45 +144,45 @@ func (s *schedule) next(ctx context.Context) (context.Context, *turn) {
 	return ctx, nil
 }
 
-// begin returns the turn that is due, or the time until the next one. 0 means that none is planned.
-func (s *schedule) begin(ctx context.Context) (context.Context, *turn, time.Duration) {
+// begin returns the job that is due, or the time until the next one. 0 means that none is planned.
+func (s *schedule) begin(ctx context.Context) (context.Context, *job, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.clock.Now()
-	t, wait := s.first(now)
-	if t == nil {
+	j, wait := s.first(now)
+	if j == nil {
 		return ctx, nil, wait
 	}
-	delete(s.due, t.key)
-	if t.suspendedSweep == nil {
-		s.lastStart[t.key] = now
+	delete(s.due, j.key)
+	if j.suspendedSweep == nil {
+		s.lastStart[j.key] = now
 	}
-	t.suspend = make(chan struct{})
-	ctx, t.cancel = context.WithCancel(ctx)
-	s.running = t
-	return ctx, t, 0
+	j.suspend = make(chan struct{})
+	ctx, j.cancel = context.WithCancel(ctx)
+	s.running = j
+	return ctx, j, 0
 }
 
-func (s *schedule) first(now time.Time) (*turn, time.Duration) {
-	var urgent, periodic *turn
+func (s *schedule) first(now time.Time) (*job, time.Duration) {
+	var urgent, periodic *job
 	// Sort equal times by name, because the order of a map is random.
-	earlier := func(a, b *turn) bool {
+	earlier := func(a, b *job) bool {
 		return b == nil || a.dueAt.Before(b.dueAt) || (a.dueAt.Equal(b.dueAt) && a.key.String() < b.key.String())
 	}
 	var wait time.Duration
-	for _, t := range s.due {
-		if delay := t.dueAt.Sub(now); delay > 0 {
+	for _, j := range s.due {
+		if delay := j.dueAt.Sub(now); delay > 0 {
 			if wait == 0 || delay < wait {
 				wait = delay
 			}
-		} else if !t.urgent && earlier(&t, periodic) {
-			periodic = &t
+		} else if !j.urgent && earlier(&j, periodic) {
+			periodic = &j
 		}
 	}
 
-	for _, t := range s.due {
-		if t.urgent && (periodic == nil || s.lastStart[t.key].Before(periodic.dueAt)) && earlier(&t, urgent) {
-			urgent = &t
+	for _, j := range s.due {
+		if j.urgent && (periodic == nil || s.lastStart[j.key].Before(periodic.dueAt)) && earlier(&j, urgent) {
+			urgent = &j
 		}
 	}
 	if urgent != nil {
@@ -191,14 +191,14 @@ func (s *schedule) first(now time.Time) (*turn, time.Duration) {
 	return periodic, wait
 }
 
-// done ends a turn. A suspended sweep continues at its cluster's next turn.
-func (s *schedule) done(t *turn, rest *sweep) {
+// done ends a job. A suspended sweep continues at its cluster's next job.
+func (s *schedule) done(j *job, rest *sweep) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.cancel()
+	j.cancel()
 	s.running = nil
-	if rest != nil && !t.stopped {
-		s.put(turn{key: t.key, dueAt: t.dueAt, suspendedSweep: rest})
+	if rest != nil && !j.stopped {
+		s.put(job{key: j.key, dueAt: j.dueAt, suspendedSweep: rest})
 	}
 }
 

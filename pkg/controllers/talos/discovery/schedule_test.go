@@ -30,7 +30,7 @@ func key(name string) types.NamespacedName {
 // Each script lists events and the expected next sweep. Only "+1s" moves the time. Each "take" ends at "done", or at
 // "rest" if the sweep was suspended.
 // Req: T-10
-func TestNextTurn(t *testing.T) {
+func TestNextJob(t *testing.T) {
 	for _, c := range []struct{ name, script string }{
 		{"no cluster", "none"},
 		{"earliest due cluster first", "known a; +1s; known b; take a periodic; done; take b periodic"},
@@ -69,7 +69,7 @@ func TestNextTurn(t *testing.T) {
 				s := newSchedule(clock.RealClock{})
 				var (
 					ctx   context.Context
-					taken *turn
+					taken *job
 				)
 				for step := range strings.SplitSeq(c.script, "; ") {
 					words := strings.Fields(step)

@@ -17,7 +17,7 @@ type Dialer struct {
 	// Unreachable makes other peers connect first. Connect sets it after a failed dial, and the driver resets it.
 	Unreachable bool
 
-	turn driver.Turn
+	position driver.QueuePosition
 }
 
 // Connect dials within the timeout of a module, and returns the deadline for the first request. It calls onFailure, which may be nil, if
@@ -28,7 +28,7 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure f
 
 	deadline := time.Now().Add(timeout)
 	waitCtx, cancel := context.WithDeadline(ctx, deadline)
-	place, err := d.Limit.Acquire(waitCtx, d.Address, suspect, &d.turn)
+	place, err := d.Limit.Acquire(waitCtx, d.Address, suspect, &d.position)
 	cancel()
 	if err != nil {
 		return nil, deadline, err

@@ -115,18 +115,18 @@ type Line struct {
 
 type waiter struct {
 	Request
-	turn chan struct{}
+	granted chan struct{}
 }
 
 // Acquire waits for the line until ctx ends or waiting is hopeless.
 func (l *Line) Acquire(ctx context.Context, r Request) error {
-	w := &waiter{Request: r, turn: make(chan struct{})}
+	w := &waiter{Request: r, granted: make(chan struct{})}
 	l.mu.Lock()
 	l.waiting = append(l.waiting, w)
 	l.mu.Unlock()
 	for !l.poll(w) {
 		select {
-		case <-w.turn:
+		case <-w.granted:
 		case <-ctx.Done():
 			l.leave(w)
 			return ctx.Err()
@@ -166,7 +166,7 @@ func patience(hold, current Request) time.Duration {
 	return max(limit, current.Usual*3/2) + PollPeriod
 }
 
-// leave removes a waiter. If its turn came at the same moment, it passes the turn on.
+// leave removes a waiter. If it got the line at the same moment, it passes the line on.
 func (l *Line) leave(w *waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,7 +219,7 @@ func (l *Line) grant() {
 	case class == Suspect || class == HoldWrite || firstHoldRead:
 		l.overtakes = 0
 	case class == Condition && l.previous != Condition:
-		// The count stays, so that suspect devices still get their turn.
+		// The count stays, so that suspect devices still get the line.
 	case overtaken >= 0 && class != delayed && l.overtakes >= maxOvertakes:
 		next = overtaken
 		l.overtakes = 0
@@ -230,7 +230,7 @@ func (l *Line) grant() {
 	l.previous = l.current.Class
 	l.started = now
 	l.waiting = slices.Delete(l.waiting, next, next+1)
-	close(l.current.turn)
+	close(l.current.granted)
 }
 
 // UsedByHoldSince reports whether a hold has had the line since a time.

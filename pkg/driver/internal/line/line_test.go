@@ -58,28 +58,28 @@ func TestHoldGoesFirstAfterAnyOvertakes(t *testing.T) {
 	for before := range 2 * maxOvertakes {
 		synctest.Test(t, func(t *testing.T) {
 			var l Line
-			turns := make(chan Class, 1)
+			grants := make(chan Class, 1)
 			join := func(class Class) {
 				go func() {
 					if l.Acquire(t.Context(), Request{Class: class}) == nil {
-						turns <- class
+						grants <- class
 					}
 				}()
 				synctest.Wait()
 			}
 			join(HoldSuspect)
-			<-turns
+			<-grants
 			for range before {
 				join(Suspect)
 				join(HoldSuspect)
 				l.Release()
-				<-turns
+				<-grants
 			}
 			for _, want := range []Class{HoldRead, HoldWrite} {
 				join(HoldRead)
 				join(want)
 				l.Release()
-				assert.Equal(t, want, <-turns, "after %d requests", before)
+				assert.Equal(t, want, <-grants, "after %d requests", before)
 			}
 		})
 	}

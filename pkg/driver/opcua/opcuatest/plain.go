@@ -42,7 +42,7 @@ func (c *plainChannel) serve(ctx context.Context) error {
 		switch kind := string(header[:4]); {
 		case kind == "CLOF":
 			return nil
-		case !c.server.turn(ctx):
+		case !c.server.delayReply(ctx):
 		case kind == "HELF":
 			err = c.send("ACKF", uacp.DefaultServerACK)
 		default:

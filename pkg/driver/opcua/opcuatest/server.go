@@ -172,8 +172,8 @@ func (s *Server) count(n func() int) int {
 	return n()
 }
 
-// turn waits for the configured delay and reports whether to send a reply.
-func (s *Server) turn(ctx context.Context) bool {
+// delayReply waits for the configured delay and reports whether to send a reply.
+func (s *Server) delayReply(ctx context.Context) bool {
 	s.mu.Lock()
 	blackhole := s.blackhole
 	delay := s.delay
@@ -202,7 +202,7 @@ func (s *Server) serve(ctx context.Context, tcp *net.TCPConn, id uint32) error {
 	if len(hello) < 4 || string(hello[:4]) != "HELF" {
 		return errors.New("no hello")
 	}
-	for !s.turn(ctx) {
+	for !s.delayReply(ctx) {
 		// Receive only to detect the end of the connection.
 		if _, err := conn.Receive(); err != nil {
 			return err
@@ -236,7 +236,7 @@ func (s *Server) serve(ctx context.Context, tcp *net.TCPConn, id uint32) error {
 		s.mu.Lock()
 		s.requests++
 		s.mu.Unlock()
-		if !s.turn(ctx) {
+		if !s.delayReply(ctx) {
 			continue
 		}
 		response := s.respond(channel, request)

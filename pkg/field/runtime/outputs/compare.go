@@ -46,10 +46,12 @@ const (
 	unreachable
 )
 
-// problem explains why an output is not known to have its hold value. The zero value is none.
-type problem struct{ reason, message string }
+// outputProblem explains why an output is not known to have its hold value. The zero value is none.
+type outputProblem struct{ reason, message string }
 
-func problemOf(err error) problem { return problem{string(driver.ReasonOf(err)), driver.CauseOf(err)} }
+func problemOf(err error) outputProblem {
+	return outputProblem{string(driver.ReasonOf(err)), driver.CauseOf(err)}
+}
 
 // circumstances are the inputs of compare that do not come from writes and readings.
 type circumstances struct {
@@ -61,15 +63,15 @@ type circumstances struct {
 	// readPeriod is the time between two reads. A reading counts until it is older than maxAge.
 	readPeriod, maxAge time.Duration
 	// lost is why no path reaches the device.
-	lost problem
+	lost outputProblem
 	// halted is why the readings of the device confirm nothing.
-	halted problem
+	halted outputProblem
 }
 
 // comparison is the result of compare.
 type comparison struct {
 	state state
-	problem
+	outputProblem
 	// safe is true if the output has its hold value now, as far as the device can show it.
 	safe bool
 	// write and read are true if they are due. An urgent read goes first on the line, because the state depends on it.
@@ -88,26 +90,26 @@ func compare(h history, c circumstances) comparison {
 	unreadable := !c.readable || h.readFailures >= failureThreshold
 
 	switch {
-	case c.lost != problem{}:
+	case c.lost != outputProblem{}:
 		result.state = unreachable
-		result.problem = c.lost
-	case c.halted != problem{} && h.response != notSent:
+		result.outputProblem = c.lost
+	case c.halted != outputProblem{} && h.response != notSent:
 		result.state = unreachable
-		result.problem = c.halted
+		result.outputProblem = c.halted
 	case readback == holdValue && h.difference == "":
 		result.state = confirmed
 	case readback != holdValue && (h.response == refused || h.silences >= failureThreshold):
 		result.state = differs
-		result.problem = h.failure
+		result.outputProblem = h.failure
 	case h.difference != "":
 		result.state = differs
-		result.problem = problem{runtimeapi.ReasonNotKept, h.difference}
+		result.outputProblem = outputProblem{runtimeapi.ReasonNotKept, h.difference}
 	case h.response == accepted && h.wasRead && (unreadable || h.readback != nothing):
 		result.state = unreachable
-		result.problem = problem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
+		result.outputProblem = outputProblem{string(runtimeapi.DeviceUnreadable), "the output can no longer be read"}
 	case h.interrupted:
 		result.state = unreachable
-		result.problem = problem{"Interrupted", "the device may have restarted since the write"}
+		result.outputProblem = outputProblem{"Interrupted", "the device may have restarted since the write"}
 	case h.response == accepted && unreadable:
 		result.state = sent
 	}
@@ -122,7 +124,7 @@ func withoutSupervision(c comparison, h history, attempted bool) comparison {
 	awaitsResult := c.state == pending && (c.write || h.response == accepted)
 	if c.state != confirmed && c.state != sent && !awaitsResult {
 		c.state = unreachable
-		c.problem = problem{runtimeapi.ReasonOutOfService, "the device is out of service"}
+		c.outputProblem = outputProblem{runtimeapi.ReasonOutOfService, "the device is out of service"}
 	}
 	return c
 }

@@ -49,7 +49,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 				t.Fatalf("seed %d: too many writes: %+v", seed, h)
 			case result.write:
 				lastResponse = pick(ignores(), unanswered, pick(refuses(), refused, accepted))
-				h.recordWrite(c.now, lastResponse, problem{reason: "Failed"})
+				h.recordWrite(c.now, lastResponse, outputProblem{reason: "Failed"})
 				if lastResponse != unanswered {
 					answered = append(answered, c.now)
 				}

@@ -15,7 +15,7 @@ type delivery struct {
 	owed, needed bool
 	// triedAt is the end of the last attempt. failure is set if that one failed.
 	triedAt time.Time
-	failure problem
+	failure outputProblem
 	// answers counts the attempts that the device has accepted or refused, and silences the unanswered ones since then.
 	answers, silences int
 	// wasSafe is true if the equipment was safe after the last attempt.
@@ -57,7 +57,7 @@ func (d *delivery) due(s situation) bool {
 	}
 }
 
-func (d *delivery) refused() bool { return d.failure != problem{} && d.silences == 0 }
+func (d *delivery) refused() bool { return d.failure != outputProblem{} && d.silences == 0 }
 
 // undeliverable reports whether the device refuses the commands, or keeps silent. lost is as in situation.
 func (d *delivery) undeliverable(lost bool) bool {
@@ -91,7 +91,7 @@ func (d *delivery) recordSafe(duration time.Duration) {
 	d.wasSafe = true
 	d.next = 0
 	d.silences = 0
-	d.failure = problem{}
+	d.failure = outputProblem{}
 	if duration >= quietTime {
 		d.answers = min(d.answers, 1)
 	}

@@ -28,7 +28,7 @@ const (
 type history struct {
 	// response and failure belong to the last write, which ended at wroteAt.
 	response response
-	failure  problem
+	failure  outputProblem
 	wroteAt  time.Time
 	// writes counts the answered writes, and silences the unanswered ones since then.
 	writes, silences int
@@ -55,7 +55,7 @@ func (h *history) dependsOnRequest() bool {
 }
 
 // recordWrite records a write that ended at a time.
-func (h *history) recordWrite(at time.Time, r response, failure problem) {
+func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.response = r
 	h.failure = failure
 	h.wroteAt = at

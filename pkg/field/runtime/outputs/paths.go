@@ -26,7 +26,7 @@ type paths struct {
 	// otherWorked is true if the last attempt succeeded on the other path.
 	otherWorked bool
 	// lost is why the device is unreachable.
-	lost problem
+	lost outputProblem
 }
 
 // route is one of the paths to a device.
@@ -67,9 +67,9 @@ func (p *paths) due(d *values.Device, now time.Time, tasks work) bool {
 	case p.failures == 0:
 		// While the reader fails, only attempts show whether write-only outputs can still be reached.
 		return (d.State().Failing || d.ProbeAway()) && waited >= 2*readPeriod
-	case p.lost != problem{} && (knownLost(d) || d.Exchanged() != nil):
+	case p.lost != outputProblem{} && (knownLost(d) || d.Exchanged() != nil):
 		return waited >= lostRetry
-	case p.lost != problem{} && d.ProbeAway():
+	case p.lost != outputProblem{} && d.ProbeAway():
 		return waited >= min(retryDelay+2*p.duration, lostRetry)
 	default:
 		return waited >= retryDelay
@@ -82,7 +82,7 @@ func (p *paths) recordFailure(d *values.Device, started, now time.Time, errs map
 	p.duration = now.Sub(started)
 	p.failures++
 	mayRetry := p.failures < maxAttempts && !knownLost(d)
-	if p.lost != (problem{}) || mayRetry {
+	if p.lost != (outputProblem{}) || mayRetry {
 		return
 	}
 	p.lost = problemOf(errs[usualRoute])

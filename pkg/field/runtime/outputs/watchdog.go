@@ -21,7 +21,7 @@ type watchdog struct {
 	count uint64
 	due   time.Time
 	// failure explains why the last value failed. silences is the number of failed attempts in a row.
-	failure  problem
+	failure  outputProblem
 	silences int
 }
 
@@ -82,7 +82,7 @@ func (dog *watchdog) record(started time.Time, result writeResult) {
 		dog.due = started.Add(min(dog.tag.Period, retryDelay))
 		dog.silences++
 		if result.response == refused || dog.silences >= watchdogSilences {
-			dog.failure = problem{result.outcome(), result.problem().message}
+			dog.failure = outputProblem{result.outcome(), result.problem().message}
 		}
 	}
 }

@@ -47,7 +47,7 @@ var (
 	errCanceled = &driver.Error{
 		Reason: reasonSuperseded, Err: errors.New("canceled while it was being sent; it may or may not have been written"),
 	}
-	errNoTurn = &driver.Error{
+	errLocked = &driver.Error{
 		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: an earlier write to the device is still running"),
 	}
 )
@@ -102,9 +102,9 @@ func (r writeResult) superseded() bool { return driver.ReasonOf(r.err) == reason
 // uncertain reports whether the device may or may not have the value.
 func (r writeResult) uncertain() bool { return r.response == unanswered && driver.MaybeDone(r.err) }
 
-func (r writeResult) problem() problem {
+func (r writeResult) problem() outputProblem {
 	if r.err == nil {
-		return problem{}
+		return outputProblem{}
 	}
 	return problemOf(r.err)
 }
@@ -161,7 +161,7 @@ func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func
 		if to.epoch.ctx.Err() != nil {
 			return nil, errSuperseded
 		}
-		return nil, errNoTurn
+		return nil, errLocked
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

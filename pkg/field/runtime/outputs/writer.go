@@ -222,11 +222,11 @@ func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 				result = withoutSupervision(result, o.history, w.hold.attempted)
 			}
 			if o.tag.Problem != "" {
-				result = comparison{state: unreachable, problem: problem{reasonNotWritable, o.tag.Problem}}
+				result = comparison{state: unreachable, outputProblem: outputProblem{reasonNotWritable, o.tag.Problem}}
 			}
 			if m.skipped[o.tag.TagKey] {
 				result = comparison{
-					state: unreachable, problem: problem{runtimeapi.ReasonSkipped, "another tag writes the same output"}, safe: true,
+					state: unreachable, outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"}, safe: true,
 				}
 			}
 			if !yield(o, result) {
@@ -273,7 +273,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 }
 
 // lost returns why no output of the module can be reached. The caller holds the lock.
-func (w *writer) lost() problem {
+func (w *writer) lost() outputProblem {
 	if w.device == nil {
 		return problemOf(w.unusable)
 	}
@@ -298,7 +298,7 @@ func (w *writer) addTo(m controlMode, reported *runtimeapi.ReportedState) {
 		case sent:
 			reported.Sent = append(reported.Sent, o.tag.TagKey)
 		default:
-			entry := entryOf(o.tag, c.problem)
+			entry := entryOf(o.tag, c.outputProblem)
 			entry.Unreachable = c.state == unreachable
 			if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
 				entry.Message = ""
@@ -312,14 +312,14 @@ func (w *writer) addTo(m controlMode, reported *runtimeapi.ReportedState) {
 	for _, o := range w.outputs {
 		limits, _ := w.device.KnownRange(o.tag)
 		if err := checkRange(o.tag, *o.tag.HoldValue, limits); err != nil {
-			reported.OutOfRange = append(reported.OutOfRange, entryOf(o.tag, problem{reasonOutOfRange, err.Error()}))
+			reported.OutOfRange = append(reported.OutOfRange, entryOf(o.tag, outputProblem{reasonOutOfRange, err.Error()}))
 		}
 	}
 	for _, r := range w.config.References {
 		if t := w.config.Tag(r.Tag); r.Write != nil && t != nil && t.IOModule == w.device.Module().Name {
 			limits, _ := w.device.KnownRange(t)
 			if err := checkRange(t, r.Write.Value, limits); err != nil {
-				reported.OutOfRange = append(reported.OutOfRange, entryOf(t, problem{runtimeapi.ReasonStepOutOfRange, err.Error()}))
+				reported.OutOfRange = append(reported.OutOfRange, entryOf(t, outputProblem{runtimeapi.ReasonStepOutOfRange, err.Error()}))
 			}
 		}
 	}
@@ -330,7 +330,7 @@ func (w *writer) addTo(m controlMode, reported *runtimeapi.ReportedState) {
 	}
 }
 
-func entryOf(t *config.Tag, p problem) runtimeapi.HoldWrite {
+func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
 }
 

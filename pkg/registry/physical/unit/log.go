@@ -50,11 +50,11 @@ func logSuperseded(ctx context.Context, unit string, c *physical.UnitCommandReco
 }
 
 // logWrites logs each value of a request. Without outcomes, the error has refused all values.
-func logWrites(ctx context.Context, unit string, request *physical.UnitTags, outcomes []outcome, err error) {
+func logWrites(ctx context.Context, unit string, request *physical.UnitTags, outcomes []tagOutcome, err error) {
 	for i, write := range request.Writes[:min(len(request.Writes), maxWrites)] {
-		var o outcome
+		var o tagOutcome
 		if outcomes == nil {
-			o = outcome{outcome: physical.WriteRefused, message: err.Error()}
+			o = tagOutcome{outcome: physical.WriteRefused, message: err.Error()}
 		} else {
 			o = outcomes[i]
 		}

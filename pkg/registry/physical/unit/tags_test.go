@@ -785,13 +785,13 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 	second, _ := recordPending(unit, writing("drive/speed", "2"), "ada", now)
 	require.True(t, second.After(first.Time), "%v, %v", first, second)
 	require.Zero(t, first.Nanosecond()%1000)
-	recordOutcomes(unit, "ada", first, []outcome{{
+	recordOutcomes(unit, "ada", first, []tagOutcome{{
 		TagKey: runtimeapi.TagKey{ControlModule: "drive", Name: "speed"}, outcome: physical.WriteDone,
 	}})
 	assert.Equal(t, "map[Done:1 Pending:1]", summary(unit))
 	assert.Equal(t, "1", unit.Status.Writes[1].Value)
 	assert.Equal(t, physical.WriteDone, unit.Status.Writes[1].Outcome)
-	recordOutcomes(unit, "mallory", second, []outcome{{
+	recordOutcomes(unit, "mallory", second, []tagOutcome{{
 		TagKey: runtimeapi.TagKey{ControlModule: "drive", Name: "speed"}, outcome: physical.WriteDone,
 	}})
 	assert.Equal(t, physical.WritePending, unit.Status.Writes[0].Outcome, "the record of another user was updated")

@@ -52,7 +52,7 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 	if !ok {
 		return nil, false, apierrors.NewBadRequest(fmt.Sprintf("not UnitTags: %T", obj))
 	}
-	var outcomes []outcome
+	var outcomes []tagOutcome
 	if err = t.check(ctx, unit, request, validate); err == nil {
 		outcomes, err = t.write(ctx, unit, request, options.DryRun)
 	}
@@ -239,7 +239,7 @@ func (t *Tags) profile(ctx context.Context, name string) (*physical.DeviceProfil
 
 // write records the writes, sends them, and records their outcomes. After the first record it also continues if the client
 // disconnects, so that the outcomes are always recorded. It returns no outcomes if it sent nothing.
-func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]outcome, error) {
+func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]tagOutcome, error) {
 	var at metav1.MicroTime
 	actor := actorOf(ctx)
 	uid := unit.UID
@@ -336,18 +336,18 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	return stamp, nil
 }
 
-// outcome is the outcome of one write.
-type outcome struct {
+// tagOutcome is the outcome of the write to one tag.
+type tagOutcome struct {
 	runtimeapi.TagKey
 	outcome physical.WriteOutcome
 	message string
 }
 
 // outcomesOf converts the results of the runtime. A result counts only if it names the tag of the write.
-func outcomesOf(writes []runtimeapi.TagWrite, results []runtimeapi.WriteResult) []outcome {
-	outcomes := make([]outcome, 0, len(writes))
+func outcomesOf(writes []runtimeapi.TagWrite, results []runtimeapi.WriteResult) []tagOutcome {
+	outcomes := make([]tagOutcome, 0, len(writes))
 	for i, write := range writes {
-		o := outcome{
+		o := tagOutcome{
 			TagKey:  write.TagKey,
 			outcome: physical.WriteUncertain,
 			message: "the runtime did not report whether the device accepted the value",
@@ -385,7 +385,7 @@ func messageOf(result runtimeapi.WriteResult) string {
 }
 
 // recordOutcomes records the outcomes of the writes of one request.
-func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outcomes []outcome) {
+func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outcomes []tagOutcome) {
 	for i := range unit.Status.Writes {
 		record := &unit.Status.Writes[i]
 		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) || record.Actor != actor {
@@ -401,7 +401,7 @@ func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outc
 }
 
 // failureOf returns an error that lists the values that were not written, or nil.
-func failureOf(unit *physical.Unit, outcomes []outcome) error {
+func failureOf(unit *physical.Unit, outcomes []tagOutcome) error {
 	var (
 		failed    []string
 		uncertain bool

@@ -109,7 +109,7 @@ const (
 	ReasonAnswersElsewhere = "AnswersElsewhere"
 	ReasonRebootRequired   = "RebootRequired"
 	ReasonRebootFailed     = "RebootFailed"
-	ReasonWaitingForTurn   = "WaitingForTurn"
+	ReasonWaitingForLock   = "WaitingForLock"
 	ReasonWaitingForHealth = "WaitingForHealth"
 	ReasonUpdating         = "Updating"
 	ReasonRebooting        = "Rebooting"
@@ -159,7 +159,7 @@ const (
 	ReasonConsentChanged     = "ConsentChanged"
 )
 
-// Reasons of blockers and warnings. They also use Paused, WaitingForTurn, WaitingForHealth, WaitingForDrain and NotAnswering.
+// Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, WaitingForDrain and NotAnswering.
 const (
 	ReasonUnitMoves          = "UnitMoves"
 	ReasonUnitNeedsMachine   = "UnitNeedsMachine"

@@ -22,7 +22,7 @@ Units at rest need no consent. Consent for Units needs the verb override on unit
 only --skip-drain.
 
 The consent is valid only for this operation, and for all active Units in the namespaces that the command shows. You can give it
-before it is the machine's turn.`
+before the machine has the lock of its cluster.`
 
 const consentExample = `  # Show what the operation waits for, and accept it
   kubectl fieldplane consent machine ` + ExampleUUID + ` --reason 'agreed with the shift leader'

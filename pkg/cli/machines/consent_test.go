@@ -22,7 +22,7 @@ func TestConsentAcceptsExactlyWhatItShowed(t *testing.T) {
 	outage := needing(v1alpha1.Consent{Namespaces: sites}, v1alpha1.ReasonHoldUnavailable)
 	noDrain := needing(v1alpha1.Consent{AcceptQuorumLoss: true, SkipDrain: true}, v1alpha1.ReasonQuorumLoss, v1alpha1.ReasonDrainImpossible)
 	onlyDrain := needing(v1alpha1.Consent{SkipDrain: true}, v1alpha1.ReasonDrainImpossible)
-	queued := v1alpha1.Assessment{Blockers: []v1alpha1.Blocker{{Reason: v1alpha1.ReasonWaitingForTurn}}, Warnings: plugintest.MovingUnit()}
+	queued := v1alpha1.Assessment{Blockers: []v1alpha1.Blocker{{Reason: v1alpha1.ReasonWaitingForLock}}, Warnings: plugintest.MovingUnit()}
 	for _, test := range []struct {
 		name    string
 		kind    v1alpha1.OperationType

@@ -19,8 +19,8 @@ import (
 const rebootLong = `Reboot a machine to apply a configuration that waits for a reboot, with condition RebootRequired. The server never
 reboots a machine for a configuration without this command.
 
-The machine reboots only into the configuration that the command showed. It waits for its turn: one machine at a time, and only
-while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.
+The machine reboots only into the configuration that the command showed. It waits for the cluster's lock: one machine at a time,
+and only while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.
 
 The server drains the Node first, and runtimes and probes move without a hold. If an active Unit needs the machine, the reboot
 waits until the Unit is at rest, or for the command consent.`
@@ -31,7 +31,7 @@ const rebootExample = `  # Show the new configuration and reboot the machine
   # Show the difference first
   kubectl fieldplane config machine ` + ExampleUUID + ` --diff`
 
-// rebootTimeout includes the time in which the machine waits for its turn.
+// rebootTimeout includes the time in which the machine waits for the cluster's lock.
 const rebootTimeout = 20 * time.Minute
 
 // rebootCommand is one run of the command.
@@ -68,7 +68,7 @@ func rebootRequired(machine *v1alpha1.TalosMachine) bool {
 	return v1alpha1.IsApproved(machine) && update != nil && update.RebootRequired && update.Hash != ""
 }
 
-// rebootPending reports whether a requested reboot is in progress or waits for its turn. A failed request, or one from before
+// rebootPending reports whether a requested reboot is in progress or waits for the cluster's lock. A failed request, or one from before
 // the approval or the change, does not count.
 func rebootPending(machine *v1alpha1.TalosMachine) bool {
 	failed := rebootOperation(machine) != nil && OperationOf(machine).Failed()

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// removalTimeout includes the time in which the machine waits for its turn.
+// removalTimeout includes the time in which the machine waits for the cluster's lock.
 const removalTimeout = 20 * time.Minute
 
 // removal takes a machine out of its cluster. The commands reset and replace share it.

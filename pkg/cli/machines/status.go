@@ -39,7 +39,7 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 	case operation.AwaitsConsent:
 		waits = joinParts("consent", operation.Title, operation.Summary)
 	case machine.Status.Operation.Underway() || machine.Status.Operation.Type != v1alpha1.OperationUpgrade:
-		// Machines that only wait for their turn in an upgrade would fill the table.
+		// Machines that only wait for the lock in an upgrade would fill the table.
 		rank = 3
 		waits = joinParts(operation.Title, string(operation.Step), operation.Message)
 	}
@@ -74,7 +74,7 @@ func runningProblem(machine *v1alpha1.TalosMachine) *metav1.Condition {
 	if ready := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
 		return ready
 	}
-	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonWaitingForUpgrade, v1alpha1.ReasonRebooting}
+	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForLock, v1alpha1.ReasonWaitingForUpgrade, v1alpha1.ReasonRebooting}
 	for _, kind := range []string{v1alpha1.ConditionUpToDate, v1alpha1.ConditionTaintsApplied} {
 		found := meta.FindStatusCondition(conditions, kind)
 		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {

@@ -24,7 +24,7 @@ func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
 		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonDriftNotAccepted, true},
 		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonImagePullFailed, true},
 		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonUpdating, false},
-		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonWaitingForTurn, false},
+		{v1alpha1.ConditionUpToDate, metav1.ConditionFalse, v1alpha1.ReasonWaitingForLock, false},
 		{v1alpha1.ConditionTaintsApplied, metav1.ConditionFalse, v1alpha1.ReasonRefused, true},
 		{v1alpha1.ConditionTaintsApplied, metav1.ConditionUnknown, v1alpha1.ReasonUnreachable, false},
 	} {

@@ -198,7 +198,7 @@ func TestWorkerTaintsFollowTheSpec(t *testing.T) {
 	name := "tainted-" + f.namespace
 	expect := func(want string, taints ...string) {
 		t.Helper()
-		f.waitForCondition(t, turnLimit, "worker", v1alpha1.ConditionTaintsApplied, want)
+		f.waitForCondition(t, changeLimit, "worker", v1alpha1.ConditionTaintsApplied, want)
 		harness.Within(onlineLimit).Until(t, func() string {
 			node, err := env.Host().CoreV1().Nodes().Get(t.Context(), name, metav1.GetOptions{})
 			require.NoError(t, err)

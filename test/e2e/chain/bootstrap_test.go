@@ -110,7 +110,7 @@ func TestExistingEtcdIsAdopted(t *testing.T) {
 	// Pause the cluster before the installations end.
 	f.editCluster(t, `{"paused":true}`)
 	for _, name := range names {
-		f.waitForCondition(t, turnLimit, name, "Paused", "True Paused")
+		f.waitForCondition(t, changeLimit, name, "Paused", "True Paused")
 		waitForStage(t, f.node(name), talosnode.StageRunning)
 	}
 	require.LessOrEqual(t, f.bootstrapCalls(), 0)

@@ -99,11 +99,11 @@ func TestRotatedBundleIsReportedAndNotUsed(t *testing.T) {
 	line := waitForEvent(t, f.namespace, "TalosCluster", clusterName, corev1.EventTypeWarning, "BundleRotated")
 	assert.Contains(t, line, "2 of 2", "unexpected Event")
 	for _, name := range []string{"control", "worker"} {
-		f.waitForCondition(t, turnLimit, name, "UpToDate", "False BundleRotated")
+		f.waitForCondition(t, changeLimit, name, "UpToDate", "False BundleRotated")
 	}
 	// The server does not send a change either.
 	f.edit(t, "worker", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForCondition(t, turnLimit, "worker", "Ready", "Unknown Untrusted")
+	f.waitForCondition(t, changeLimit, "worker", "Ready", "Unknown Untrusted")
 	f.wake(t)
 	f.waitForSweep(t)
 	for name, role := range map[string]v1alpha1.MachineRole{"control": v1alpha1.RoleControlPlane, "worker": v1alpha1.RoleWorker} {

@@ -31,8 +31,8 @@ import (
 const (
 	// runningLimit is the time from an approval until the machine is ready, while other machines are also installed.
 	runningLimit = 90 * time.Second
-	// turnLimit is the time for a change that waits for another machine or for the next periodic check.
-	turnLimit = 90 * time.Second
+	// changeLimit is the time for a change that waits for another machine or for the next periodic check.
+	changeLimit = 90 * time.Second
 )
 
 // fleet is a cell and the nodes of its cluster. They belong to one plant, so that they can form a cluster.
@@ -331,5 +331,5 @@ func mustPlugin(t *testing.T, args ...string) string {
 // waitForEvent waits for an Event about an object.
 func waitForEvent(t *testing.T, namespace, kind, name, level, reason string) string {
 	t.Helper()
-	return env.WaitForEvents(t, turnLimit, namespace, kind, name, level, reason)[0]
+	return env.WaitForEvents(t, changeLimit, namespace, kind, name, level, reason)[0]
 }

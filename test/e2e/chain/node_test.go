@@ -57,7 +57,7 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 	}
 	waitForPhase := func(name string, phase physical.ControllerPhase, ready, node string) {
 		t.Helper()
-		harness.WatchUntil(t, turnLimit, name, controllers.Watch, func(c *physical.Controller) string {
+		harness.WatchUntil(t, changeLimit, name, controllers.Watch, func(c *physical.Controller) string {
 			if have := condition(c.Status.Conditions, "Ready"); c.Status.Phase != phase || have != ready || c.Status.NodeName != node {
 				return fmt.Sprintf("phase is %q, Ready %q, the node %q", c.Status.Phase, have, c.Status.NodeName)
 			}
@@ -71,7 +71,7 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 	// The kubelet and the firmware print the UUID in upper case.
 	node := f.namespace + "-worker"
 	joinNode(t, node, strings.ToUpper(f.uuid("worker")))
-	f.waitForMachine(t, turnLimit, "worker", func(m *v1alpha1.TalosMachine) string {
+	f.waitForMachine(t, changeLimit, "worker", func(m *v1alpha1.TalosMachine) string {
 		if m.Status.NodeName != node {
 			return fmt.Sprintf("the node is %q", m.Status.NodeName)
 		}

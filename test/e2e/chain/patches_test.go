@@ -76,7 +76,7 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 
 	require.NoError(t, f.plant.Patch("worker", "machine: {registries: {config: {r.example: {auth: {password: "+password+"-2}}}}}"))
 	f.wake(t)
-	f.waitForCondition(t, turnLimit, "worker", "Drifted", "True ChangedOnTheMachine")
+	f.waitForCondition(t, changeLimit, "worker", "Drifted", "True ChangedOnTheMachine")
 	waitForEvent(t, f.namespace, "TalosMachine", f.uuid("worker"), corev1.EventTypeWarning, "ChangedOnTheMachine")
 	for _, output := range []string{
 		shell(t, fmt.Sprintf("kubectl -n %s get talosclusters,talosmachines,events -o yaml", f.namespace)),
@@ -96,7 +96,7 @@ func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
 	f.run(t, "control")
 	f.waitForBootstrap(t)
 	waitForStep := func(step string, phase v1alpha1.UpgradePhase) {
-		harness.WatchUntil(t, turnLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+		harness.WatchUntil(t, changeLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 			if status := cluster.Status.Upgrade; status == nil || status.Kubernetes == nil ||
 				status.Kubernetes.Step != step || status.Kubernetes.Phase != phase {
 				return fmt.Sprintf("step %s is not %s: %v", step, phase, status)

@@ -31,7 +31,7 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 		return ""
 	})
 	f.wake(t)
-	m := f.waitForCondition(t, turnLimit, "worker", "Ready", "False BackInMaintenance")
+	m := f.waitForCondition(t, changeLimit, "worker", "Ready", "False BackInMaintenance")
 	assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
 	require.NotNil(t, m.Status.Configuration)
 	assert.NotNil(t, m.Status.Configuration.AppliedAt)

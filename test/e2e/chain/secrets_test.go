@@ -44,15 +44,15 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 	f.waitForRunning(t, "taking")
 	f.fault(t, "taking", talosnode.FaultRefuse)
 	f.edit(t, "taking", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForCondition(t, turnLimit, "taking", "UpToDate", "False Refused")
+	f.waitForCondition(t, changeLimit, "taking", "UpToDate", "False Refused")
 	f.heal(t, "taking")
 	require.NoError(t, p.Patch("taking", "machine:\n  nodeLabels:\n    changed: by-hand\ncluster:\n  token: abcdef.0123456789abcdef\n"))
 	require.NoError(t, taking.SetReadiness(&talosnode.Readiness{
 		Unmet: []talosnode.Unmet{{Name: "services", Reason: "etcd says " + material.Cluster.Secret}},
 	}))
 	f.wake(t)
-	f.waitForCondition(t, turnLimit, "taking", "Drifted", "True ChangedOnTheMachine")
-	f.waitForCondition(t, turnLimit, "taking", "Ready", "False NotReady")
+	f.waitForCondition(t, changeLimit, "taking", "Drifted", "True ChangedOnTheMachine")
+	f.waitForCondition(t, changeLimit, "taking", "Ready", "False NotReady")
 	require.NoError(t, taking.SetReadiness(nil))
 
 	texts := map[string]string{}

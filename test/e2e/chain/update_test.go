@@ -17,24 +17,24 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
-// turns records which machines of a cluster are being changed, and how many at the same time.
-type turns struct {
+// rollout records which machines of a cluster are being changed, and how many at the same time.
+type rollout struct {
 	machines *kubekit.Recording[*v1alpha1.TalosMachine]
 	names    map[string]string
 }
 
-// followTurns records the changes of all machines until the test ends.
-func (f fleet) followTurns(t *testing.T) *turns {
+// followRollout records the changes of all machines until the test ends.
+func (f fleet) followRollout(t *testing.T) *rollout {
 	t.Helper()
-	o := &turns{machines: harness.Record[*v1alpha1.TalosMachine](t, f.machines.Watch), names: map[string]string{}}
+	o := &rollout{machines: harness.Record[*v1alpha1.TalosMachine](t, f.machines.Watch), names: map[string]string{}}
 	for _, name := range f.names {
 		o.names[f.uuid(name)] = name
 	}
-	o.machines.First(t, turnLimit, "a machine", func(*v1alpha1.TalosMachine) bool { return true })
+	o.machines.First(t, changeLimit, "a machine", func(*v1alpha1.TalosMachine) bool { return true })
 	return o
 }
 
-func (o *turns) seen() (most int, order []string) {
+func (o *rollout) seen() (most int, order []string) {
 	holders := map[string]bool{}
 	for _, version := range o.machines.All() {
 		name := o.names[version.Object.Name]
@@ -52,7 +52,7 @@ func (o *turns) seen() (most int, order []string) {
 // waitForChange waits until a node's configuration contains a text and its machine is up to date.
 func (f fleet) waitForChange(t *testing.T, name, text string) *v1alpha1.TalosMachine {
 	t.Helper()
-	return f.waitForMachine(t, turnLimit, name, func(m *v1alpha1.TalosMachine) string {
+	return f.waitForMachine(t, changeLimit, name, func(m *v1alpha1.TalosMachine) string {
 		switch {
 		case !strings.Contains(string(f.node(name).Configuration()), text):
 			return fmt.Sprintf("%s does not run with %q: UpToDate is %q", name, text, condition(m.Status.Conditions, "UpToDate"))
@@ -87,7 +87,7 @@ func TestChangeRollsOutOneMachineAtATime(t *testing.T) {
 	for _, name := range running {
 		before[name] = f.get(t, name).Status.ConfigHash
 	}
-	order := f.followTurns(t)
+	order := f.followRollout(t)
 
 	// Change two machines at the same time.
 	for _, name := range []string{"worker-b", "worker-a"} {
@@ -125,7 +125,7 @@ func TestClusterChangeReachesControlPlaneLast(t *testing.T) {
 	f := newFleet(t, "control", "worker", "waiting")
 	checkUntouched := f.expectUntouched(t, "waiting")
 	f.run(t, "control", "worker")
-	order := f.followTurns(t)
+	order := f.followRollout(t)
 	require.NoError(t, f.patchCluster(t, v1alpha1.ConfigPatch{Inline: "machine: {sysctls: {vm.max_map_count: '262144'}}"}))
 	for _, name := range []string{"worker", "control"} {
 		f.waitForChange(t, name, "vm.max_map_count")
@@ -144,7 +144,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	f := newFleet(t, "control", "worker")
 	f.run(t, "control", "worker")
 	f.edit(t, "worker", `{"configPatches":[{"inline":"machine:\n  udev:\n    rules:\n    - SUBSYSTEM==\"tty\"\n"}]}`)
-	m := f.waitForCondition(t, turnLimit, "worker", "RebootRequired", "True RebootRequired")
+	m := f.waitForCondition(t, changeLimit, "worker", "RebootRequired", "True RebootRequired")
 	assert.Equal(t, "False RebootRequired", condition(m.Status.Conditions, "UpToDate"))
 	require.NotNil(t, m.Status.Update)
 	assert.True(t, m.Status.Update.RebootRequired)
@@ -168,13 +168,13 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	// The reboot also waits until the cluster is no longer paused.
 	f.editCluster(t, `{"paused":true}`)
 	mustPlugin(t, "reboot", "machine", m.Name, "-n", f.namespace, "--yes")
-	f.waitForCondition(t, turnLimit, "worker", "Paused", "True Paused")
+	f.waitForCondition(t, changeLimit, "worker", "Paused", "True Paused")
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
 	f.expectNoReboot(t)
 	f.editCluster(t, `{"paused":false}`)
 
 	// These machines have no Kubernetes API, so the server cannot drain them.
-	f.waitForMachine(t, turnLimit, "worker", func(m *v1alpha1.TalosMachine) string {
+	f.waitForMachine(t, changeLimit, "worker", func(m *v1alpha1.TalosMachine) string {
 		if op := m.Status.Operation; op == nil || !op.BlockedBy(v1alpha1.ReasonDrainImpossible) {
 			return "the reboot does not wait for a drain"
 		}
@@ -214,16 +214,16 @@ func TestChangeWaitsForHealthyUnpausedCluster(t *testing.T) {
 
 	f.editCluster(t, `{"paused":true}`)
 	f.edit(t, "worker-a", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForCondition(t, turnLimit, "worker-a", "Paused", "True Paused")
+	f.waitForCondition(t, changeLimit, "worker-a", "Paused", "True Paused")
 	f.editCluster(t, `{"paused":true,"discovery":{"addresses":["127.0.79.250"]}}`)
-	f.waitForCondition(t, turnLimit, "worker-a", "Paused", "True Paused")
+	f.waitForCondition(t, changeLimit, "worker-a", "Paused", "True Paused")
 	sentOnce(t, f.node("worker-a"), v1alpha1.RoleWorker)
 
 	// The pause ends while the control plane is not ready.
 	f.fault(t, "control", talosnode.FaultUnready)
 	f.editCluster(t, `{"paused":false}`)
-	f.waitForCondition(t, turnLimit, "control", "Ready", "False NotReady")
-	m := f.waitForCondition(t, turnLimit, "worker-a", "UpToDate", "False WaitingForHealth")
+	f.waitForCondition(t, changeLimit, "control", "Ready", "False NotReady")
+	m := f.waitForCondition(t, changeLimit, "worker-a", "UpToDate", "False WaitingForHealth")
 	assert.Contains(t, fmt.Sprint(m.Status.Conditions), f.uuid("control"), "the conditions do not say who is not ready")
 	f.wake(t)
 	f.waitForSweep(t)
@@ -231,13 +231,13 @@ func TestChangeWaitsForHealthyUnpausedCluster(t *testing.T) {
 	// An unreachable machine is not healthy either.
 	f.fault(t, "control", talosnode.FaultClosed)
 	f.wake(t)
-	f.waitForCondition(t, turnLimit, "control", "Ready", "Unknown Unreachable")
-	f.waitForCondition(t, turnLimit, "worker-a", "UpToDate", "False WaitingForHealth")
+	f.waitForCondition(t, changeLimit, "control", "Ready", "Unknown Unreachable")
+	f.waitForCondition(t, changeLimit, "worker-a", "UpToDate", "False WaitingForHealth")
 	sentOnce(t, f.node("worker-a"), v1alpha1.RoleWorker)
 
 	f.heal(t, "control")
 	f.wake(t)
-	f.waitForCondition(t, turnLimit, "control", "Ready", "True Ready")
+	f.waitForCondition(t, changeLimit, "control", "Ready", "True Ready")
 	f.wake(t)
 	f.waitForChange(t, "worker-a", "line: mixing")
 	f.expectNoReboot(t)
@@ -258,7 +258,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 		f.plant.Patch("control", "cluster:\n  secretboxEncryptionSecret: bm90LXRoZS1zZWNyZXQtb2YtdGhlLWJ1bmRsZS1hdC1hbGw=\n"))
 	f.wake(t)
 	for _, name := range f.names {
-		m := f.waitForCondition(t, turnLimit, name, "Drifted", "True ChangedOnTheMachine")
+		m := f.waitForCondition(t, changeLimit, name, "Drifted", "True ChangedOnTheMachine")
 		text := fmt.Sprint(m.Status.Conditions)
 		assert.Contains(t, text, "machine.nodeLabels.changed", name)
 		assert.NotContains(t, text, "by-hand", name)
@@ -285,10 +285,10 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	// The change can be undone on the machine. An approver can also let the server overwrite it.
 	require.NoError(t, f.plant.Patch("worker", "machine:\n  nodeLabels:\n    changed:\n      $patch: delete\n"))
 	f.wake(t)
-	f.waitForCondition(t, turnLimit, "worker", "Drifted", "False AsSent")
+	f.waitForCondition(t, changeLimit, "worker", "Drifted", "False AsSent")
 	drift := f.get(t, "control").Status.Drift
 	f.edit(t, "control", `{"nodeLabels":{"line":"mixing"}}`)
-	f.waitForMachine(t, turnLimit, "control", func(m *v1alpha1.TalosMachine) string {
+	f.waitForMachine(t, changeLimit, "control", func(m *v1alpha1.TalosMachine) string {
 		if m.Status.Drift == drift || m.Status.Drift == "" {
 			return "the difference does not include the label yet"
 		}
@@ -298,7 +298,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	output = mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
 	assert.True(t, containsAll(output, "changed: by-hand", "line: mixing", "secretboxEncryptionSecret: '*** (another value)'"), output)
 	f.waitForChange(t, "control", "line: mixing")
-	f.waitForCondition(t, turnLimit, "control", "Drifted", "False AsSent")
+	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsSent")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")
 	f.expectNoReboot(t)
 }

@@ -36,8 +36,9 @@ func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit,
 			v1alpha1.ReasonOutputsLeaving, "An edit removes the output of " + describeTags(removed) + ". The Unit is held first",
 		}, nil
 	case needs.completePlan && len(unresolved) > 0:
-		return deployProblem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) + ", or its IOModule, profile or channel," +
-			" is missing or invalid. The runtime keeps its former configuration until you correct that, or the Unit is Idle"}, nil
+		return deployProblem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) +
+			", or its IOModule, profile or channel, is missing or invalid." +
+			" The runtime keeps its former configuration until you correct that, or the Unit is Idle"}, nil
 	default:
 		return deployProblem{}, nil
 	}

@@ -168,7 +168,9 @@ func (c *Controller) ensurePods(
 		p = s.moving()
 	}
 	if p.reason == "" && s.noDestination {
-		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
+		p = deployProblem{
+			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, ""),
+		}
 	}
 	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }

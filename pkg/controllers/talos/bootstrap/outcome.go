@@ -9,8 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// outcome defines the condition, the Event and the next reconcile for a reason.
-type outcome struct {
+// bootstrapOutcome defines the condition, the Event and the next reconcile for a reason.
+type bootstrapOutcome struct {
 	status metav1.ConditionStatus
 	// event is the type of the Event for a new reason, or "" for none.
 	event string
@@ -18,12 +18,12 @@ type outcome struct {
 	retryAfter time.Duration
 }
 
-func outcomes() map[string]outcome {
+func outcomes() map[string]bootstrapOutcome {
 	const (
 		yes = metav1.ConditionTrue
 		no  = metav1.ConditionFalse
 	)
-	return map[string]outcome{
+	return map[string]bootstrapOutcome{
 		// Before any machine was asked.
 		v1alpha1.ReasonNoControlPlane: {no, "", 0},
 		v1alpha1.ReasonPaused:         {no, "", 0},

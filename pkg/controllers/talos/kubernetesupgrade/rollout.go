@@ -26,8 +26,8 @@ func (s *subject) rollout(last render.Component, now time.Time, elapsed time.Dur
 			return m.whileUpdating(min(elapsed, now.Sub(update.IntendedAt.Time)))
 		}
 		if operation := m.Status.Operation; operation.Underway() {
-			return waiting(v1alpha1.ReasonWaitingForTurn, m.Name,
-				"TalosMachine %s has the turn for its operation %s. See its status.operation", m.Name, operation.Type)
+			return waiting(v1alpha1.ReasonWaitingForLock, m.Name,
+				"TalosMachine %s has the lock for its operation %s. See its status.operation", m.Name, operation.Type)
 		}
 		if m.lacks(released) != "" {
 			behind = append(behind, m)
@@ -72,7 +72,7 @@ func (m member) unready() outcome {
 	return outcome{}
 }
 
-// whileUpdating returns the outcome for the machine that has the turn of the cluster.
+// whileUpdating returns the outcome for the machine that has the lock of the cluster.
 func (m member) whileUpdating(elapsed time.Duration) outcome {
 	state := m.condition(v1alpha1.ConditionUpToDate).Message
 	if ready := m.condition(v1alpha1.ConditionReady); ready.Status != metav1.ConditionTrue {
@@ -85,12 +85,12 @@ func (m member) whileUpdating(elapsed time.Duration) outcome {
 		"Read its logs with talosctl, and repair it or correct the patches")
 }
 
-// blocked returns why a ready machine does not get a component. It is empty if the machine only waits for its turn.
+// blocked returns why a ready machine does not get a component. It is empty if the machine only waits for the cluster's lock.
 func (m member) blocked(component string) outcome {
 	switch upToDate := m.condition(v1alpha1.ConditionUpToDate); upToDate.Reason {
 	case v1alpha1.ReasonRefused, v1alpha1.ReasonImagePullFailed:
 		return failed(m.Name, fmt.Sprintf("TalosMachine %s does not get %s: %s", m.Name, component, upToDate.Message), "Correct the cause")
-	case v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonUpdating:
+	case v1alpha1.ReasonWaitingForLock, v1alpha1.ReasonUpdating:
 		return outcome{}
 	case "", v1alpha1.ReasonUpToDate, v1alpha1.ReasonRenderingChanged, v1alpha1.ReasonTalosDiffers, v1alpha1.ReasonWaitingForUpgrade:
 		// The condition is older than the release.

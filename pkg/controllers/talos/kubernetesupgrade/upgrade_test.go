@@ -76,7 +76,7 @@ func pulled(node *machinetest.Node) []string {
 	return names
 }
 
-// The server dies after each step and each claim of a turn that it stores. It is away for longer than all time limits.
+// The server dies after each step and each claim of the lock that it stores. It is away for longer than all time limits.
 //
 // Req: L-01
 func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
@@ -353,7 +353,7 @@ func TestUpgradeWaitsForOperationOfMachine(t *testing.T) {
 		setOperation(&v1alpha1.MachineOperation{Type: v1alpha1.OperationUpgrade, Step: v1alpha1.StepDraining})
 		f.upgradeTo(target)
 		f.pass(machineTime + time.Minute)
-		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, name(2)+" has the turn for its operation Upgrade")
+		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, name(2)+" has the lock for its operation Upgrade")
 		assert.Empty(t, f.sent())
 		setOperation(nil)
 		f.expectComplete(target)

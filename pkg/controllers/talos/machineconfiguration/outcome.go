@@ -32,8 +32,8 @@ func (r retry) work() work.Again {
 	}
 }
 
-// outcome defines the status and the retry for a reason.
-type outcome struct {
+// attemptOutcome defines the status and the retry for a reason.
+type attemptOutcome struct {
 	// problem is the condition that exists while the reason applies, or "".
 	problem string
 	// rendered and configured are the values of those conditions. An empty rendered does not change the condition.
@@ -51,8 +51,8 @@ const (
 
 // outcomes is the state machine after the approval. Approved: the server tries again. Failed: a user must act. Configuring: from the record
 // until the result is known. Installing: the machine has its configuration.
-func outcomes() map[string]outcome {
-	return map[string]outcome{
+func outcomes() map[string]attemptOutcome {
+	return map[string]attemptOutcome{
 		// Before the cluster was checked.
 		v1alpha1.ReasonClusterNotFound: {"", "", no, v1alpha1.MachineApproved, retryNever},
 		v1alpha1.ReasonPaused:          {"", "", no, "", retryNever},

@@ -30,15 +30,15 @@ func perhapsSent(machine *v1alpha1.TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.IntendedAt != nil && !v1alpha1.IsConfigured(machine)
 }
 
-// problem is a reason with its message, without secrets.
-type problem struct {
+// attemptProblem is a reason with its message, without secrets.
+type attemptProblem struct {
 	reason  string
 	message string
 }
 
 // attemptResult is the result of an attempt.
 type attemptResult struct {
-	problem
+	attemptProblem
 	// machine is the version that the result is for.
 	machine *v1alpha1.TalosMachine
 	// configuration replaces status.configuration, unless it is nil.
@@ -72,7 +72,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 // advance checks each step up to sending the configuration and stops at the first blocker.
 func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine) (attemptResult, error) {
 	stop := func(reason, format string, args ...any) (attemptResult, error) {
-		return attemptResult{problem: problem{reason, fmt.Sprintf(format, args...)}, machine: machine}, nil
+		return attemptResult{attemptProblem: attemptProblem{reason, fmt.Sprintf(format, args...)}, machine: machine}, nil
 	}
 	cluster, err := c.LiveCluster(ctx, machine.Namespace, machine.Spec.ClusterRef.Name)
 	switch {
@@ -93,7 +93,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		configuration := machine.Status.Configuration.DeepCopy()
 		configuration.AppliedAt = &now
 		return attemptResult{
-			problem: problem{v1alpha1.ReasonAppliedUnconfirmed, fmt.Sprintf(
+			attemptProblem: attemptProblem{v1alpha1.ReasonAppliedUnconfirmed, fmt.Sprintf(
 				"%s took the configuration: it requests a certificate now", configuration.Endpoint)},
 			machine:       machine,
 			configuration: configuration,
@@ -156,7 +156,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	}
 
 	if message, refused := refusedBefore(machine, attempt.intent); refused {
-		return attemptResult{problem: problem{v1alpha1.ReasonRefused, message}, machine: machine}, nil
+		return attemptResult{attemptProblem: attemptProblem{v1alpha1.ReasonRefused, message}, machine: machine}, nil
 	}
 	return c.send(ctx, attempt)
 }

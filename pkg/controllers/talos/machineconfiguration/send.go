@@ -155,7 +155,7 @@ func (c *Controller) notApplied(a attempt, err error, uncertain bool) attemptRes
 }
 
 func (a attempt) result(reason, message string) attemptResult {
-	return attemptResult{problem: problem{reason, message}, machine: a.machine}
+	return attemptResult{attemptProblem: attemptProblem{reason, message}, machine: a.machine}
 }
 
 // adviceFor returns the end of the message for a mismatch.

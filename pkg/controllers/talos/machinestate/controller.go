@@ -67,8 +67,8 @@ type Options struct {
 type Controller struct {
 	Options
 
-	// turns is a lock. A machine holds it while it takes the turn of its cluster.
-	turns chan struct{}
+	// claiming is a mutex. A machine holds it while it takes the lock of its cluster.
+	claiming chan struct{}
 	// pulls has an item for each machine that pulls images.
 	pulls chan struct{}
 
@@ -85,10 +85,10 @@ func New(o Options) *Controller {
 		o.KubernetesAPI = machines.KubernetesAPI
 	}
 	c := &Controller{
-		Options: o,
-		turns:   make(chan struct{}, 1),
-		pulls:   make(chan struct{}, maxPulls),
-		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		Options:  o,
+		claiming: make(chan struct{}, 1),
+		pulls:    make(chan struct{}, maxPulls),
+		queue:    work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.sources = []watch.Source{
 		watch.OnChange(o.Machines, c.machineChanged),
@@ -119,7 +119,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 		return
 	}
 	// Other machines may wait for this one.
-	if after == nil || (machines.HoldsTurn(before) && !machines.HoldsTurn(after)) {
+	if after == nil || (machines.HoldsLock(before) && !machines.HoldsLock(after)) {
 		for _, peer := range machines.Of(clusterOf(before), c.Machines) {
 			if peer.Name != before.Name && peer.Status.Update != nil {
 				c.enqueue(peer)

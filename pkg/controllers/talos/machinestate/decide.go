@@ -67,8 +67,8 @@ type input struct {
 	pull *changeResult
 	// peerHealth is the result of stepAskPeers.
 	peerHealth *peerHealth
-	// turnProblem is set if the machine did not get its turn.
-	turnProblem *problem
+	// lockProblem is set if the machine did not get the cluster's lock.
+	lockProblem *problem
 	// sendResult is the result of stepApply or stepStage, rebootResult that of stepReboot.
 	sendResult, rebootResult *changeResult
 }

@@ -106,7 +106,7 @@ func TestUpdateSteps(t *testing.T) {
 		edit func(*input)
 		want string
 		step step
-		// update is the resulting status.update: "" (none), waits, reboot (waits for a reboot) or sent (the machine has the turn).
+		// update is the resulting status.update: "" (none), waits, reboot (waits for a reboot) or sent (the machine has the lock).
 		update string
 		hash   string
 	}{
@@ -150,8 +150,8 @@ func TestUpdateSteps(t *testing.T) {
 			"", oldHash},
 		{"state of the other machines not read yet", later(waiting, func(p *input) { p.peerHealth = nil }), "", stepAskPeers, "waits",
 			oldHash},
-		{"turn taken by another machine", later(waiting, func(p *input) { p.turnProblem = &problem{v1alpha1.ReasonWaitingForTurn, ""} }),
-			v1alpha1.ReasonWaitingForTurn, stepNone, "waits", oldHash},
+		{"lock taken by another machine", later(waiting, func(p *input) { p.lockProblem = &problem{v1alpha1.ReasonWaitingForLock, ""} }),
+			v1alpha1.ReasonWaitingForLock, stepNone, "waits", oldHash},
 		{
 			"configuration cannot be rendered",
 			func(p *input) { p.desired = desiredConfig{problem: &problem{v1alpha1.ReasonRenderFailed, ""}} }, v1alpha1.ReasonRenderFailed,
@@ -470,7 +470,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 }
 
 // Req: T-18a
-func TestTurnOfTheCluster(t *testing.T) {
+func TestLockOfTheCluster(t *testing.T) {
 	changed := func(m *v1alpha1.TalosMachine) { m.Status.ConfigHash = oldHash }
 	withUpdate := func(u v1alpha1.MachineUpdate, r string) func(*v1alpha1.TalosMachine) {
 		return func(m *v1alpha1.TalosMachine) {
@@ -488,19 +488,19 @@ func TestTurnOfTheCluster(t *testing.T) {
 		self  *v1alpha1.TalosMachine
 		peers []peer
 		edit  func(*input)
-		want  string // Updating: the machine has the turn
+		want  string // Updating: the machine has the lock
 	}{
 		{"only machine", worker(1), nil, nil, v1alpha1.ReasonUpdating},
 		{"other machine healthy", worker(1), []peer{{worker(2), oldHash}}, nil, v1alpha1.ReasonUpdating},
 		{
-			"other machine has the turn", worker(1),
+			"other machine has the lock", worker(1),
 			[]peer{{worker(2, withUpdate(v1alpha1.MachineUpdate{Hash: newHash, IntendedAt: at(0)}, "")), ""}}, nil,
-			v1alpha1.ReasonWaitingForTurn,
+			v1alpha1.ReasonWaitingForLock,
 		},
 		{
 			"other machine updated, completion not recorded", worker(1),
 			[]peer{{worker(2, withUpdate(v1alpha1.MachineUpdate{Hash: newHash, IntendedAt: at(0), AppliedAt: at(0)}, "")), ""}}, nil,
-			v1alpha1.ReasonWaitingForTurn,
+			v1alpha1.ReasonWaitingForLock,
 		},
 		{
 			"other machine no longer approved", worker(1),
@@ -517,7 +517,7 @@ func TestTurnOfTheCluster(t *testing.T) {
 			p.peerHealth.etcd = whole
 		}, v1alpha1.ReasonWaitingForHealth},
 		{"control plane, no worker waits", controlPlane(1), []peer{{worker(2, changed), oldHash}}, nil, v1alpha1.ReasonUpdating},
-		{"control plane, worker waits", controlPlane(1), []peer{{worker(2, changed), newHash}}, nil, v1alpha1.ReasonWaitingForTurn},
+		{"control plane, worker waits", controlPlane(1), []peer{{worker(2, changed), newHash}}, nil, v1alpha1.ReasonWaitingForLock},
 		{"control plane, worker waits and is not ready", controlPlane(1), []peer{{worker(2, changed, unready), newHash}}, nil,
 			v1alpha1.ReasonWaitingForHealth},
 		{"control plane, another control plane waits", controlPlane(1), []peer{{controlPlane(2, changed), newHash}}, nil,
@@ -534,7 +534,7 @@ func TestTurnOfTheCluster(t *testing.T) {
 		{
 			"control plane, worker waited for a reboot of an earlier update", controlPlane(1),
 			[]peer{{worker(2, withUpdate(v1alpha1.MachineUpdate{Hash: "2222", RebootRequired: true}, v1alpha1.ReasonRebootRequired)),
-				newHash}}, nil, v1alpha1.ReasonWaitingForTurn,
+				newHash}}, nil, v1alpha1.ReasonWaitingForLock,
 		},
 		{
 			"control plane, worker refused the update", controlPlane(1),

@@ -60,8 +60,8 @@ func (h *history) watch(n int) {
 
 		assert.False(h.t, h.cluster().Spec.Paused, "machine %d: have a configuration request while the cluster is paused", n)
 		for _, other := range h.machines {
-			if other != n && machines.HoldsTurn(h.machine(other)) {
-				h.t.Errorf("machine %d: have a configuration request while machine %d has the turn", n, other)
+			if other != n && machines.HoldsLock(h.machine(other)) {
+				h.t.Errorf("machine %d: have a configuration request while machine %d has the lock", n, other)
 			}
 		}
 		return nil

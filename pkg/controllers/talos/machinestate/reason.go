@@ -106,7 +106,7 @@ func meanings() map[string]meaning {
 		v1alpha1.ReasonMachineBusy:      {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForUnits:  {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForDrain:  {v1alpha1.ConditionUpToDate, no, "", retrySoon},
-		v1alpha1.ReasonWaitingForTurn:   {v1alpha1.ConditionUpToDate, no, "", retrySoon},
+		v1alpha1.ReasonWaitingForLock:   {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonWaitingForHealth: {v1alpha1.ConditionUpToDate, no, "", retrySoon},
 		v1alpha1.ReasonUpdating:         {v1alpha1.ConditionUpToDate, no, normal, retrySoon},
 		v1alpha1.ReasonRebooting:        {v1alpha1.ConditionUpToDate, no, normal, retrySoon},

@@ -46,7 +46,7 @@ func (d *decision) rebootSettles(u *v1alpha1.MachineUpdate) {
 		began = u.IntendedAt.Time
 	}
 	if d.observed.steady() && d.now.Sub(began) > rebootTime {
-		d.releaseTurn(true)
+		d.releaseLock(true)
 	}
 }
 
@@ -90,7 +90,7 @@ func (d *decision) whileRebooting(u *v1alpha1.MachineUpdate) {
 		return
 	}
 	if d.desired.hash != u.Hash || isOutdated(d.machine, u, r) || d.status.Configuration.BundleHash != d.bundleHash {
-		d.releaseTurn(true)
+		d.releaseLock(true)
 		d.set(v1alpha1.ReasonRebootRequired, "the changed configuration waits")
 		return
 	}
@@ -118,7 +118,7 @@ func (d *decision) afterReboot(u *v1alpha1.MachineUpdate) {
 	case d.rebootResult.failure == changeNotMade:
 		d.set(v1alpha1.ReasonRebooting, "the machine did not get the reboot request yet: "+d.rebootResult.message)
 	default:
-		d.releaseTurn(true)
+		d.releaseLock(true)
 		d.set(v1alpha1.ReasonRebootFailed, "the machine refuses to reboot. Request it again: "+d.rebootResult.message)
 	}
 }

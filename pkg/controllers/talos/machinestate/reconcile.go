@@ -145,7 +145,7 @@ func (c *Controller) proceed(ctx context.Context, in input, secrets *secrets.Bun
 	}
 }
 
-// nextReconcile checks a machine as soon as its turn can end, because all other machines wait for that.
+// nextReconcile checks a machine as soon as it can release the lock, because all other machines wait for that.
 func nextReconcile(status *v1alpha1.TalosMachineStatus, now time.Time) work.Again {
 	next := nextRetry(status)
 	if u := status.Update; next == retrySoon && underway(u) && u.AppliedAt != nil {

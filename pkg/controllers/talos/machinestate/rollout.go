@@ -26,11 +26,11 @@ type peerHealth struct {
 	etcd []machines.EtcdView
 }
 
-// mayUpdate reports whether it is this machine's turn: no other machine has it, workers come first, all other machines are ready, and etcd
-// is healthy. A requested reboot does not wait for workers, but for the drain of its Node.
+// mayUpdate reports whether this machine may take the lock: no other machine has it, workers come first, all other machines are ready, and
+// etcd is healthy. A requested reboot does not wait for workers, but for the drain of its Node.
 func (d *decision) mayUpdate(askedFor bool) bool {
-	if d.turnProblem != nil {
-		d.set(d.turnProblem.reason, d.turnProblem.message)
+	if d.lockProblem != nil {
+		d.set(d.lockProblem.reason, d.lockProblem.message)
 		return false
 	}
 	switch {
@@ -38,11 +38,11 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 		d.set(v1alpha1.ReasonWaitingForDrain, "the reboot waits until the Node is drained. See status.operation")
 		return false
 	case !askedFor && d.status.Operation.Underway() && !d.clearedFor(v1alpha1.OperationRestartAPIServer):
-		d.set(v1alpha1.ReasonWaitingForTurn, "the update waits for the end of the machine's operation")
+		d.set(v1alpha1.ReasonWaitingForLock, "the update waits for the end of the machine's operation")
 		return false
 	}
-	if holder := turnHolder(d.peers); holder != "" {
-		d.set(v1alpha1.ReasonWaitingForTurn, turnTaken(holder))
+	if holder := lockHolder(d.peers); holder != "" {
+		d.set(v1alpha1.ReasonWaitingForLock, lockTaken(holder))
 		return false
 	}
 
@@ -62,7 +62,7 @@ func (d *decision) mayUpdate(askedFor bool) bool {
 	}
 	if controlPlane && !askedFor && !(repair && machines.Bootstrapped(d.cluster)) {
 		if first := waitingWorker(d.peers); first != "" {
-			d.set(v1alpha1.ReasonWaitingForTurn, "control planes are updated last: TalosMachine "+first+" comes first")
+			d.set(v1alpha1.ReasonWaitingForLock, "control planes are updated last: TalosMachine "+first+" comes first")
 			return false
 		}
 	}
@@ -114,13 +114,13 @@ func (d *decision) stopsHostAPI() bool {
 	return err != nil || slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, "cluster.apiServer") })
 }
 
-func turnTaken(holder string) string {
-	return "the update waits for its turn: TalosMachine " + holder + " is being updated"
+func lockTaken(holder string) string {
+	return "the update waits for the cluster's lock: TalosMachine " + holder + " is being updated"
 }
 
-func turnHolder(peers []peer) string {
+func lockHolder(peers []peer) string {
 	for _, p := range peers {
-		if machines.HoldsTurn(p.machine) {
+		if machines.HoldsLock(p.machine) {
 			return p.machine.Name
 		}
 	}

@@ -112,22 +112,22 @@ func (c *Controller) pullImages(ctx context.Context, in input, secrets *secrets.
 	return &changeResult{}
 }
 
-// send opens a session, verifies the machine, takes the turn of the cluster by recording the update, and sends the configuration.
+// send opens a session, verifies the machine, takes the lock of the cluster by recording the update, and sends the configuration.
 func (c *Controller) send(ctx context.Context, in *input, status *v1alpha1.TalosMachineStatus, next step, secrets *secrets.Bundle) error {
 	session, absent := c.atEndpoint(ctx, *in, secrets, machine.RoleAdmin)
 	if absent != nil {
-		in.turnProblem = notSent("the configuration was not sent", absent)
+		in.lockProblem = notSent("the configuration was not sent", absent)
 		return nil
 	}
 	defer session.Close()
-	recorded, withheld, err := c.takeTurn(ctx, *in, status)
+	recorded, withheld, err := c.takeLock(ctx, *in, status)
 	if err != nil {
 		return err
 	}
 
 	if withheld != nil {
 		in.machine = recorded
-		in.turnProblem = withheld
+		in.lockProblem = withheld
 		return nil
 	}
 	in.machine = recorded
@@ -157,20 +157,20 @@ func changeResultOf(err error, secrets *secrets.Bundle) *changeResult {
 	return &changeResult{failed: true, failure: changeFailureOf(nodeerror.ClassOf(err)), message: machines.Explain(err, secrets)}
 }
 
-// takeTurn records the planned update, which also claims the turn of the cluster. The write fails if the machine changed since it was read,
+// takeLock records the planned update, which also claims the lock of the cluster. The write fails if the machine changed since it was read,
 // for example because its approval was withdrawn. Each machine first writes its claim and then looks for others. If it finds one, it
 // withdraws its own. So at most one of two leaders continues.
-func (c *Controller) takeTurn(
+func (c *Controller) takeLock(
 	ctx context.Context, in input, status *v1alpha1.TalosMachineStatus,
 ) (*v1alpha1.TalosMachine, *problem, error) {
 	select {
-	case c.turns <- struct{}{}:
-		defer func() { <-c.turns }()
+	case c.claiming <- struct{}{}:
+		defer func() { <-c.claiming }()
 	case <-ctx.Done():
 		return nil, nil, ctx.Err()
 	}
 	if holder, err := c.holder(ctx, in.machine); err != nil || holder != "" {
-		return in.machine, &problem{v1alpha1.ReasonWaitingForTurn, turnTaken(holder)}, err
+		return in.machine, &problem{v1alpha1.ReasonWaitingForLock, lockTaken(holder)}, err
 	}
 
 	claim := status.DeepCopy()
@@ -199,7 +199,7 @@ func (c *Controller) overtaken(ctx context.Context, m *v1alpha1.TalosMachine, ge
 	case err != nil:
 		return nil, err
 	case holder != "":
-		return &problem{v1alpha1.ReasonWaitingForTurn, turnTaken(holder)}, nil
+		return &problem{v1alpha1.ReasonWaitingForLock, lockTaken(holder)}, nil
 	}
 	// The resourceVersion of the machine does not protect the cluster.
 	cluster, err := c.LiveCluster(ctx, m.Namespace, m.Spec.ClusterRef.Name)
@@ -208,17 +208,17 @@ func (c *Controller) overtaken(ctx context.Context, m *v1alpha1.TalosMachine, ge
 	}
 	if blockerOf(m, cluster) != nil {
 		return &problem{
-			v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("the update waits: spec.paused is true in TalosCluster %s", m.Spec.ClusterRef.Name),
+			v1alpha1.ReasonWaitingForLock, fmt.Sprintf("the update waits: spec.paused is true in TalosCluster %s", m.Spec.ClusterRef.Name),
 		}, nil
 	}
 	// A pull can take minutes, and the change may have been undone meanwhile.
 	if cluster.Generation != generation {
-		return &problem{v1alpha1.ReasonWaitingForTurn, fmt.Sprintf("the update waits: TalosCluster %s was just changed", cluster.Name)}, nil
+		return &problem{v1alpha1.ReasonWaitingForLock, fmt.Sprintf("the update waits: TalosCluster %s was just changed", cluster.Name)}, nil
 	}
 	return nil, nil // nothing came
 }
 
-// holder returns the other machine that has the turn of the cluster, read live.
+// holder returns the other machine that has the lock of the cluster, read live.
 func (c *Controller) holder(ctx context.Context, m *v1alpha1.TalosMachine) (string, error) {
 	list, err := c.Client.TalosV1alpha1().TalosMachines(m.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -228,7 +228,7 @@ func (c *Controller) holder(ctx context.Context, m *v1alpha1.TalosMachine) (stri
 	for i := range list.Items {
 		machines[i] = &list.Items[i]
 	}
-	return turnHolder(peersAmong(machines, m, func(*v1alpha1.TalosMachine) string { return "" })), nil
+	return lockHolder(peersAmong(machines, m, func(*v1alpha1.TalosMachine) string { return "" })), nil
 }
 
 // reboot opens a session, verifies the machine, records the reboot and requests it. The machine already has the configuration.

@@ -62,7 +62,7 @@ func (d *decision) settle() {
 	d.settleReboot()
 }
 
-// updateApplied handles an update that the machine runs. The turn ends when the machine is healthy.
+// updateApplied handles an update that the machine runs. The machine releases the lock when it is healthy.
 func (d *decision) updateApplied(u *v1alpha1.MachineUpdate) {
 	d.status.ConfigHash = u.Hash
 	u.RebootRequired = false
@@ -94,12 +94,12 @@ func (d *decision) updateNotApplied(u *v1alpha1.MachineUpdate) {
 			d.status.Update = nil
 		}
 	case d.observed.steady() && d.now.Sub(u.IntendedAt.Time) >= settleTime:
-		d.releaseTurn(u.RebootRequired)
+		d.releaseLock(u.RebootRequired)
 	}
 }
 
-// releaseTurn ends an attempt without effect. The turn is free, and the update waits again.
-func (d *decision) releaseTurn(rebootRequired bool) {
+// releaseLock ends an attempt without effect. The lock is free, and the update waits again.
+func (d *decision) releaseLock(rebootRequired bool) {
 	u := d.status.Update
 	d.status.Update = &v1alpha1.MachineUpdate{Hash: u.Hash, DetectedAt: u.DetectedAt, RebootRequired: rebootRequired}
 }
@@ -259,10 +259,10 @@ func (d *decision) afterSending(u *v1alpha1.MachineUpdate) {
 		d.recordSource()
 		d.set(v1alpha1.ReasonUpdating, notSeenYet)
 	case d.sendResult.failure == changeRefused:
-		d.releaseTurn(u.RebootRequired)
+		d.releaseLock(u.RebootRequired)
 		d.set(v1alpha1.ReasonRefused, "the machine refuses the configuration: "+d.sendResult.message)
 	case d.sendResult.failure == changeNotMade:
-		d.releaseTurn(u.RebootRequired)
+		d.releaseLock(u.RebootRequired)
 		d.set(v1alpha1.ReasonMachineBusy, "the machine did not take the configuration: "+d.sendResult.message)
 	default:
 		d.set(v1alpha1.ReasonUpdating,

@@ -146,10 +146,10 @@ func TestFailedRebootIsNotRepeated(t *testing.T) {
 		w.pass(rebootTime)
 		w.expect(1, v1alpha1.ReasonRebooting)
 
-		// The machine keeps the turn until then.
+		// The machine keeps the lock until then.
 		w.edit(2, func(m *v1alpha1.TalosMachine) { m.Spec.ConfigPatches = sysctl(1) })
 		w.settle()
-		w.expect(2, v1alpha1.ReasonWaitingForTurn)
+		w.expect(2, v1alpha1.ReasonWaitingForLock)
 		w.pass(time.Hour)
 		w.expect(1, v1alpha1.ReasonRebootFailed)
 		w.expectEffects("apply configuration STAGED 001", "reboot", "apply configuration NO_REBOOT 002")
@@ -265,7 +265,7 @@ func (w *fixture) oneAtATime(machines ...int) {
 			defer mu.Unlock()
 			for other := range sent {
 				if other != n && underway(w.machine(other).Status.Update) {
-					w.t.Errorf("machine %d: have a configuration request while machine %d has the turn", n, other)
+					w.t.Errorf("machine %d: have a configuration request while machine %d has the lock", n, other)
 				}
 			}
 			sent[n] = true

@@ -8,9 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
 
-// waitsForTurn does not name the other machine, so that a long rollout does not rewrite all waiting machines at each step.
-func waitsForTurn() v1alpha1.Blocker {
-	return newBlocker(v1alpha1.ReasonWaitingForTurn, nil, "waits for its turn")
+// waitsForLock does not name the other machine, so that a long rollout does not rewrite all waiting machines at each step.
+func waitsForLock() v1alpha1.Blocker {
+	return newBlocker(v1alpha1.ReasonWaitingForLock, nil, "waits for the cluster's lock")
 }
 
 // begin starts an operation that waits, or stores what it waits for. Later machines can pass a machine that waits for a user.
@@ -36,7 +36,7 @@ func (r run) begin(ctx context.Context, m *member) error {
 	case v1alpha1.OperationUpgrade:
 		return r.beginUpgrade(ctx, m, op)
 	default:
-		return r.takeTurn(ctx, m, op, v1alpha1.StepDraining, draining)
+		return r.takeLock(ctx, m, op, v1alpha1.StepDraining, draining)
 	}
 }
 
@@ -65,10 +65,10 @@ func (s *observedState) queueBlocker(kind v1alpha1.OperationType) *v1alpha1.Bloc
 			return blocker
 		}
 	}
-	// A replacement takes no turn. It stops nothing that runs, and the machine with the turn may wait for it.
-	otherHasTurn := slices.ContainsFunc(s.members, func(other *member) bool { return machines.HoldsTurn(other.TalosMachine) })
-	if otherHasTurn && kind != v1alpha1.OperationReplace {
-		return new(waitsForTurn())
+	// A replacement takes no lock. It stops nothing that runs, and the machine with the lock may wait for it.
+	otherHasLock := slices.ContainsFunc(s.members, func(other *member) bool { return machines.HoldsLock(other.TalosMachine) })
+	if otherHasLock && kind != v1alpha1.OperationReplace {
+		return new(waitsForLock())
 	}
 	return nil
 }
@@ -90,9 +90,9 @@ func (s *observedState) firstUpgrade(matches func(*v1alpha1.MachineOperation) bo
 	return nil
 }
 
-// takeTurn stores the first step, which claims the turn of the cluster. Then it looks for other claims, and withdraws its own if it finds
+// takeLock stores the first step, which claims the lock of the cluster. Then it looks for other claims, and withdraws its own if it finds
 // one. Package machinestate does the same, so at most one machine continues.
-func (r run) takeTurn(ctx context.Context, m *member, op *v1alpha1.MachineOperation, step v1alpha1.OperationStep, message string) error {
+func (r run) takeLock(ctx context.Context, m *member, op *v1alpha1.MachineOperation, step v1alpha1.OperationStep, message string) error {
 	waiting := op.DeepCopy()
 	if err := r.step(ctx, m, op, step, message); err != nil {
 		return err
@@ -101,13 +101,13 @@ func (r run) takeTurn(ctx context.Context, m *member, op *v1alpha1.MachineOperat
 	if err != nil || !slices.ContainsFunc(all, m.competesWith) {
 		return err
 	}
-	return r.wait(ctx, m, waiting, waitsForTurn())
+	return r.wait(ctx, m, waiting, waitsForLock())
 }
 
-// competesWith reports whether another operation or a change of a configuration has claimed the turn.
+// competesWith reports whether another operation or a change of a configuration has claimed the lock.
 func (m *member) competesWith(other *v1alpha1.TalosMachine) bool {
 	if other.Name == m.Name {
 		return machines.SendsUpdate(other)
 	}
-	return machines.HoldsTurn(other) && !(other.Status.Operation.Underway() && other.Status.Operation.Type == v1alpha1.OperationReplace)
+	return machines.HoldsLock(other) && !(other.Status.Operation.Underway() && other.Status.Operation.Type == v1alpha1.OperationReplace)
 }

@@ -72,7 +72,7 @@ func (s *observedState) summarize(m *member, op *v1alpha1.MachineOperation) stri
 // needsUser reports whether an operation may wait until a user acts. Other blockers end by themselves, or a user has set them.
 func needsUser(op *v1alpha1.MachineOperation) bool {
 	switch op.Blockers[0].Reason {
-	case v1alpha1.ReasonWaitingForTurn, v1alpha1.ReasonWaitingForHealth, v1alpha1.ReasonRequestFailed,
+	case v1alpha1.ReasonWaitingForLock, v1alpha1.ReasonWaitingForHealth, v1alpha1.ReasonRequestFailed,
 		v1alpha1.ReasonPaused, v1alpha1.ReasonUpgradePaused, v1alpha1.ReasonWindowClosed, v1alpha1.ReasonUpgradeFailed:
 		return false
 	}

@@ -100,10 +100,10 @@ func TestQueuedMachineShowsWhatNeedsConsent(t *testing.T) {
 }
 
 // Req: A-12
-func TestRebootShowsPauseAndTurn(t *testing.T) {
+func TestRebootShowsPauseAndLock(t *testing.T) {
 	for reason, prepare := range map[string]func(*site){
 		v1alpha1.ReasonPaused: func(s *site) { s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true }) },
-		v1alpha1.ReasonWaitingForTurn: func(s *site) {
+		v1alpha1.ReasonWaitingForLock: func(s *site) {
 			s.addPod("default", "protected", 3, nil)
 			s.request(3, v1alpha1.OperationReset)
 			s.untilMessage(3, "default/protected")

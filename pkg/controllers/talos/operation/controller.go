@@ -96,7 +96,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	if watch.SameSpec(before, after) && before.Status.TalosVersion == after.Status.TalosVersion &&
-		machines.HoldsTurn(before) == machines.HoldsTurn(after) && awaitsRestart(before) == awaitsRestart(after) &&
+		machines.HoldsLock(before) == machines.HoldsLock(after) && awaitsRestart(before) == awaitsRestart(after) &&
 		equality.Semantic.DeepEqual(before.Status.Reboot, after.Status.Reboot) &&
 		equality.Semantic.DeepEqual(withoutReport(before.Status.Operation), withoutReport(after.Status.Operation)) {
 		return

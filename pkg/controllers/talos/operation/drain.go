@@ -68,7 +68,7 @@ func (r run) drain(ctx context.Context, m *member, op *v1alpha1.MachineOperation
 func (r run) suspension(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	// The last leader may have ended between its claim and the check.
 	if slices.ContainsFunc(r.members, func(other *member) bool { return m.competesWith(other.TalosMachine) }) {
-		return new(waitsForTurn())
+		return new(waitsForLock())
 	}
 	lasts := op.StepStartedAt == nil || r.Clock.Since(op.StepStartedAt.Time) >= drainTime
 	if blocker := r.cluster.UpgradeBlocker(r.Clock.Now()); blocker != nil && op.Type == v1alpha1.OperationUpgrade {
@@ -77,7 +77,7 @@ func (r run) suspension(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Bloc
 		}
 	}
 	if lasts && !op.Removes() {
-		// Another machine may need the turn for its repair.
+		// Another machine may need the lock for its repair.
 		return r.healthBlocker(m, op.Type)
 	}
 	return nil

@@ -66,7 +66,7 @@ func CheckRemoval(
 		return v1alpha1.RemovalRequestStatus{}, err
 	}
 	out := v1alpha1.RemovalRequestStatus{Assessment: s.assess(m, kind, s.usageOf(m), nil)}
-	// A removal may wait for its turn, but not for the end of a pause.
+	// A removal may wait for the cluster's lock, but not for the end of a pause.
 	if paused := cluster.PauseBlocker(); paused != nil {
 		out.Blockers = append(out.Blockers, *paused)
 	}

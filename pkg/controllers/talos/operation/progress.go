@@ -86,7 +86,7 @@ func (r run) describe(progress *v1alpha1.UpgradeProgress) {
 	case progress.Done < progress.Total:
 		progress.Phase = v1alpha1.UpgradeWaiting
 		progress.Message = "the remaining machines are being installed, rebooted or removed"
-		progress.Blocker = new(newBlocker(v1alpha1.ReasonWaitingForTurn, nil, progress.Message))
+		progress.Blocker = new(newBlocker(v1alpha1.ReasonWaitingForLock, nil, progress.Message))
 	default:
 		progress.Phase = v1alpha1.UpgradeComplete
 		progress.Message = "all machines run Talos " + progress.Version

@@ -39,7 +39,7 @@ func (r run) verifyReboot(ctx context.Context, m *member, op *v1alpha1.MachineOp
 	case !r.stepLasts(op, returnTime) && (machines.SendsUpdate(m.TalosMachine) || m.Status.Update == nil):
 		return nil
 	}
-	// A failed operation frees the turn, so that a user can repair the machine with another configuration.
+	// A failed operation frees the lock, so that a user can repair the machine with another configuration.
 	return r.fail(ctx, m, op, "the machine is not ready after the reboot. See its conditions Ready and UpToDate")
 }
 
@@ -76,7 +76,7 @@ func awaitsRestart(m *v1alpha1.TalosMachine) bool {
 	return upToDate(m).Reason == v1alpha1.ReasonWaitingForUnits
 }
 
-// verifyRestart waits until package machinestate has taken over the turn, and sends the new API server.
+// verifyRestart waits until package machinestate has taken over the lock, and sends the new API server.
 func (r run) verifyRestart(ctx context.Context, m *member, op *v1alpha1.MachineOperation) error {
 	switch {
 	case machines.SendsUpdate(m.TalosMachine):

@@ -99,10 +99,10 @@ func TestRebootRepairsTheOnlyControlPlane(t *testing.T) {
 	})
 }
 
-// The new version is also in the installer image of each configuration. Both rollouts share the turn.
+// The new version is also in the installer image of each configuration. Both rollouts share the lock.
 //
 // Req: L-02
-func TestUpgradeAndUpdatesTakeTurns(t *testing.T) {
+func TestUpgradeAndUpdatesShareTheLock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 3, 1, oldTalos)

@@ -183,7 +183,7 @@ func (r run) end(ctx context.Context, m *member, result string) error {
 	switch {
 	case !mayStayCordoned || skipsDrain(op):
 	case op.Underway() && r.stepLasts(op, returnTime):
-		// A failed operation frees the turn, so that a user can repair the Kubernetes API with another configuration.
+		// A failed operation frees the lock, so that a user can repair the Kubernetes API with another configuration.
 		return r.fail(ctx, m, op, "the server cannot uncordon the Node: "+m.nodeProblem)
 	default:
 		return r.wait(ctx, m, op, requestFailed("waits to uncordon the Node: "+m.nodeProblem))

@@ -115,8 +115,8 @@ func TestPauseEndsDrainWithoutKubernetesAPI(t *testing.T) {
 	})
 }
 
-// The repair of the Kubernetes API may need the turn.
-func TestLostKubernetesAPIFreesTheTurn(t *testing.T) {
+// The repair of the Kubernetes API may need the lock.
+func TestLostKubernetesAPIFreesTheLock(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(*site){
 		"in the drain": func(s *site) {

@@ -65,7 +65,7 @@ func (r run) beginUpgrade(ctx context.Context, m *member, op *v1alpha1.MachineOp
 		TalosVersion: op.Upgrade.TalosVersion, Image: image, Attempt: r.cluster.Spec.Upgrade.Attempt,
 		FormerVersion: m.version(), Schematic: m.observed.Schematic,
 	}
-	return r.takeTurn(ctx, m, op, v1alpha1.StepInstalling, "the machine downloads and prepares Talos "+op.Upgrade.TalosVersion)
+	return r.takeLock(ctx, m, op, v1alpha1.StepInstalling, "the machine downloads and prepares Talos "+op.Upgrade.TalosVersion)
 }
 
 // install does the part of an upgrade that needs no drain. Afterwards op.BootID is the boot in which that succeeded.

@@ -226,7 +226,8 @@ func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 			}
 			if m.skipped[o.tag.TagKey] {
 				result = comparison{
-					state: unreachable, outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"}, safe: true,
+					state: unreachable, safe: true,
+					outputProblem: outputProblem{runtimeapi.ReasonSkipped, "another tag writes the same output"},
 				}
 			}
 			if !yield(o, result) {

@@ -31,9 +31,9 @@ func Bootstrapped(cluster *v1alpha1.TalosCluster) bool {
 	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
 }
 
-// HoldsTurn reports whether a machine has the turn of its cluster: it has an operation underway, or it may have got a configuration and is
+// HoldsLock reports whether a machine has the lock of its cluster: it has an operation underway, or it may have got a configuration and is
 // not healthy with it yet. The record survives a crash and a new leader.
-func HoldsTurn(machine *v1alpha1.TalosMachine) bool {
+func HoldsLock(machine *v1alpha1.TalosMachine) bool {
 	return Approved(machine) && v1alpha1.IsConfigured(machine) && (SendsUpdate(machine) || machine.Status.Operation.Underway())
 }
 

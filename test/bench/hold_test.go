@@ -135,6 +135,7 @@ func createModules(b *testing.B, site string, n int, moduleOf func(i int) *v1alp
 		_, err := modules.Create(ctx, moduleOf(i), metav1.CreateOptions{})
 		return err
 	}))
+	env.WaitForProbeSizes(b, time.Minute, site)
 	harness.Within(time.Minute).Until(b, func() string {
 		list, err := modules.List(b.Context(), metav1.ListOptions{})
 		if err != nil {

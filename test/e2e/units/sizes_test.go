@@ -11,17 +11,22 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// Req: P-10, P-15. The first runtime has the size for all tags of a manifest. A probe that has grown gets its size with its next pod.
-func TestNewPodsGetTheSizeOfTheirConfig(t *testing.T) {
+// Req: P-10, P-15. The runtime grows while its Unit is Idle. The probe grows while the Unit runs, and does not hold it.
+func TestPodsGrowWithTheirConfig(t *testing.T) {
 	t.Parallel()
 	const grown = "size s (50m CPU, 128Mi memory)"
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "valve", d, 1)
 	probe := s.pod(t, s.waitForModule(t, onlineLimit, "valve", v1alpha1.ModuleOnline).Status.ProbePodName)
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("valve", "valve", valve, "7"))
+	s.ready(t, "mixing")
+	first := s.unit(t, "mixing").Status.RuntimePodUID
+
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "fast"}}
 	module.Spec.UnitRef.Name = "mixing"
 	for i := range 10 {
@@ -32,9 +37,12 @@ func TestNewPodsGetTheSizeOfTheirConfig(t *testing.T) {
 	}
 	_, err := s.client.PhysicalV1alpha1().ControlModules(s.name).Create(t.Context(), module, metav1.CreateOptions{})
 	require.NoError(t, err)
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("valve", "valve", valve, "7"))
+	moved := harness.GetUntil(t, contactLimit, "mixing", s.units().Get, func(unit *v1alpha1.Unit) string {
+		return testkit.Unless(unit.Status.RuntimePodUID != first, "has its first runtime")
+	})
+	assert.Equal(t, grown, fieldpod.DescribeSize(s.pod(t, moved.Status.RuntimePodName)))
 	s.ready(t, "mixing")
-	assert.Equal(t, grown, fieldpod.DescribeSize(s.pod(t, s.unit(t, "mixing").Status.RuntimePodName)))
+	s.run(t, "mixing", v1alpha1.CommandStart)
 
 	absent := func(spec *v1alpha1.IOModuleSpec) {
 		fastProbe(spec)
@@ -43,19 +51,12 @@ func TestNewPodsGetTheSizeOfTheirConfig(t *testing.T) {
 	for i := range 16 {
 		s.addModule(t, fmt.Sprint("absent-", i), d, int32(i+2), absent)
 	}
-	s.waitForModule(t, contactLimit, "absent-15", v1alpha1.ModuleFault)
-	assert.Equal(t, probe.UID, s.pod(t, probe.Name).UID)
-	pods := env.Host().CoreV1().Pods(s.name)
-	require.NoError(t, pods.Delete(t.Context(), probe.Name, metav1.DeleteOptions{}))
-	harness.Within(contactLimit).Until(t, func() string {
-		next, err := pods.Get(t.Context(), probe.Name, metav1.GetOptions{})
-		if err != nil {
-			return err.Error()
-		}
-		if have := fieldpod.DescribeSize(next); have != grown {
-			return "the probe has " + have
-		}
-		return ""
-	})
+	// A probe that has to wait for the end of the first runtime tries again after 10 s.
+	env.WaitForProbeSizes(t, contactLimit+10*time.Second, s.name)
+	next := s.pod(t, probe.Name)
+	assert.Equal(t, grown, fieldpod.DescribeSize(next))
+	assert.Equal(t, probe.Spec.NodeName, next.Spec.NodeName)
+	s.ready(t, "mixing")
+	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "mixing").Status.State)
 	assert.Empty(t, d.written(1))
 }

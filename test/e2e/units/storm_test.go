@@ -218,6 +218,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 		tag.Period.Duration = 5 * time.Second
 		tags = append(tags, tag)
 	}
+	env.WaitForProbeSizes(t, contactLimit, s.name)
 	s.addUnit(t, "line", v1alpha1.UnitSpec{}, tags...)
 	s.ready(t, "line")
 	s.run(t, "line", v1alpha1.CommandStart)

@@ -11,8 +11,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// SizeAnnotation has the name of the pod's Size.
-const SizeAnnotation = "fieldplane.dev/size"
+const (
+	// SizeAnnotation has the name of the pod's Size.
+	SizeAnnotation = "fieldplane.dev/size"
+	// WantedSizeAnnotation has the name of a larger Size that found no room when the pod was created.
+	WantedSizeAnnotation = "fieldplane.dev/wanted-size"
+)
 
 // Size is a class of requests. A larger Size requests more CPU and more memory. A pod keeps the size with which it was created.
 type Size int
@@ -51,8 +55,15 @@ func (s Size) MilliCPU() int64 { return classes[s].milliCPU }
 func (s Size) Memory() int64 { return classes[s].memory }
 
 // SizeOf returns the size of a pod. It reads the annotation, because admission in the host cluster may change the requests.
-func SizeOf(pod *corev1.Pod) Size {
-	return max(Smallest, Size(slices.IndexFunc(classes, func(c class) bool { return c.name == pod.Annotations[SizeAnnotation] })))
+func SizeOf(pod *corev1.Pod) Size { return sizeNamed(pod.Annotations[SizeAnnotation]) }
+
+// WantedSizeOf returns the size that the load of a pod needed when the pod was created.
+func WantedSizeOf(pod *corev1.Pod) Size {
+	return max(SizeOf(pod), sizeNamed(pod.Annotations[WantedSizeAnnotation]))
+}
+
+func sizeNamed(name string) Size {
+	return max(Smallest, Size(slices.IndexFunc(classes, func(c class) bool { return c.name == name })))
 }
 
 // Load is the work that a config gives to a probe or a runtime.
@@ -120,7 +131,7 @@ func (l Load) Size() Size {
 	return Size(len(classes) - 1)
 }
 
-// SetSize gives a pod from Build another size. The hash of its spec stays, so that no rollout begins.
+// SetSize gives a pod from Build another size. The hash of its spec stays: only a size that is too small is a reason for a new pod.
 func SetSize(pod *corev1.Pod, template corev1.PodTemplateSpec, size Size) {
 	pod.Spec.Containers[0].Resources.Requests = requests(pod, template, size)
 	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, SizeAnnotation, size.String())

@@ -129,6 +129,8 @@ func decideOnNode(have, want *corev1.Pod, now time.Time) Decision {
 		return Decision{Action: Recreate, Reason: "the pod has another owner"}
 	case !SameSpec(have, want):
 		return Decision{Action: Recreate, Reason: "the pod's spec changed"}
+	case fieldpod.WantedSizeOf(have) < fieldpod.SizeOf(want) && have.Status.Phase == corev1.PodPending:
+		return Decision{Action: Recreate, Reason: "the pod is too small, and has not started yet"}
 	case fieldpod.SizeOf(have) < fieldpod.SizeOf(want) && isOutOfMemory(have):
 		// On a full node, the kernel prefers to kill programs with small requests. It would kill this one after each restart.
 		return Decision{Action: Recreate, Reason: "the pod is too small, and its program was killed for lack of memory"}

@@ -216,3 +216,14 @@ func TestSmallPodIsReplacedOnlyWhileOutOfMemory(t *testing.T) {
 		assert.Equal(t, tc.want, Decide(have, want, NodeHealth{}, 0, begin()).Action, tc.name)
 	}
 }
+
+// Req: P-10, P-15
+func TestSmallPodIsReplacedBeforeItStarts(t *testing.T) {
+	want := fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Unit, Size: fieldpod.Smallest + 1})
+	have := fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Unit})
+	have.Status.Phase = corev1.PodPending
+	assert.Equal(t, Recreate, Decide(have, want, NodeHealth{}, 0, begin()).Action)
+
+	have.Annotations[fieldpod.WantedSizeAnnotation] = fieldpod.SizeOf(want).String()
+	assert.Equal(t, Keep, Decide(have, want, NodeHealth{}, 0, begin()).Action, "the wanted size has found no room")
+}

@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
@@ -20,60 +21,76 @@ import (
 // noRoomFor is how long new pods of a program get a smaller size after one found no room.
 const noRoomFor = time.Minute
 
-// Room starts a pod with a smaller size if the nodes or a quota have no room for the wanted one. A program with small requests is better
-// than none.
+// Room gives a new pod the largest size for which the nodes and quotas have room, up to the wanted one. A program with small requests is
+// better than none.
 type Room struct {
 	objects  Objects
 	template corev1.PodTemplateSpec
 	clock    clock.PassiveClock
 
 	mu sync.Mutex
-	// lacking has the time at which the last pod of a program found no node.
-	lacking map[types.NamespacedName]time.Time
+	// withdrawn has the last pod of each program that found no node.
+	withdrawn map[types.NamespacedName]withdrawal
+}
+
+type withdrawal struct {
+	size fieldpod.Size
+	at   time.Time
 }
 
 // NewRoom returns a Room for the pods that are built with a template.
 func NewRoom(objects Objects, template corev1.PodTemplateSpec, c clock.PassiveClock) *Room {
-	return &Room{objects: objects, template: template, clock: c, lacking: map[types.NamespacedName]time.Time{}}
+	return &Room{objects: objects, template: template, clock: c, withdrawn: map[types.NamespacedName]withdrawal{}}
 }
 
-// Create is CreatePod, with the size fallback if there is no room. It then returns why.
+// Create is CreatePod, with a smaller size down to least if there is no room. It then returns why.
 func (r *Room) Create(
-	ctx context.Context, program types.NamespacedName, want *corev1.Pod, fallback fieldpod.Size,
+	ctx context.Context, program types.NamespacedName, want *corev1.Pod, least fieldpod.Size,
 ) (foreign *corev1.Pod, why string, err error) {
-	if !r.shrinks(want, fallback) {
-		foreign, err = r.objects.CreatePod(ctx, want)
-		return foreign, "", err
+	wanted := fieldpod.SizeOf(want)
+	size := wanted
+	if last, found := r.lastWithdrawal(program); found {
+		size = min(wanted, max(least, last.size-1))
+		why = NoRoom(want)
 	}
-	why = NoRoom(want)
-	if !r.lacks(program) {
-		if foreign, err = r.objects.CreatePod(ctx, want); !IsRefusal(err) {
-			return foreign, "", err
+	for ; ; size-- {
+		pod := want.DeepCopy()
+		if size < wanted {
+			fieldpod.SetSize(pod, r.template, size)
+			metav1.SetMetaDataAnnotation(&pod.ObjectMeta, fieldpod.WantedSizeAnnotation, wanted.String())
 		}
-		why = Refused(want, err)
+		foreign, err = r.objects.CreatePod(ctx, pod)
+		if !IsRefusal(err) || !r.shrinks(pod, least) {
+			break
+		}
+		why = Refused(pod, err)
 	}
-	smaller := want.DeepCopy()
-	fieldpod.SetSize(smaller, r.template, fallback)
-	if foreign, err = r.objects.CreatePod(ctx, smaller); foreign != nil || err != nil {
+	if foreign != nil || err != nil || size == wanted {
 		return foreign, "", err
 	}
-	return nil, fmt.Sprintf("The pod starts with size %s. %s", fallback, why), nil
+	return nil, fmt.Sprintf("The pod starts with size %s. %s", size, why), nil
 }
 
-// Withdraw deletes a pod that finds no room, if the size fallback is smaller. The next Create then uses that size.
-func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, fallback fieldpod.Size) error {
+// Withdraw deletes a pod that finds no room, if it is larger than least. The next Create then tries the next smaller size.
+func (r *Room) Withdraw(ctx context.Context, program types.NamespacedName, have, want *corev1.Pod, least fieldpod.Size) error {
 	if !LacksRoom(have) || have.DeletionTimestamp != nil {
 		return nil
 	}
 	built := want.DeepCopy()
 	fieldpod.SetSize(built, r.template, fieldpod.SizeOf(have))
-	if !r.shrinks(built, fallback) {
+	if !r.shrinks(built, least) {
 		return nil
 	}
 	r.mu.Lock()
-	r.lacking[program] = r.clock.Now()
+	r.withdrawn[program] = withdrawal{size: fieldpod.SizeOf(have), at: r.clock.Now()}
 	r.mu.Unlock()
 	return r.objects.DeletePod(ctx, have, false, NoRoom(have))
+}
+
+// Outgrown reports whether the load of a running pod has grown beyond its size. A size that has found no room does not count, so a full
+// node causes no series of replacements.
+func (r *Room) Outgrown(have, want *corev1.Pod) bool {
+	return have.Status.Phase == corev1.PodRunning && r.shrinks(want, fieldpod.WantedSizeOf(have))
 }
 
 // TooSmall returns a warning if a running pod requests less than the wanted one, or "".
@@ -82,20 +99,24 @@ func (r *Room) TooSmall(have, want *corev1.Pod) string {
 	if have.Status.Phase != corev1.PodRunning || !r.shrinks(want, size) {
 		return ""
 	}
-	return fmt.Sprintf("Pod %s has size %s, but needs %s. If a node has room, delete the pod while its Units are Idle",
-		have.Name, size, fieldpod.DescribeSize(want))
+	advice := "Make room for it. Then delete the pod while its Units are Idle"
+	if r.Outgrown(have, want) {
+		advice = "The server replaces it when its Units are Idle"
+	}
+	return fmt.Sprintf("Pod %s has size %s, but needs %s. %s", have.Name, size, fieldpod.DescribeSize(want), advice)
 }
 
-func (r *Room) shrinks(pod *corev1.Pod, fallback fieldpod.Size) bool {
-	return fallback < fieldpod.SizeOf(pod) && !fieldpod.SameRequests(pod, r.template, fallback)
+// shrinks reports whether a pod from fieldpod.Build would request less with a size.
+func (r *Room) shrinks(pod *corev1.Pod, size fieldpod.Size) bool {
+	return size < fieldpod.SizeOf(pod) && !fieldpod.SameRequests(pod, r.template, size)
 }
 
-func (r *Room) lacks(program types.NamespacedName) bool {
+func (r *Room) lastWithdrawal(program types.NamespacedName) (withdrawal, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.lacking, func(_ types.NamespacedName, at time.Time) bool { return r.clock.Since(at) >= noRoomFor })
-	_, lacks := r.lacking[program]
-	return lacks
+	maps.DeleteFunc(r.withdrawn, func(_ types.NamespacedName, w withdrawal) bool { return r.clock.Since(w.at) >= noRoomFor })
+	last, found := r.withdrawn[program]
+	return last, found
 }
 
 // LacksRoom reports whether the scheduler found a node too full for the requests of a pod, and no other one. Only its message shows that.

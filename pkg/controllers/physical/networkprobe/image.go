@@ -19,14 +19,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
-// imageKind is the kind of image pods.
-const imageKind = fieldpod.Kind("image")
+const (
+	// imageKind is the kind of image pods.
+	imageKind = fieldpod.Kind("image")
+	// growthCheck is the time until the next attempt of a probe that is too small, but cannot be away now.
+	growthCheck = 10 * time.Second
+)
 
 // ImagePodName returns the name of the pod that brings the image of a probe to its next node.
 func ImagePodName(probe string) string { return probe + "-image" }
 
-// replace prepares the replacement of a probe whose spec changed, for example its image, or whose node is drained. The probe must wait
-// until its next node has the image, and until it is its turn. Until then, want gets the present spec.
+// replace prepares the replacement of a probe whose spec changed, for example its image, that is too small, or whose node is drained. The
+// probe must wait until its next node has the image, and until it is its turn. Until then, want gets the present spec.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
 	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
@@ -38,11 +42,13 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	if err := c.recordAttempts(ctx, have, nil, ""); err != nil {
 		return 0, err
 	}
+	grows, after := c.mayGrow(have, want)
 	switch {
+	case grows:
 	case hosted.Updated(have, want):
-		return 0, c.endReplacement(ctx, image, have)
+		return after, c.endReplacement(ctx, image, have)
 	case !hosted.Outdated(have, want):
-		return 0, nil
+		return after, nil
 	}
 	wanted := imagePod(configMap, want)
 	wanted.Spec.NodeName = have.Spec.NodeName
@@ -53,10 +59,28 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	misplaced := image != nil && image.Spec.NodeName != have.Spec.NodeName
 	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
 	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
+		if hosted.SameSpec(have, want) {
+			return 0, c.objects.DeletePod(ctx, have, false, "its modules need a larger size")
+		}
 		return 0, nil
 	}
 	hosted.KeepSpec(have, want)
 	return hosted.TurnCheck, err
+}
+
+// mayGrow reports whether a probe is replaced now because it is too small. If it must wait, it returns the time until the next attempt.
+// Any editor can add modules, so a probe grows only while no Unit would be held or unsupervised without it.
+func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Duration) {
+	if c.room.Outgrown(have, want) {
+		if _, allowed := c.PlanMove(have); allowed {
+			return true, 0
+		}
+		after = growthCheck
+	}
+	if warning := c.room.TooSmall(have, want); warning != "" {
+		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeTooSmall, warning)
+	}
+	return false, after
 }
 
 // followImage keeps a new shared probe on the node that its image pod has prepared. Other nodes may not reach the devices.

@@ -331,9 +331,6 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
 		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, fieldpod.Smallest)
 	}
-	if warning := c.room.TooSmall(have, want); warning != "" {
-		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeTooSmall, warning)
-	}
 	return "", d.After, nil
 }
 

@@ -1,18 +1,24 @@
 package networkprobe
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
 // outgrown returns a plant whose probe runs with the smallest size, and has got 100 more modules since the last reconcile.
 func outgrown(t *testing.T) *plant {
-	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
+	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()), node("edge-2", nil, corev1.ConditionTrue, begin()))
 	p.silent = 0
 	p.add(modbus("flow", nil))
 	p.settle()
@@ -23,27 +29,79 @@ func outgrown(t *testing.T) *plant {
 	return p
 }
 
-// Req: P-10, P-11
-func TestProbeKeepsItsSizeUntilItsNextPod(t *testing.T) {
-	p := outgrown(t)
-	assert.NotContains(t, p.settle(), "delete pod "+BaseName)
-	assert.Equal(t, fieldpod.Smallest, fieldpod.SizeOf(p.pod(BaseName)))
-	assert.Contains(t, p.events(), "ProbeTooSmall Pod "+BaseName+" has size xs, but needs size m (125m CPU, 192Mi memory)")
+func (p *plant) size() string { return fieldpod.SizeOf(p.pod(BaseName)).String() }
 
-	assert.NoError(t, p.host.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("pods"), ns, BaseName))
-	p.expect("deleted pod", "create pod "+BaseName)
+// findNoRoom lets the scheduler refuse the probe because of its size.
+func (p *plant) findNoRoom() {
 	pod := p.pod(BaseName)
-	assert.Equal(t, "m", fieldpod.SizeOf(pod).String())
-
+	pod.Status.Phase = corev1.PodPending
 	pod.Status.Conditions = []corev1.PodCondition{{
 		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "1 Insufficient memory.",
 	}}
 	p.update(pod)
-	p.expect("no room", "delete pod "+BaseName, "create pod "+BaseName)
-	smallest := p.pod(BaseName)
-	assert.Equal(t, fieldpod.Smallest, fieldpod.SizeOf(smallest))
+	p.settle()
+}
 
-	smallest.Status = pod.Status
-	p.update(smallest)
-	p.expect("no room for the smallest size")
+// Req: P-10, P-11
+func TestProbeGrowsOnItsNodeAndNeverShrinks(t *testing.T) {
+	p := outgrown(t)
+	p.check("edge-1", corev1.PodSucceeded)
+	assert.Equal(t, "m", p.size())
+	assert.Equal(t, []string{"edge-1"}, allowedNodes(p.pod(BaseName)))
+	p.start(BaseName, "edge-1")
+	p.expect("the replacement ends", "delete pod "+ImagePodName(BaseName))
+	assert.Empty(t, p.events())
+
+	for i := range 100 {
+		p.remove(modbus(fmt.Sprint("m", i), nil))
+	}
+	p.expect("fewer modules", "update configmap "+BaseName, "patch pod "+BaseName)
+}
+
+// Req: P-10, P-11
+func TestProbeGrowsOnlyIfUnitsCanSpareIt(t *testing.T) {
+	p := outgrown(t)
+	p.needed = true
+	p.expect("a Unit needs the probe", "update configmap "+BaseName, "patch pod "+BaseName)
+	assert.Contains(t, p.events(), "ProbeTooSmall Pod "+BaseName+" has size xs, but needs size m (125m CPU, 192Mi memory). The server")
+	_, after := p.c.mayGrow(p.pod(BaseName), fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Network, Size: fieldpod.Smallest + 2}))
+	assert.Equal(t, growthCheck, after, "no event reports that the Units can spare the probe")
+
+	p.needed = false
+	p.expect("no Unit needs it", "create pod "+ImagePodName(BaseName))
+	p.needed = true
+	p.expect("a Unit starts in time", "delete pod "+ImagePodName(BaseName))
+	assert.Equal(t, "xs", p.size())
+}
+
+// Req: P-10, P-11
+func TestProbeWithoutRoomIsReplacedOnce(t *testing.T) {
+	for refusals, want := range []string{"m", "s", "xs", "xs"} {
+		p := outgrown(t)
+		p.check("edge-1", corev1.PodSucceeded)
+		for range refusals {
+			p.findNoRoom()
+		}
+		require.Equal(t, want, p.size(), "after %d refusals", refusals)
+		p.start(BaseName, "edge-1")
+		p.settle()
+		p.clock.Step(hosted.RepeatEventAfter)
+		p.events()
+		p.expect("the probe stays")
+		if want != "m" {
+			assert.Contains(t, p.events(), "has size "+want+", but needs size m (125m CPU, 192Mi memory). Make room")
+		}
+	}
+}
+
+// Req: P-10
+func TestProbeGetsLargestSizeThatQuotaAllows(t *testing.T) {
+	p := outgrown(t)
+	p.host.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		pod := action.(clienttesting.CreateAction).GetObject().(*corev1.Pod)
+		refused := fieldpod.SizeOf(pod) > fieldpod.Smallest+1
+		return refused, nil, apierrors.NewForbidden(corev1.Resource("pods"), pod.Name, errors.New("exceeded quota"))
+	})
+	p.check("edge-1", corev1.PodSucceeded)
+	assert.Equal(t, "s", p.size())
 }

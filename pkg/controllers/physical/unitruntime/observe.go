@@ -35,7 +35,7 @@ const (
 	causeOverdue       replacementCause = "Overdue"
 	causeUnschedulable replacementCause = "Unschedulable"
 	causeDrained       replacementCause = "Drained"
-	// causeOutdated means that the pod has another spec than the Unit needs.
+	// causeOutdated means that the pod has another spec than the Unit needs, or is too small.
 	causeOutdated    replacementCause = "Outdated"
 	causeTerminating replacementCause = "Terminating"
 )
@@ -116,6 +116,8 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		hasSuccessor := i < len(pods)-1
 		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
 		isLate := s.slow == nil && urgent && overdue
+		// One move follows the other: the pod is the writer, its predecessor is gone, and it does not wait to leave its node.
+		isSettled := i == 0 && named == 0 && node.Drain == ""
 		switch {
 		case lost:
 			s.replace(pod, loss)
@@ -132,6 +134,8 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 			if pod.UID != unit.Status.RuntimePodUID {
 				s.slow = pod
 			}
+		case isSettled && c.room.Outgrown(pod, want) && mayGrow(unit, pods[1:]):
+			s.replace(pod, replacement{causeOutdated, fmt.Sprintf("pod %s is too small for the Unit", pod.Name)})
 		default:
 			s.have = pod
 			s.node = node

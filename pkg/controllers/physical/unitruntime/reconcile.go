@@ -87,15 +87,20 @@ func (c *Controller) ensureRuntime(
 		Namespace: unit.Namespace, Name: name, Config: name, Kind: fieldpod.Unit, Image: c.Image, Template: c.Template,
 		NodeSelector: unit.Spec.NodeSelector, Owner: hosted.Owner("Unit", unit),
 	})
-	s, err := c.observe(ctx, unit, pods, want)
-	if err != nil {
-		return 0, nil, err
-	}
-	config, err := c.configOf(ctx, unit, configMap, s.second)
+	second := len(pods) > 1
+	config, err := c.configOf(ctx, unit, configMap, second)
 	if err != nil {
 		return 0, nil, err
 	}
 	fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
+	s, err := c.observe(ctx, unit, pods, want)
+	if err == nil && s.second != second {
+		// The successor that starts now changes the paths to the devices.
+		config, err = c.configOf(ctx, unit, configMap, s.second)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
 	p := config.problem
 	if config.tooLarge() {
 		p = tooLarge(config, configMap != nil)
@@ -118,9 +123,6 @@ func (c *Controller) ensureRuntime(
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(config.file))
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
 	metav1.SetMetaDataLabel(&want.ObjectMeta, fieldpod.UnitUIDLabel, string(unit.UID))
-	if delay := c.firstPodDelay(unit); len(pods) == 0 && delay > 0 {
-		return delay, nil, nil
-	}
 	after, podProblem, err := c.ensurePods(ctx, unit, pods, s, want)
 	if p.reason == "" {
 		p = podProblem
@@ -188,7 +190,7 @@ func (c *Controller) ensurePod(
 		if s.former != nil && !s.isMove() {
 			p = s.replaced()
 		}
-		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s))
+		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.leastSize(s))
 		switch {
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
@@ -216,10 +218,11 @@ func (c *Controller) ensurePod(
 	if hosted.LacksRoom(have) {
 		p.message = hosted.NoRoom(have)
 	}
-	if warning := c.room.TooSmall(have, want); warning != "" {
+	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
+	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, warning)
 	}
-	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.fallbackSize(s))
+	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.leastSize(s))
 }
 
 func unitReference(unit *v1alpha1.Unit) *corev1.ObjectReference {

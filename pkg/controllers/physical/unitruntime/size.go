@@ -1,37 +1,24 @@
 package unitruntime
 
 import (
-	"time"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// settleTime is how long the first pod of a Unit waits for further ControlModules. Stored times have no fractions, so it waits 1 to 2 s.
-const settleTime = 2 * time.Second
+// mayGrow reports whether a runtime that is too small may move to a larger pod. Such a move begins only in Idle: an edit must not disturb a
+// run, and in the other states a successor would write the hold values again. A successor that has a node may become the writer at any
+// moment, so its move goes on in every state.
+func mayGrow(unit *v1alpha1.Unit, successors []*corev1.Pod) bool {
+	return isIdle(unit) || slices.ContainsFunc(successors, func(pod *corev1.Pod) bool { return pod.Spec.NodeName != "" })
+}
 
-// firstPodDelay returns how long a new Unit waits for its first pod. A pod keeps its size, and a Unit often exists before its tags.
-// A Unit that has had a runtime or a command never waits.
-func (c *Controller) firstPodDelay(unit *v1alpha1.Unit) time.Duration {
-	if unit.Status.RuntimePodUID != "" || unit.Status.LastCommand != nil {
-		return 0
-	}
-	newest := unit.CreationTimestamp.Time
-	for _, controlModule := range c.Index.ControlModulesOf(work.Key(unit)) {
-		if created := controlModule.CreationTimestamp.Time; created.After(newest) {
-			newest = created
-		}
-	}
-	age := c.Clock.Since(newest)
-	// A negative age comes from a wrong clock.
-	if age < 0 || age >= settleTime {
-		return 0
-	}
-	return settleTime - age
+func isIdle(unit *v1alpha1.Unit) bool {
+	return unit.Status.State == "" || unit.Status.State == v1alpha1.UnitIdle
 }
 
 // loadOf returns the load of the config that a runtime gets. configMap is the one in use, or nil.
@@ -43,8 +30,8 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod
 	return fieldpod.RuntimeLoad(configured, c.content.specs(), c.text)
 }
 
-// fallbackSize returns the size of a new pod if there is no room for the wanted one.
-func (c *Controller) fallbackSize(s observedState) fieldpod.Size {
+// leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
+func (c *Controller) leastSize(s observedState) fieldpod.Size {
 	if s.isMove() && s.former.DeletionTimestamp == nil && c.Silence(s.former) <= quiet {
 		// The move can wait, so it does not take requests away.
 		return fieldpod.SizeOf(s.former)

@@ -12,7 +12,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -49,12 +48,6 @@ func (c *cluster) become(state v1alpha1.UnitState) {
 	c.edit(func(u *v1alpha1.Unit) { u.Status.State = state })
 }
 
-// upgrade moves the runtime to a pod with another image.
-func (c *cluster) upgrade() {
-	c.c.Image += ".1"
-	c.run(2 * handover)
-}
-
 func (c *cluster) writerSize() string {
 	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
@@ -68,50 +61,48 @@ func (c *cluster) refuseLarge(refusal error) {
 }
 
 // Req: P-15
-func TestFirstPodWaitsForTheControlModules(t *testing.T) {
-	for name, tc := range map[string]struct {
-		status v1alpha1.UnitStatus
-		waits  bool
-	}{
-		"new":            {waits: true},
-		"with a command": {status: v1alpha1.UnitStatus{LastCommand: &v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStop}}},
-		"pod is lost":    {status: v1alpha1.UnitStatus{RuntimePodUID: "former"}},
-	} {
-		p := newPlant(t)
-		hasPod := func() bool {
-			p.settle("mixer")
-			pods, err := p.host.CoreV1().Pods(ns).List(t.Context(), metav1.ListOptions{})
-			require.NoError(t, err)
-			return len(pods.Items) > 0
-		}
-		unit := unitNamed("mixer")
-		unit.Status = tc.status
-		unit.CreationTimestamp = metav1.NewTime(p.clock.Now())
-		p.put(unit, modbusModule("drive", "tcp://192.0.2.1", 0))
-		for i := range 5 {
-			tank := controlModule(fmt.Sprint("tank-", i), "mixer", "drive")
-			tank.CreationTimestamp = metav1.NewTime(p.clock.Now())
-			p.put(tank)
-			p.clock.Step(settleTime / 2)
-			assert.Equal(t, !tc.waits, hasPod(), name)
-		}
-		p.clock.Step(settleTime / 2)
-		assert.True(t, hasPod(), name)
-	}
-}
-
-// Req: P-15
-func TestRuntimeKeepsItsSizeUntilItsNextPod(t *testing.T) {
+func TestRuntimeGrowsOnlyInIdle(t *testing.T) {
 	for _, state := range isa88.States() {
 		c := newSizedCluster(t, v1alpha1.UnitState(state))
 		first := c.pods()[0]
 		c.queue(100)
 		c.run(handover)
 		c.wantOneRuntime()
-		assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
-		assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
-		c.upgrade()
+		if state == isa88.Idle {
+			assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
+		} else {
+			assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
+			assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
+			c.become(v1alpha1.UnitIdle)
+			c.run(handover)
+		}
 		assert.Equal(t, "l", c.writerSize(), state)
+	}
+}
+
+func TestEditsAroundABoundaryMoveOnce(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	var sizes []string
+	for _, mib := range []int64{20, 21, 20, 21, 1} {
+		c.queue(mib)
+		c.run(handover)
+		sizes = append(sizes, c.writerSize())
+	}
+	assert.Equal(t, []string{"xs", "s", "s", "s", "s"}, sizes)
+}
+
+// Req: P-15, S-03
+func TestStartCancelsOnlySuccessorWithoutNode(t *testing.T) {
+	for want, beforeStart := range map[string]time.Duration{"xs": overdueCheck, "l": 2 * overdueCheck} {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.queue(100)
+		c.run(beforeStart)
+		require.Len(t, c.pods(), 2)
+		c.become(v1alpha1.UnitRunning)
+		c.settle("mixer")
+		c.run(handover)
+		c.wantOneRuntime()
+		assert.Equal(t, want, c.writerSize())
 	}
 }
 
@@ -119,26 +110,39 @@ func TestRuntimeKeepsItsSizeUntilItsNextPod(t *testing.T) {
 func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 	const noRoom = "No node has room for size l (250m CPU, 256Mi memory)"
 	t.Run("a hold does not wait for room", func(t *testing.T) {
-		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c := newSizedCluster(t, v1alpha1.UnitRunning)
 		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
-		c.run(handover)
 		c.hang()
 		c.run(quiet + overdueCheck)
 		c.become(v1alpha1.UnitStopping)
-		c.run(handover)
+		c.run(2 * handover)
 		assert.True(t, c.writerAnswers())
 		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
+	})
+	t.Run("a runtime grows as far as it can, once", func(t *testing.T) {
+		c := newSizedCluster(t, v1alpha1.UnitIdle)
+		c.maxSize = new(fieldpod.Smallest + 2)
+		c.queue(100)
+		c.run(2 * handover)
+		assert.Equal(t, "m", c.writerSize())
+		writer := c.unit.Status.RuntimePodUID
+		c.run(2 * handover)
+		c.wantOneRuntime()
+		assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
 	})
 	t.Run("a move keeps the former size", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.queue(32)
-		c.upgrade()
+		c.run(handover)
 		c.become(v1alpha1.UnitRunning)
-		c.maxSize = new(fieldpod.Smallest + 1)
+		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
 		c.c.Image = "unit-runtime:v2"
 		c.run(2 * handover)
+		require.Len(t, c.pods(), 2, "the successor waits for room")
+		c.maxSize = new(fieldpod.Smallest + 1)
+		c.run(handover)
 		c.wantOneRuntime()
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
 		assert.Equal(t, "s", c.writerSize())
@@ -166,7 +170,7 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 }
 
 // Req: I-05
-func TestRequestsOfTheTemplateCauseNoWarning(t *testing.T) {
+func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	c := newSizedCluster(t, v1alpha1.UnitIdle)
 	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("70m"), corev1.ResourceMemory: resource.MustParse("90Mi")}
 	c.c.Template.Spec.Containers = []corev1.Container{
@@ -174,23 +178,25 @@ func TestRequestsOfTheTemplateCauseNoWarning(t *testing.T) {
 	}
 	c.c.room = hosted.NewRoom(c.c.objects, c.c.Template, c.clock)
 	c.run(handover)
+	writer := c.unit.Status.RuntimePodUID
 	c.queue(100)
 	c.run(handover)
+	assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
 	assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. A runtime that answers gets no successor. A hold always gets a runtime.
+// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers gets no successor. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
-func TestRandomSizesNeverMoveARuntime(t *testing.T) {
+func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 	states := []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitStopped}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newSizedCluster(t, v1alpha1.UnitIdle)
 			c.host.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-				assert.True(t, c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
+				assert.True(t, isIdle(c.unit) || c.hangs[c.unit.Status.RuntimePodUID], "new pod in state %s", c.unit.Status.State)
 				return false, nil, nil
 			})
 			for range 30 {
@@ -212,7 +218,12 @@ func TestRandomSizesNeverMoveARuntime(t *testing.T) {
 				c.run(time.Duration(1+random.IntN(5)) * overdueCheck)
 				require.LessOrEqual(t, len(c.pods()), 2)
 			}
+			c.maxSize = nil
+			c.become(v1alpha1.UnitIdle)
+			c.run(3 * handover)
 			c.wantOneRuntime()
+			load := fieldpod.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize)}
+			assert.GreaterOrEqual(t, fieldpod.WantedSizeOf(c.pods()[0]), load.Size())
 		})
 	}
 }

@@ -30,7 +30,7 @@ const (
 func ImagePodName(probe string) string { return probe + "-image" }
 
 // replace prepares the replacement of a probe whose spec changed, for example its image, that is too small, or whose node is drained. The
-// probe must wait until its next node has the image, and until it is its turn. Until then, want gets the present spec.
+// probe must wait until its next node has the image, and until the rollout has a slot for it. Until then, want gets the present spec.
 func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, have, want *corev1.Pod) (time.Duration, error) {
 	image := c.Pods.Get(want.Namespace, ImagePodName(want.Name))
 	if have == nil || have.Status.Phase != corev1.PodRunning || have.DeletionTimestamp != nil {
@@ -65,7 +65,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 		return 0, nil
 	}
 	hosted.KeepSpec(have, want)
-	return hosted.TurnCheck, err
+	return hosted.SlotCheck, err
 }
 
 // mayGrow reports whether a probe is replaced now because it is too small. If it must wait, it returns the time until the next attempt.
@@ -93,14 +93,14 @@ func (c *Controller) followImage(ctx context.Context, image, have, want *corev1.
 	case have == nil || !hosted.Unschedulable(have):
 		return 0, nil
 	case c.Clock.Since(have.CreationTimestamp.Time) < hosted.RecreateInterval:
-		return hosted.TurnCheck, nil
+		return hosted.SlotCheck, nil
 	default:
 		// Without any probe, the Units would be held for certain.
-		return hosted.TurnCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
+		return hosted.SlotCheck, c.objects.DeletePod(ctx, image, true, "its node does not take the probe")
 	}
 }
 
-// endReplacement gives up the turn of a probe, and deletes its image pod.
+// endReplacement frees the slot of a probe, and deletes its image pod.
 func (c *Controller) endReplacement(ctx context.Context, image, probe *corev1.Pod) error {
 	c.Rollout.End(c.objects.Program, work.Key(probe))
 	if image == nil || image.DeletionTimestamp != nil {

@@ -11,10 +11,10 @@ import (
 )
 
 // mayGrow reports whether a runtime that is too small may move to a larger pod. Such a move begins only in Idle: an edit must not disturb a
-// run, and in the other states a successor would write the hold values again. A successor that has a node may become the writer at any
+// run, and in the other states a new runtime would write the hold values again. A standby runtime that has a node may take over at any
 // moment, so its move goes on in every state.
-func mayGrow(unit *v1alpha1.Unit, successors []*corev1.Pod) bool {
-	return isIdle(unit) || slices.ContainsFunc(successors, func(pod *corev1.Pod) bool { return pod.Spec.NodeName != "" })
+func mayGrow(unit *v1alpha1.Unit, standbys []*corev1.Pod) bool {
+	return isIdle(unit) || slices.ContainsFunc(standbys, func(pod *corev1.Pod) bool { return pod.Spec.NodeName != "" })
 }
 
 func isIdle(unit *v1alpha1.Unit) bool {

@@ -23,7 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// handover is enough time for a successor to start and take over.
+// handover is enough time for a standby runtime to start and take over.
 const handover = 2 * time.Second
 
 func newSizedCluster(t *testing.T, state v1alpha1.UnitState) *cluster {
@@ -48,7 +48,7 @@ func (c *cluster) become(state v1alpha1.UnitState) {
 	c.edit(func(u *v1alpha1.Unit) { u.Status.State = state })
 }
 
-func (c *cluster) writerSize() string {
+func (c *cluster) activeRuntimeSize() string {
 	return fieldpod.SizeOf(c.pod(c.unit.Status.RuntimePodName)).String()
 }
 
@@ -76,7 +76,7 @@ func TestRuntimeGrowsOnlyInIdle(t *testing.T) {
 			c.become(v1alpha1.UnitIdle)
 			c.run(handover)
 		}
-		assert.Equal(t, "l", c.writerSize(), state)
+		assert.Equal(t, "l", c.activeRuntimeSize(), state)
 	}
 }
 
@@ -86,13 +86,13 @@ func TestEditsAroundABoundaryMoveOnce(t *testing.T) {
 	for _, mib := range []int64{20, 21, 20, 21, 1} {
 		c.queue(mib)
 		c.run(handover)
-		sizes = append(sizes, c.writerSize())
+		sizes = append(sizes, c.activeRuntimeSize())
 	}
 	assert.Equal(t, []string{"xs", "s", "s", "s", "s"}, sizes)
 }
 
 // Req: P-15, S-03
-func TestStartCancelsOnlySuccessorWithoutNode(t *testing.T) {
+func TestStartCancelsOnlyStandbyWithoutNode(t *testing.T) {
 	for want, beforeStart := range map[string]time.Duration{"xs": overdueCheck, "l": 2 * overdueCheck} {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.queue(100)
@@ -102,7 +102,7 @@ func TestStartCancelsOnlySuccessorWithoutNode(t *testing.T) {
 		c.settle("mixer")
 		c.run(handover)
 		c.wantOneRuntime()
-		assert.Equal(t, want, c.writerSize())
+		assert.Equal(t, want, c.activeRuntimeSize())
 	}
 }
 
@@ -117,7 +117,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.run(quiet + overdueCheck)
 		c.become(v1alpha1.UnitStopping)
 		c.run(2 * handover)
-		assert.True(t, c.writerAnswers())
+		assert.True(t, c.activeRuntimeAnswers())
 		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
 	})
 	t.Run("a runtime grows as far as it can, once", func(t *testing.T) {
@@ -125,11 +125,11 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.maxSize = new(fieldpod.Smallest + 2)
 		c.queue(100)
 		c.run(2 * handover)
-		assert.Equal(t, "m", c.writerSize())
-		writer := c.unit.Status.RuntimePodUID
+		assert.Equal(t, "m", c.activeRuntimeSize())
+		active := c.unit.Status.RuntimePodUID
 		c.run(2 * handover)
 		c.wantOneRuntime()
-		assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
+		assert.Equal(t, active, c.unit.Status.RuntimePodUID)
 	})
 	t.Run("a move keeps the former size", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
@@ -140,12 +140,12 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.queue(100)
 		c.c.Image = "unit-runtime:v2"
 		c.run(2 * handover)
-		require.Len(t, c.pods(), 2, "the successor waits for room")
+		require.Len(t, c.pods(), 2, "the standby runtime waits for room")
 		c.maxSize = new(fieldpod.Smallest + 1)
 		c.run(handover)
 		c.wantOneRuntime()
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
-		assert.Equal(t, "s", c.writerSize())
+		assert.Equal(t, "s", c.activeRuntimeSize())
 	})
 }
 
@@ -163,7 +163,7 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 			c.queue(100)
 			c.hang()
 			c.run(quiet + handover)
-			assert.True(t, c.writerAnswers())
+			assert.True(t, c.activeRuntimeAnswers())
 			assert.Contains(t, c.sent, refusal.Error())
 		})
 	}
@@ -178,15 +178,15 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	}
 	c.c.room = hosted.NewRoom(c.c.objects, c.c.Template, c.clock)
 	c.run(handover)
-	writer := c.unit.Status.RuntimePodUID
+	active := c.unit.Status.RuntimePodUID
 	c.queue(100)
 	c.run(handover)
-	assert.Equal(t, writer, c.unit.Status.RuntimePodUID)
+	assert.Equal(t, active, c.unit.Status.RuntimePodUID)
 	assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 
-// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers gets no successor. A hold always gets a runtime.
+// Random edits, commands, losses and full nodes. Outside Idle, a runtime that answers is not replaced. A hold always gets a runtime.
 //
 // Req: P-15, S-03, S-17
 func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
@@ -205,8 +205,8 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 					c.hang()
 					c.become(v1alpha1.UnitHolding)
 					c.run(quiet + 2*handover)
-					require.True(t, c.writerAnswers())
-					// Early successors have a quota.
+					require.True(t, c.activeRuntimeAnswers())
+					// Early standby runtimes have a quota.
 					c.c.quota.used = nil
 				case 1, 2:
 					c.maxSize = new(fieldpod.Size(random.IntN(5)))

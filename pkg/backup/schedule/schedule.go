@@ -10,16 +10,6 @@ import (
 	"github.com/robfig/cron/v3"
 )
 
-const (
-	// Timeout bounds one backup.
-	Timeout = 30 * time.Minute
-	// FirstRetry is the first delay after a failed backup. The delay grows to LastRetry.
-	FirstRetry = 30 * time.Second
-	LastRetry  = 15 * time.Minute
-	// CheckPeriod is the longest wait for a due time. Timers do not notice that the clock was set.
-	CheckPeriod = time.Minute
-)
-
 // Schedule is a set of times in UTC.
 type Schedule struct{ times cron.Schedule }
 

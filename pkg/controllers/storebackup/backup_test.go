@@ -17,7 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
@@ -176,6 +178,35 @@ func TestCorrectedClockHidesNoFailure(t *testing.T) {
 		f.Secret = "absent"
 		_, due := f.run(2 * time.Hour)
 		assert.Equal(t, "00:00", due)
+	})
+}
+
+// Req: L-07
+func TestEachNewReasonHasOneEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.Secret = "absent"
+		f.run(time.Hour)
+		f.Secret = "backup"
+		f.Volume = os.DevNull
+		f.run(time.Hour)
+		assert.Len(t, f.events.With("Warning BackupSecretInvalid"), 1)
+		assert.Len(t, f.events.With("Warning TargetFailed"), 1)
+	})
+}
+
+// Req: L-07
+func TestUnwritableStatusReplacesNoBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.run(time.Hour)
+		good := f.volume.Names(t)
+		f.host.PrependReactor("update", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, errors.New("denied")
+		})
+		_, due := f.run(time.Hour)
+		assert.Equal(t, good, f.volume.Names(t))
+		assert.Equal(t, "01:17", due, "the alert reports it")
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
@@ -54,12 +55,12 @@ type Options struct {
 type Controller struct {
 	Options
 
-	queue work.Queue
+	loop *backuploop.Loop
 }
 
 // New returns a controller.
 func New(o Options) *Controller {
-	return &Controller{Options: o, queue: work.NewQueue(Name, schedule.FirstRetry, schedule.LastRetry, o.Clock)}
+	return &Controller{Options: o, loop: backuploop.New(Name, o.Volume, o.Recorder, o.Clock)}
 }
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
@@ -69,8 +70,8 @@ func (c *Controller) Run(ctx context.Context) error {
 		defer c.Metrics.reset()
 		// The alert needs a sample, also if the status cannot be read.
 		c.Metrics.set(time.Time{}, c.Clock.Now())
-		c.queue.Add(types.NamespacedName{Name: ConfigMapName})
+		c.loop.Queue.Add(types.NamespacedName{Name: ConfigMapName})
 	}
-	return work.Run(ctx, c.queue, nil,
-		work.Workers{Object: failure.ConfigMap.Named, Count: 1, Timeout: schedule.Timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, c.loop.Queue, nil,
+		work.Workers{Object: failure.ConfigMap.Named, Count: 1, Timeout: backuploop.Timeout, Reconcile: c.reconcile})
 }

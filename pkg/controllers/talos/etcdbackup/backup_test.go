@@ -3,6 +3,7 @@ package etcdbackup
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -15,15 +16,17 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
-	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -265,7 +268,7 @@ func TestSlowControlPlaneDelaysOnlyOneAttempt(t *testing.T) {
 		f.stop()
 		assert.Empty(t, f.events.All(), "a stop of the server is no failure")
 
-		f.start().pass(schedule.Timeout + schedule.FirstRetry)
+		f.start().pass(backuploop.Timeout + backuploop.FirstRetry)
 		assert.Equal(t, []string{"0030"}, f.times())
 	})
 }
@@ -310,7 +313,7 @@ func TestBackupThatNeverSucceedsStaysDue(t *testing.T) {
 		assert.WithinDuration(t, bootstrapped, due, 0)
 
 		require.NoError(t, os.Mkdir(f.volume.Directory, 0o700))
-		f.pass(schedule.LastRetry)
+		f.pass(backuploop.LastRetry)
 		assert.Contains(t, f.condition(), "True BackedUp")
 	})
 }
@@ -323,5 +326,36 @@ func TestPausedClusterIsBackedUp(t *testing.T) {
 		f.start().pass(time.Hour)
 		assert.Contains(t, f.condition(), "True BackedUp")
 		assert.Contains(t, f.times(), "0000")
+	})
+}
+
+// Req: L-07
+func TestUnreadableSecretIsAFailedBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.host.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return time.Now().Minute() > 0, nil, errors.New("the host cluster is away")
+		})
+		f.start().pass(20 * time.Minute)
+		assert.Equal(t, []string{"0000"}, f.times())
+		assert.Regexp(t, "^False BackupSecretInvalid: .*the host cluster is away", f.condition())
+	})
+}
+
+// Req: L-07
+func TestCorrectedClockHidesNoFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		require.NoError(t, os.Remove(f.volume.Directory))
+		corrected := time.Now()
+		cluster := f.cluster()
+		cluster.Status.Conditions = append(cluster.Status.Conditions, metav1.Condition{
+			Type: v1alpha1.ConditionBackedUp, Status: metav1.ConditionFalse, LastTransitionTime: metav1.NewTime(corrected.AddDate(1, 0, 0)),
+		})
+		_, err := f.api.Fake.TalosV1alpha1().TalosClusters(namespace).UpdateStatus(t.Context(), cluster, metav1.UpdateOptions{})
+		require.NoError(t, err)
+		f.start().pass(2 * time.Hour)
+		due, _ := Due(f.cluster(), time.Now())
+		assert.WithinDuration(t, corrected, due, time.Second)
 	})
 }

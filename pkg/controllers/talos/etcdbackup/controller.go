@@ -5,13 +5,12 @@ package etcdbackup
 
 import (
 	"context"
-	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
@@ -25,8 +24,6 @@ const Name = "etcdbackup"
 const (
 	// workers is the number of backups that run at the same time.
 	workers = 4
-	// recordTimeout bounds the write of a result.
-	recordTimeout = 10 * time.Second
 
 	fieldManager = "fieldplane-etcdbackup"
 )
@@ -46,12 +43,12 @@ type Controller struct {
 	Options
 
 	sources []watch.Source
-	queue   work.Queue
+	loop    *backuploop.Loop
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
-	c := &Controller{Options: o, queue: work.NewQueue(Name, schedule.FirstRetry, schedule.LastRetry, o.Clock)}
+	c := &Controller{Options: o, loop: backuploop.New(Name, o.Volume, o.Recorder, o.Clock)}
 	c.sources = []watch.Source{
 		watch.OnChange(o.Clusters, c.clusterChanged),
 		// The first backup waits until the cache has the machines.
@@ -62,8 +59,8 @@ func New(o Options) *Controller {
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	return work.Run(ctx, c.queue, c.sources,
-		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: schedule.Timeout, Reconcile: c.reconcile})
+	return work.Run(ctx, c.loop.Queue, c.sources,
+		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: backuploop.Timeout, Reconcile: c.reconcile})
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
@@ -72,7 +69,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 		return
 	}
 	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) {
-		c.queue.Add(work.Key(after))
+		c.loop.Queue.Add(work.Key(after))
 	}
 }
 

@@ -36,7 +36,7 @@ const (
 	causeOverdue       replacementCause = "Overdue"
 	causeUnschedulable replacementCause = "Unschedulable"
 	causeDrained       replacementCause = "Drained"
-	// causeOutdated means that the pod has another spec than the Unit needs.
+	// causeOutdated means that the pod has another spec than the Unit needs, or is too small.
 	causeOutdated    replacementCause = "Outdated"
 	causeTerminating replacementCause = "Terminating"
 )
@@ -118,6 +118,8 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		hasStandby := i < len(pods)-1
 		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
 		isLate := s.slow == nil && urgent && overdue
+		// One move follows the other: the pod is the active runtime, the former one is gone, and it does not wait to leave its node.
+		isSettled := i == 0 && named == 0 && node.Drain == ""
 		switch {
 		case lost:
 			s.replace(pod, loss)
@@ -134,6 +136,8 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 			if pod.UID != unit.Status.RuntimePodUID {
 				s.slow = pod
 			}
+		case isSettled && c.room.Outgrown(pod, want) && mayGrow(unit, pods[1:]):
+			s.replace(pod, replacement{causeOutdated, fmt.Sprintf("pod %s is too small for the Unit", pod.Name)})
 		default:
 			s.have = pod
 			s.node = node

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // validateReferences refuses a Unit that names tags which do not fit their use. It admits tags that may come later, and errors that the
@@ -109,7 +110,7 @@ func (r *Rules) warnAboutReferences(ctx context.Context, modules *moduleReader, 
 		}
 		if len(errs) > 0 {
 			warning.AddWarning(ctx, "", fmt.Sprintf("Unit %q cannot start until its references are corrected: %s",
-				name, effective.ShortList(effective.Messages(errs), "; ")))
+				name, shortlist.JoinWith(effective.Messages(errs), 3, "; ")))
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 const (
@@ -203,9 +204,9 @@ func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *
 		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, e, effects[u.Name])}
 		if len(current.effects) > 0 {
 			units = append(units, current)
-			e.warn("%s: %s", current, effective.ShortList(current.effects, "; "))
+			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
 		} else if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
-			e.warn("%s: it loses the hold value of tag %s", current, effective.ShortList(leaving, ", "))
+			e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
 		}
 	}
 	if len(units) == 0 {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // validateBypasses requires the verb to bypass an interlock or to extend the time.
@@ -39,7 +39,8 @@ func (g *Guard) validateBypasses(ctx context.Context, a admission.Attributes, e 
 	}
 	return permission.Require(ctx, g.authorizer, a, permission.Permission{
 		Verb: Verb, Resource: Resource, Subresource: Subresource, Name: unit.Name,
-		To: fmt.Sprintf("bypass interlock %s of Unit %q, or change it while it is bypassed", effective.ShortList(names, ", "), unit.Name),
+		To: fmt.Sprintf("bypass interlock %s of Unit %q, or change it while it is bypassed",
+			shortlist.JoinWith(names, 3, ", "), unit.Name),
 	})
 }
 

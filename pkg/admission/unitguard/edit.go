@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // edit is a write of an object on which Units depend.
@@ -117,7 +118,7 @@ func (e *edit) action(units []unit) string {
 	for _, u := range units {
 		states = append(states, u.String())
 	}
-	return fmt.Sprintf("%s while %s: %s", e, effective.ShortList(states, ", "), effective.ShortList(units[0].effects, "; "))
+	return fmt.Sprintf("%s while %s: %s", e, shortlist.JoinWith(states, 3, ", "), shortlist.JoinWith(units[0].effects, 3, "; "))
 }
 
 // unitsOf returns the names of all Units of conflicts, sorted.

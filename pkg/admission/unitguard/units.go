@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // unit is a Unit that an edit affects in its current state.
@@ -69,7 +70,7 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 	if isActive(u) {
 		var held []string
 		if len(effects.Leaving) > 0 {
-			held = []string{"the Unit is held first, because it loses the output of tag " + effective.ShortList(effects.Leaving, ", ")}
+			held = []string{"the Unit is held first, because it loses the output of tag " + shortlist.JoinWith(effects.Leaving, 3, ", ")}
 		}
 		return slices.Concat(held, effects.Active)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // validateWatchdogs requires the verb for a watchdog at a new address.
@@ -21,7 +22,7 @@ func (g *Guard) validateWatchdogs(ctx context.Context, a admission.Attributes, e
 		if len(watched) == 0 {
 			continue
 		}
-		effect := "its runtime writes watchdog " + effective.ShortList(watched, ", ")
+		effect := "its runtime writes watchdog " + shortlist.JoinWith(watched, 3, ", ")
 		if err := permission.Require(ctx, g.authorizer, a, permission.Permission{
 			Verb: Verb, Resource: Resource, Subresource: Subresource, Name: name, Object: e.key.Name,
 			To: fmt.Sprintf("%s, which affects Unit %q in every state: %s", e, name, effect),

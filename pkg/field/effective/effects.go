@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // While a Unit is not at rest, no field of a spec is harmless: each can hide a value, mislead an operator or hold the Unit. These lists
@@ -122,7 +123,7 @@ func describe(subject string, changes []string, effect string) []string {
 	if len(changes) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: %s (affects %s)", subject, ShortList(changes, ", "), effect)}
+	return []string{fmt.Sprintf("%s: %s (affects %s)", subject, shortlist.JoinWith(changes, 3, ", "), effect)}
 }
 
 // objectChanges returns the changes of an object of any kind.

@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
 // referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit has no conditions or steps.
@@ -30,6 +31,6 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	if errs[0].Type == field.ErrorTypeNotFound {
 		condition.Reason = v1alpha1.ReasonTagNotFound
 	}
-	condition.Message = notice.Bounded("START is refused: " + effective.ShortList(effective.Messages(errs), "; "))
+	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(effective.Messages(errs), 3, "; "))
 	return condition
 }

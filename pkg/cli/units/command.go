@@ -266,9 +266,13 @@ func (c *unitCommand) run(ctx context.Context) error {
 }
 
 func (c *unitCommand) attempt() unitAttempt {
+	role := unitOperatorRole
+	if c.command.Stops() {
+		role = unitStopRole
+	}
 	return unitAttempt{
 		operation: "send " + string(c.command), namespace: c.Namespace, unit: c.unit, verb: "create", subresource: "command",
-		role: unitOperatorRole, start: !c.command.Stops(), override: c.override,
+		role: role, start: !c.command.Stops(), override: c.override,
 	}
 }
 

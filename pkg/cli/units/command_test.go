@@ -144,7 +144,7 @@ func TestRefusedCommandShowsServerMessage(t *testing.T) {
 			"kubectl get units -A", 1},
 		{
 			"missing permission", []string{"hold", "mixer"}, apierrors.NewForbidden(group, "mixer", errors.New("no")), "forbidden",
-			"create on units/command, as in the ClusterRole fieldplane-unit-operator. Check with: " +
+			"create on units/command, as in the ClusterRole fieldplane-unit-stop. Check with: " +
 				"kubectl auth can-i create units.physical.fieldplane.dev/mixer --subresource=command -n site-a", 1,
 		},
 		{"missing permission to start", []string{"reset", "mixer"}, apierrors.NewForbidden(group, "mixer", errors.New("no")), "forbidden",

@@ -97,6 +97,7 @@ func (a unitAttempt) explain(err error) error {
 // ClusterRoles in error messages.
 const (
 	viewRole         = "fieldplane-view"
+	unitStopRole     = "fieldplane-unit-stop"
 	unitOperatorRole = "fieldplane-unit-operator"
 )
 

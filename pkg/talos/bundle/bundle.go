@@ -51,7 +51,7 @@ func NewStore(secrets corev1client.SecretsGetter, namespace string) (*Store, err
 // call.
 func (s *Store) Load(ctx context.Context, cluster *v1alpha1.TalosCluster) (*secrets.Bundle, *Problem, error) {
 	name := cluster.Spec.SecretsRef.Name
-	data, problem, err := s.read(ctx, cluster, name, Key)
+	data, _, problem, err := s.read(ctx, cluster, name, Key)
 	if err != nil || problem != nil {
 		return nil, problem, err
 	}
@@ -80,14 +80,14 @@ func (s *Store) Patches(
 			if _, known := out[*ref]; known {
 				continue
 			}
-			text, problem, err := s.read(ctx, cluster, ref.Name, ref.Key)
+			text, version, problem, err := s.read(ctx, cluster, ref.Name, ref.Key)
 			switch {
 			case err != nil:
 				return nil, err
 			case problem != nil:
 				out[*ref] = render.SecretPatch{Problem: problem.Message}
 			default:
-				out[*ref] = render.SecretPatch{Text: text}
+				out[*ref] = render.SecretPatch{Text: text, Version: version}
 			}
 		}
 	}
@@ -96,6 +96,14 @@ func (s *Store) Patches(
 
 // Secret returns the data of a Secret that belongs to the cluster.
 func (s *Store) Secret(ctx context.Context, cluster *v1alpha1.TalosCluster, name string) (map[string][]byte, *Problem, error) {
+	secret, problem, err := s.get(ctx, cluster, name)
+	if err != nil || problem != nil {
+		return nil, problem, err
+	}
+	return secret.Data, nil, nil
+}
+
+func (s *Store) get(ctx context.Context, cluster *v1alpha1.TalosCluster, name string) (*corev1.Secret, *Problem, error) {
 	where := s.describe(cluster, name)
 	secret, err := s.secrets.Secrets(s.namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
@@ -111,20 +119,20 @@ func (s *Store) Secret(ctx context.Context, cluster *v1alpha1.TalosCluster, name
 			v1alpha1.ReasonBundleNotForThisCluster, fmt.Sprintf("%s needs the label %s: %s", where, ClusterLabel, want),
 		}, nil
 	}
-	return secret.Data, nil, nil
+	return secret, nil, nil
 }
 
-// read returns one key of a Secret that belongs to the cluster.
-func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, key string) ([]byte, *Problem, error) {
-	keys, problem, err := s.Secret(ctx, cluster, name)
+// read returns one key and the resourceVersion of a Secret that belongs to the cluster.
+func (s *Store) read(ctx context.Context, cluster *v1alpha1.TalosCluster, name, key string) ([]byte, string, *Problem, error) {
+	secret, problem, err := s.get(ctx, cluster, name)
 	if err != nil || problem != nil {
-		return nil, problem, err
+		return nil, "", problem, err
 	}
-	data, ok := keys[key]
+	data, ok := secret.Data[key]
 	if !ok {
-		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", s.describe(cluster, name), key)}, nil
+		return nil, "", &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s has no key %q", s.describe(cluster, name), key)}, nil
 	}
-	return data, nil, nil
+	return data, secret.ResourceVersion, nil, nil
 }
 
 func (s *Store) describe(cluster *v1alpha1.TalosCluster, name string) string {

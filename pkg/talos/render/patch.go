@@ -41,7 +41,9 @@ type SecretPatches map[v1alpha1.SecretKeyReference]SecretPatch
 
 // SecretPatch is the text of a patch, or the reason why it is not available.
 type SecretPatch struct {
-	Text    []byte
+	Text []byte
+	// Version is the resourceVersion of the Secret. It shows a change, but nothing about the text.
+	Version string
 	Problem string
 }
 

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,15 +108,17 @@ func erasesDisk(machine *v1alpha1.TalosMachine) bool {
 }
 
 // hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes
-// while the approver reads.
+// while the approver reads. The text of a Secret enters only through the keyed SourceHash, so that no user can test guesses of it.
 func hashOf(in render.Input) string {
 	machine := in.Machine
 	values := []any{machine.UID, machine.Labels, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
 	if in.Cluster != nil {
 		values = append(values, in.Cluster.UID, in.Cluster.Spec, render.SourceHash(in))
-	}
-	if in.Bundle == nil {
-		values = append(values, fmt.Sprint(in.Secrets)) // SourceHash needs a bundle.
+		for _, patch := range render.PatchesOf(in.Cluster, machine) {
+			if ref := patch.SecretRef; ref != nil {
+				values = append(values, in.Secrets[*ref].Version)
+			}
+		}
 	}
 	encoded, _ := json.Marshal(values) // It cannot fail for API types.
 	sum := sha256.Sum256(encoded)

@@ -205,6 +205,17 @@ func TestReviewConfirmsNoGuessOfTheBundle(t *testing.T) {
 	assert.Equal(t, without, with)
 }
 
+// Req: I-13, T-15
+func TestHashWithoutBundleConfirmsNoGuess(t *testing.T) {
+	hashWith := func(password, version string) string {
+		in := withSecret(newInput(), "")
+		in.Secrets[secretRef] = render.SecretPatch{Text: []byte("machine: {env: {A: " + password + "}}"), Version: version}
+		return Of(in).Hash
+	}
+	assert.Equal(t, hashWith("hunter2", "7"), hashWith("guess", "7"))
+	assert.NotEqual(t, hashWith("hunter2", "7"), hashWith("hunter3", "8"))
+}
+
 // Req: I-13
 func TestPatchesAreShownWithoutRendering(t *testing.T) {
 	for reason, edit := range map[string]func(*render.Input){

@@ -105,7 +105,7 @@ type ConfigPatch struct {
 	// +optional
 	// +k8s:optional
 	Role MachineRole `json:"role,omitempty" protobuf:"bytes,3,opt,name=role,casttype=MachineRole"`
-	// Limits the patch to TalosMachines with these labels. Only in a TalosCluster.
+	// Limits the patch to TalosMachines with these spec.nodeLabels. Only in a TalosCluster.
 	// +optional
 	// +k8s:optional
 	// +k8s:opaqueType

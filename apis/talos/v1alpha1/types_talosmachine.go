@@ -83,7 +83,7 @@ type TalosMachineSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=15
 	Endpoint string `json:"endpoint,omitempty" protobuf:"bytes,6,opt,name=endpoint"`
-	// Labels of the Node.
+	// Labels of the Node. They also select patches of the cluster.
 	// +optional
 	// +k8s:optional
 	NodeLabels map[string]string `json:"nodeLabels,omitempty" protobuf:"bytes,7,rep,name=nodeLabels"`

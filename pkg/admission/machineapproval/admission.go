@@ -84,11 +84,7 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		}
 	}
 
-	labels, err := p.selectingLabels(ctx, stored, machine)
-	if err != nil {
-		return err
-	}
-	action := classify(stored, machine, a.GetSubresource(), labels)
+	action := classify(stored, machine, a.GetSubresource())
 	if action.kind == nothing || (action.kind == moving && p.mayMove(ctx, a)) {
 		return nil
 	}
@@ -198,15 +194,15 @@ func (a specChange) String() string {
 	}
 }
 
-// classify returns the kind of a write. stored is empty for a new machine. labels is the result of selectingLabels.
-func classify(stored, machine *talos.TalosMachine, subresource string, labels []string) specChange {
+// classify returns the kind of a write. stored is empty for a new machine.
+func classify(stored, machine *talos.TalosMachine, subresource string) specChange {
 	wasApproved := talos.IsApproved(stored)
 	isApproved := talos.IsApproved(machine)
 	allowed := openInPendingMachine
 	if wasApproved {
 		allowed = harmless
 	}
-	fields := append(guardedChanges(stored, machine, allowed), labels...)
+	fields := guardedChanges(stored, machine, allowed)
 
 	switch {
 	case isApproved && !wasApproved:

@@ -136,6 +136,10 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 	accepting := func(fingerprint string) *talos.TalosMachine {
 		return with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust(fingerprint) })
 	}
+	prepared := with(approved(), func(s *talos.TalosMachineSpec) {
+		s.Approved = nil
+		s.NodeLabels = nil
+	})
 	const (
 		rejecting = "set or change spec.rejected"
 		accepted  = "set or change spec.trust, also before the approval"
@@ -203,8 +207,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		{"endpoint of a pending machine", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
 		{"empty lists instead of none", with(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
 			spec(func(s *talos.TalosMachineSpec) { s.DiskRoles = []talos.DiskRole{} }), ""},
-		{"role, disk and network of a pending machine", pending(), with(approved(), func(s *talos.TalosMachineSpec) { s.Approved = nil }),
-			""},
+		{"role, disk and network of a pending machine", pending(), prepared, ""},
 		{"rejection of a pending machine", pending(), rejected("spare"), rejecting},
 		{"another reason for a rejection", rejected("spare"), rejected("broken"), rejecting},
 		{"withdrawn rejection", rejected("spare"), pending(), rejecting},
@@ -238,7 +241,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 	creates := []change{
 		{"new pending machine", nil, pending(), ""},
 		{"new machine with approved: false", nil, with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), ""},
-		{"new machine with a complete spec", nil, with(approved(), func(s *talos.TalosMachineSpec) { s.Approved = nil }), ""},
+		{"new machine with role, disk and network", nil, prepared, ""},
 		{"new approved machine", nil, approved(), "set spec.approved to true"},
 		{"new rejected machine", nil, rejected("spare"), rejecting},
 		{"new machine with a fingerprint", nil, accepting("a"), accepted},

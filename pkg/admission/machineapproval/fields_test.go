@@ -86,7 +86,7 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		storedMachine.Spec.Approved = new(false)
 		machine = storedMachine.DeepCopy()
 		walk("pending machine", &machine.ObjectMeta, &machine.Spec, slices.Concat(openMetadata, []string{
-			"Spec.ClusterRef", "Spec.Identity", "Spec.Endpoint", "Spec.Role", "Spec.NodeLabels", "Spec.NodeTaints", "Spec.Install",
+			"Spec.ClusterRef", "Spec.Identity", "Spec.Endpoint", "Spec.Role", "Spec.NodeTaints", "Spec.Install",
 			"Spec.DiskRoles", "Spec.Network", "Spec.Approved",
 		}), func() error {
 			if talos.IsApproved(machine) {

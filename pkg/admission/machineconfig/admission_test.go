@@ -156,9 +156,9 @@ func expect(t *testing.T, err error, refused string) {
 // Req: I-13
 func TestNewSelectorNamesItsMachines(t *testing.T) {
 	p := newPlant()
-	p.worker.Labels = map[string]string{"line": "a"}
+	p.worker.Spec.NodeLabels = map[string]string{"line": "a"}
 	patches := inline("machine: {env: {A: b}}")
-	patches[0].MachineSelector = &metav1.LabelSelector{MatchLabels: p.worker.Labels}
+	patches[0].MachineSelector = &metav1.LabelSelector{MatchLabels: p.worker.Spec.NodeLabels}
 	require.NoError(t, p.patchCluster(t, patches))
 	assert.Equal(t, []string{"spec.configPatches[0] selects 1 of 2 approved machines: [worker]"}, p.warnings)
 }
@@ -200,7 +200,7 @@ func TestResultIsCheckedOnEveryPath(t *testing.T) {
 				return p.approve(t, func(spec *v1alpha1.TalosMachineSpec) { spec.ConfigPatches = tc.patches })
 			},
 			"selector": func(p *plant) error {
-				p.worker.Labels = map[string]string{"line": "a"}
+				p.worker.Spec.NodeLabels = map[string]string{"line": "a"}
 				return p.patchCluster(t, forLine(tc.patches))
 			},
 		} {
@@ -223,7 +223,7 @@ func TestLabelThatSelectsBadPatchIsRefused(t *testing.T) {
 	p := newPlant()
 	p.cluster.Spec.ConfigPatches = forLine(inline(etcd))
 	labelled := p.worker.DeepCopy()
-	labelled.Labels = map[string]string{"line": "a"}
+	labelled.Spec.NodeLabels = map[string]string{"line": "a"}
 	expect(t, p.write(t, p.worker, labelled), "etcd config is only allowed")
 }
 

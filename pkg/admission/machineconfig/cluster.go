@@ -80,8 +80,7 @@ func (p *Plugin) validateCluster(ctx context.Context, stored, cluster *v1alpha1.
 	return nil, nil
 }
 
-// warnOfSelectedMachines names the approved machines that each new patch with a selector reaches. An editor may have set their labels
-// while no selector used them.
+// warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.
 func warnOfSelectedMachines(
 	ctx context.Context, stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
 ) {

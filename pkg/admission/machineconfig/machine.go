@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -24,7 +23,7 @@ import (
 func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
 	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
 	approved := ptr.Deref(machine.Spec.Approved, false)
-	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec) && maps.Equal(stored.Labels, machine.Labels)
+	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
 	samePatches := !approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
 	if sameApproved || samePatches {
 		return nil, nil

@@ -10,7 +10,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // inherit returns the spec of a machine with the links and disks of its successor. The other arguments are the flags --link and
@@ -135,20 +134,4 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 		}
 	}
 	return nil
-}
-
-// labelChanges returns the merge patch for the labels of a successor, so that it selects the same patches of the cluster as the old
-// machine. Other labels are not copied, because GitOps tools use them to mark their objects.
-func labelChanges(cluster *v1alpha1.TalosCluster, old, successor *v1alpha1.TalosMachine) map[string]any {
-	changes := map[string]any{}
-	for _, key := range render.SelectorKeys(cluster) {
-		wanted, wantedExists := old.Labels[key]
-		switch current, exists := successor.Labels[key]; {
-		case wantedExists && (!exists || current != wanted):
-			changes[key] = wanted
-		case !wantedExists && exists:
-			changes[key] = nil
-		}
-	}
-	return changes
 }

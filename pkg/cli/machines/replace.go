@@ -159,7 +159,7 @@ type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
 	values         approvalValues
-	// patch has the labels and patches for the new machine, which an approval cannot write. It is nil if the machine has them.
+	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
 	patch map[string]any
 }
 
@@ -181,10 +181,6 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err := r.checkSuccessor(stored); err != nil {
 		return nil, err
 	}
-	cluster, err := getCluster(ctx, r.Target, stored.Spec.ClusterRef.Name)
-	if err != nil {
-		return nil, err
-	}
 	if values.inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
 		return nil, err
 	}
@@ -195,12 +191,8 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err := check.validate(stored, next.wanted, false, ""); err != nil {
 		return nil, err
 	}
-	labels := labelChanges(cluster, r.machine, stored)
-	if len(labels) > 0 || !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
-		next.patch = map[string]any{
-			"metadata": map[string]any{"labels": labels},
-			"spec":     map[string]any{"configPatches": next.wanted.Spec.ConfigPatches},
-		}
+	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
+		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
 	}
 	return next, requireRights(ctx, r.Target, r.rights(next))
 }
@@ -270,7 +262,7 @@ func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
 	return nil
 }
 
-// copyPatches gives the new machine the labels and patches of the old one. They have no effect before the approval.
+// copyPatches gives the new machine the patches of the old one. They have no effect before the approval.
 func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) error {
 	if next == nil || next.patch == nil {
 		return nil

@@ -23,19 +23,14 @@ func replaced(m *v1alpha1.TalosMachine) {
 }
 
 func replacementSession(t *testing.T, objects ...runtime.Object) *plugintest.Session {
-	cluster := plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) {
-		c.Spec.ConfigPatches[0].MachineSelector = &metav1.LabelSelector{
-			MatchLabels:      map[string]string{"bus": "can"},
-			MatchExpressions: []metav1.LabelSelectorRequirement{{Key: "spare", Operator: metav1.LabelSelectorOpDoesNotExist}},
-		}
-	})
-	return newSession(append(objects, cluster)...).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
+	return newSession(append(objects, plugintest.PlantCluster())...).
+		AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, replaced)
 }
 
 // Req: L-10
 func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	old := member(func(m *v1alpha1.TalosMachine) {
-		m.Labels = map[string]string{"bus": "can", "app.kubernetes.io/instance": "plant"}
+		m.Labels = map[string]string{"app.kubernetes.io/instance": "plant"}
 		m.Spec.Role = v1alpha1.RoleControlPlane
 		m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 		m.Spec.NodeLabels = map[string]string{"line": "mixing"}
@@ -65,7 +60,7 @@ func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	want.DiskRoles[0].DiskSelector.Serial = "ZC1B"
 	want.ConfigPatches[0].Inline = "machine: {env: {A: 'b4:45:06:bb:00:02', B: '00:11:22:33:44:55'}}"
 	assert.Equal(t, *want, have.Spec)
-	assert.Equal(t, map[string]string{"bus": "can"}, have.Labels)
+	assert.Equal(t, spare.Labels, have.Labels)
 	plugintest.WantContains(t, s.Out, "switched off for good", "Approve it as controlplane?", `-p '{"spec":{"endpoint":"192.0.2.10"}}'`)
 }
 
@@ -114,7 +109,9 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		{"replace machine 4c4c --with 5d5d", same, same, "", "the install disk is missing"},
 		{confirmed, same, same, "approve", "you lack rights: approve on talosmachines/approval"},
 		{confirmed, same, same, "create", "you lack rights: create on talosmachines/replace"},
-		{confirmed, func(m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"bus": "can"} }, same, "patch", "patch on talosmachines"},
+		{confirmed, func(m *v1alpha1.TalosMachine) {
+			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: b}}"}}
+		}, same, "patch", "patch on talosmachines"},
 		{confirmed, same, plugintest.Member, "", "already approved or installed"},
 		{confirmed, same, plugintest.RejectedMachine, "", "the machine was rejected"},
 		{confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, "", "belongs to TalosCluster other"},

@@ -64,7 +64,7 @@ func TestSourceHashChangesWithEverySource(t *testing.T) {
 		"node labels": func(in Input) { in.Machine.Spec.NodeLabels = map[string]string{"a": "b"} },
 		"taints":      func(in Input) { in.Machine.Spec.NodeTaints = []v1alpha1.NodeTaint{{Key: "a"}} },
 		"disk roles":  func(in Input) { in.Machine.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "a"}} },
-		"selection":   func(in Input) { in.Machine.Labels = map[string]string{"a": "b"} },
+		"selection":   func(in Input) { in.Cluster.Spec.ConfigPatches[0].MachineSelector = nil },
 		"Secret":      func(in Input) { in.Secrets[secret] = SecretPatch{Text: []byte("b")} },
 		"key":         func(in Input) { in.Bundle.Certs.OS.Key = []byte("other") },
 	} {
@@ -76,5 +76,6 @@ func TestSourceHashChangesWithEverySource(t *testing.T) {
 	in := base()
 	in.Cluster.Spec.Upgrade.Attempt = 1
 	in.Machine.Spec.Endpoint = "192.0.2.9"
+	in.Machine.Labels = map[string]string{"a": "b"}
 	assert.Equal(t, stored, SourceHash(in), "fields that are not rendered")
 }

@@ -80,7 +80,7 @@ func TestRepeatedListItemsAppearOnce(t *testing.T) {
 	}
 }
 
-// Req: L-09
+// Req: L-09, I-13
 func TestPatchesApplyByRoleAndSelector(t *testing.T) {
 	bundle := newBundle(t)
 	selector := &metav1.LabelSelector{MatchLabels: map[string]string{"line": "a"}}
@@ -94,7 +94,8 @@ func TestPatchesApplyByRoleAndSelector(t *testing.T) {
 					{MachineSelector: selector, Role: v1alpha1.RoleWorker, Inline: "machine: {sysctls: {by.both: x}}"},
 				}
 			})
-			in.Machine.Labels = map[string]string{"line": line}
+			in.Machine.Spec.NodeLabels = map[string]string{"line": line}
+			in.Machine.Labels = selector.MatchLabels // Editors can set them, so they select nothing.
 			config, err := Render(in)
 			require.NoError(t, err)
 			assert.Equal(t, role == v1alpha1.RoleControlPlane, bytes.Contains(config, []byte("by-role")))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -61,7 +60,7 @@ func PatchesOf(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) [
 	return out
 }
 
-// Selects reports whether a patch of a cluster is for a machine.
+// Selects reports whether a patch of a cluster is for a machine. It ignores the machine's metadata, which editors may change.
 func Selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
 	if patch.Role != "" && patch.Role != machine.Spec.Role {
 		return false
@@ -70,23 +69,7 @@ func Selects(patch v1alpha1.ConfigPatch, machine *v1alpha1.TalosMachine) bool {
 		return true
 	}
 	selector, err := metav1.LabelSelectorAsSelector(patch.MachineSelector)
-	return err == nil && selector.Matches(labels.Set(machine.Labels))
-}
-
-// SelectorKeys returns the keys of the labels by which a cluster's patches select machines, sorted.
-func SelectorKeys(cluster *v1alpha1.TalosCluster) []string {
-	var keys []string
-	for _, patch := range cluster.Spec.ConfigPatches {
-		if patch.MachineSelector == nil {
-			continue
-		}
-		keys = slices.AppendSeq(keys, maps.Keys(patch.MachineSelector.MatchLabels))
-		for _, expression := range patch.MachineSelector.MatchExpressions {
-			keys = append(keys, expression.Key)
-		}
-	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return err == nil && selector.Matches(labels.Set(machine.Spec.NodeLabels))
 }
 
 func (p Patch) fromSecret() bool { return p.SecretRef != nil }

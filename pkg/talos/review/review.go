@@ -111,7 +111,7 @@ func erasesDisk(machine *v1alpha1.TalosMachine) bool {
 // while the approver reads. The text of a Secret enters only through the keyed SourceHash, so that no user can test guesses of it.
 func hashOf(in render.Input) string {
 	machine := in.Machine
-	values := []any{machine.UID, machine.Labels, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
+	values := []any{machine.UID, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
 	if in.Cluster != nil {
 		values = append(values, in.Cluster.UID, in.Cluster.Spec, render.SourceHash(in))
 		for _, patch := range render.PatchesOf(in.Cluster, machine) {

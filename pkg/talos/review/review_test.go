@@ -113,7 +113,7 @@ func TestMarksFollowTheRenderedEffect(t *testing.T) {
 // Req: I-13
 func TestReviewHasThePatchesThatApply(t *testing.T) {
 	in := newInput("machine: {install: {image: example.com/own:v1.13.9}, sysctls: {b: {$patch: delete}}}")
-	in.Machine.Labels = map[string]string{"line": "a"}
+	in.Machine.Spec.NodeLabels = map[string]string{"line": "a"}
 	line := func(name string) *metav1.LabelSelector {
 		return &metav1.LabelSelector{MatchLabels: map[string]string{"line": name}}
 	}
@@ -239,9 +239,11 @@ func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 		"another cluster": func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.UID = "other" },
 		"installer":       func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.Spec.InstallImage = "other" },
 		"another machine": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.UID = "other" },
-		"label":           func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"a": "b"} },
-		"endpoint":        func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "192.0.2.66" },
-		"disk":            func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "other" },
+		"label": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Spec.NodeLabels = map[string]string{"a": "b"}
+		},
+		"endpoint": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "192.0.2.66" },
+		"disk":     func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "other" },
 		"installation": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
 			m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
 		},

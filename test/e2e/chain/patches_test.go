@@ -64,11 +64,11 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	f.run(t, "control", "worker")
 	assert.Contains(t, string(f.node("control").Configuration()), "election-timeout")
 
-	label := []byte(`{"metadata":{"labels":{"registry":"own"}}}`)
+	label := []byte(`{"spec":{"nodeLabels":{"registry":"own"}}}`)
 	editor := env.Editor(t, f.namespace).TalosV1alpha1().TalosMachines(f.namespace)
 	_, err := editor.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.True(t, apierrors.IsForbidden(err), err)
-	assert.ErrorContains(t, err, "it selects patches")
+	assert.ErrorContains(t, err, "spec.nodeLabels")
 	_, err = f.machines.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.NoError(t, err)
 	f.waitForChange(t, "worker", password)

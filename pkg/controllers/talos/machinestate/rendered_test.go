@@ -26,11 +26,11 @@ type rendering struct {
 
 var onceRenderings = sync.OnceValue(func() *renderings { return &renderings{made: map[[sha256.Size]byte]rendering{}} })
 
-// rendered is render.Render with a cache. The result depends only on the specifications, the labels, the name of the cluster, its Secrets
+// rendered is render.Render with a cache. The result depends only on the specifications, the name of the cluster, its Secrets
 // and the versions of the components.
 func rendered(in render.Input) ([]byte, error) {
 	text, err := json.Marshal([]any{
-		in.Machine.Spec, in.Machine.Labels, in.Cluster.Name, in.Cluster.Spec, in.Bundle,
+		in.Machine.Spec, in.Cluster.Name, in.Cluster.Spec, in.Bundle,
 		render.VersionsOf(in.Cluster), fmt.Sprint(in.Secrets),
 	})
 	if err != nil {

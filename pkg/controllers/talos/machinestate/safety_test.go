@@ -157,7 +157,7 @@ func TestPatchFromSecretEndsDrift(t *testing.T) {
 				MachineSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"vip": "yes"}},
 			}}
 		})
-		w.edit(1, func(m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"vip": "yes"} })
+		w.edit(1, func(m *v1alpha1.TalosMachine) { m.Spec.NodeLabels = map[string]string{"vip": "yes"} })
 		w.settle()
 		w.expect(1, v1alpha1.ReasonRenderFailed)
 		w.expect(2, v1alpha1.ReasonUpToDate)

@@ -25,7 +25,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
 )
 
-// namedPlugin is one of fieldplane's admission plugins. They only validate, so they see an object after all mutations.
+// namedPlugin is one of fieldplane's admission plugins. They validate an object after all mutations. The two guards also keep records
+// of fields in users' writes.
 type namedPlugin struct {
 	name   string
 	plugin admission.ValidationInterface

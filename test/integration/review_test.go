@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,19 +45,40 @@ func TestEditorCannotAddPatchesOnAnyPath(t *testing.T) {
 	}
 }
 
-// Req: I-13
-func TestEditorCannotMakeApproversRemoveFields(t *testing.T) {
+// Req: I-13, T-13
+func TestEditorCannotSteerTheApplyOfApprovers(t *testing.T) {
 	t.Parallel()
-	m := newMachines(t)
-	m.approved(t)
-	m.grant(t, "get,patch", "talosclusters")
-	k := kindOf("TalosCluster")
-	asEditor := func(args ...string) []string { return append(args, "-n", m.namespace, "--as="+m.user) }
-	unchanged := toJSON(k.object(m.namespace, "cluster").Object)
-	const refusal = "the field manager of spec.paused"
-	kubectlFails(t, "", asEditor("annotate", k.full(), "cluster", corev1.LastAppliedConfigAnnotation+"="+unchanged), refusal)
-	kubectlFails(t, unchanged, asEditor("apply", "--server-side", "--field-manager=gitops", "-f", "-"), refusal)
-	env.MustKubectl(t, "", asEditor("annotate", k.full(), "cluster", "note=harmless")...)
+	for _, how := range [][]string{{"apply"}, {"apply", "--server-side"}} {
+		t.Run(strings.Join(how, " "), func(t *testing.T) {
+			t.Parallel()
+			m := newMachines(t)
+			m.grant(t, "get,patch", "talosmachines")
+			name := m.kind.name(1)
+			manifest := func(install fields) string {
+				return toJSON(m.kind.object(m.namespace, name, fields{"approved": true, "install": install}).Object)
+			}
+			apply := slices.Concat(how, []string{"-f", "-"})
+			asEditor := func(input string, args ...string) {
+				t.Helper()
+				env.MustKubectl(t, input, slices.Concat(args, []string{"-n", m.namespace, "--as=" + m.user})...)
+			}
+			plain := manifest(fields{"disk": "/dev/sda"})
+			wiping := manifest(fields{"disk": "/dev/sda", "wipe": true})
+
+			env.MustKubectl(t, wiping, apply...)
+			require.NoError(t, m.patch(t, name, `{"metadata":{"managedFields":[{}],"annotations":null}}`))
+			asEditor(wiping, "apply", "--server-side", "--field-manager=editor", "-f", "-")
+			env.MustKubectl(t, plain, apply...)
+			assert.False(t, m.read(t, name).Spec.Install.Wipe, "the editor has kept a field that the approver removed")
+
+			wipe := []byte(`{"spec":{"install":{"wipe":true}}}`)
+			_, err := m.admin.Patch(t.Context(), name, types.MergePatchType, wipe, metav1.PatchOptions{})
+			require.NoError(t, err)
+			asEditor(wiping, apply...)
+			env.MustKubectl(t, plain, apply...)
+			assert.True(t, m.read(t, name).Spec.Install.Wipe, "the editor has made the approver remove a field")
+		})
+	}
 }
 
 // Req: I-13, T-13, T-15

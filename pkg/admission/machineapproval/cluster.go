@@ -58,8 +58,7 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 	approved, err := approvedmachines.ListNames(ctx, p.client, a.GetNamespace(), cluster.Name)
 	switch {
 	case err != nil:
-		return apierrors.NewServiceUnavailable(
-			fmt.Sprintf("could not list the approved machines of TalosCluster %s/%s, try again: %v", a.GetNamespace(), cluster.Name, err))
+		return listError(a.GetNamespace(), cluster.Name, err)
 	case len(approved) == 0 && (a.IsDryRun() || p.server.Is(a.GetUserInfo())):
 		return nil
 	}
@@ -75,6 +74,11 @@ func (p *Approval) validateCluster(ctx context.Context, a admission.Attributes) 
 		return nil
 	}
 	return refusal
+}
+
+func listError(namespace, cluster string, err error) error {
+	return apierrors.NewServiceUnavailable(
+		fmt.Sprintf("could not list the approved machines of TalosCluster %s/%s, try again: %v", namespace, cluster, err))
 }
 
 // requireForCluster requires the verb for all machines of the namespace. action is the end of the error message.

@@ -31,11 +31,11 @@ var (
 		"spec.paused", "spec.backup", "spec.upgrade.pauseBeforeNextMachine", "spec.upgrade.windows", "spec.upgrade.attempt",
 	})
 
-	// The server sets these fields. newClaims guards managedFields, and RBAC guards the status.
+	// The server sets these fields. Admit guards managedFields, and RBAC guards the status.
 	notEdited = []string{"apiVersion", "kind", "metadata.resourceVersion", "metadata.generation", "metadata.managedFields", "status"}
 )
 
-// guardedChanges returns the changed fields of an object that are not in a list, and its new claims to such fields.
+// guardedChanges returns the changed fields of an object that are not in a list.
 func guardedChanges(stored, object metav1.Object, allowed []string) []string {
 	ignored := slices.Concat(allowed, notEdited)
 	if stored.GetDeletionTimestamp() != nil {
@@ -46,8 +46,7 @@ func guardedChanges(stored, object metav1.Object, allowed []string) []string {
 		// The garbage collector removes an owner that is deleted without its dependents.
 		ignored = append(ignored, "metadata.ownerReferences")
 	}
-	fields := difference.Fields(stored, object, ignored...)
-	return append(fields, newClaims(stored, object, slices.Concat(allowed, fields))...)
+	return difference.Fields(stored, object, ignored...)
 }
 
 // addsOwner reports whether an object has a new or changed owner reference.

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/randfill"
 
@@ -145,23 +144,6 @@ func TestPatchesAndInstallersAlwaysNeedVerbApprove(t *testing.T) {
 	}
 }
 
-// Req: I-13, T-13
-func TestOnlyClaimsOfOptionalFieldsAreGuarded(t *testing.T) {
-	for field, guarded := range map[string]bool{"configPatches": true, "network": true, "future": true, "identity": false, "role": false} {
-		annotated := approved()
-		annotated.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: fmt.Sprintf(`{"spec":{%q:null}}`, field)}
-		managed := approved()
-		managed.ManagedFields = []metav1.ManagedFieldsEntry{{Manager: "gitops", FieldsV1: &metav1.FieldsV1{}}}
-		assert.NoError(t, managed.ManagedFields[0].FieldsV1.UnmarshalJSON(fmt.Appendf(nil, `{"f:spec":{"f:%s":{}}}`, field)))
-		for _, claimed := range []*talos.TalosMachine{annotated, managed} {
-			plugin := newPlugin(&recorder{})
-			assert.Equal(t, guarded, validate(plugin, approved(), claimed, "", false, "editor") != nil, field)
-			assert.NoError(t, validate(plugin, claimed, claimed, "", false, "editor"), field)
-			assert.NoError(t, validate(plugin, claimed, approved(), "", false, "editor"), "an update that omits %s drops its claim", field)
-		}
-	}
-}
-
 // Req: I-13
 func TestEditorCannotCreateWithFinalizersOrOwners(t *testing.T) {
 	for field, plant := range map[string]func(metav1.Object){
@@ -184,23 +166,4 @@ func TestFinalizersCanBeRemovedDuringDeletion(t *testing.T) {
 	machine := stored.DeepCopy()
 	stored.Finalizers = []string{metav1.FinalizerDeleteDependents}
 	assert.NoError(t, validate(newPlugin(&recorder{}), stored, machine, "", false, "garbage-collector"))
-}
-
-// Req: I-13
-func TestEditorCannotAddRecordsOfGuardedFields(t *testing.T) {
-	const record = `{"spec":{"configPatches":[]}}`
-	withRecord := func(machine *talos.TalosMachine) *talos.TalosMachine {
-		machine.Annotations = map[string]string{corev1.LastAppliedConfigAnnotation: record}
-		return machine
-	}
-	moved := withRecord(approved())
-	moved.Spec.Endpoint = "192.0.2.99"
-	for name, write := range map[string][2]*talos.TalosMachine{
-		"added at creation":         {nil, withRecord(pending())},
-		"added before the approval": {pending(), withRecord(pending())},
-		"added with an endpoint":    {approved(), moved},
-	} {
-		err := validate(newPlugin(&recorder{}), write[0], write[1], "", false, "editor")
-		assert.ErrorContains(t, err, "the field manager of spec.configPatches", name)
-	}
 }

@@ -88,7 +88,7 @@ func (g *Guard) Validate(ctx context.Context, a admission.Attributes, _ admissio
 		return err
 	}
 	if !g.WaitForReady() {
-		return apierrors.NewServiceUnavailable("the server is still reading ControlModules and IOModules, try again")
+		return notReady()
 	}
 	if err := g.validateOutOfService(ctx, a, e); err != nil {
 		return err
@@ -190,14 +190,9 @@ func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *
 	if err := g.validateWatchdogs(ctx, a, e, effects); err != nil {
 		return err
 	}
-	var affected []*v1alpha1.Unit
-	if stored, ok := e.before.(*v1alpha1.Unit); ok {
-		affected = []*v1alpha1.Unit{stored}
-	} else {
-		var err error
-		if affected, err = g.readUnits(ctx, a.GetNamespace(), slices.Sorted(maps.Keys(effects))); err != nil {
-			return readError(e, err)
-		}
+	affected, err := g.affectedUnits(ctx, e, slices.Sorted(maps.Keys(effects)))
+	if err != nil {
+		return err
 	}
 	var units []unit
 	for _, u := range affected {
@@ -225,6 +220,22 @@ func (g *Guard) validateEffects(ctx context.Context, a admission.Attributes, e *
 			fmt.Sprintf("%v; could not read whether namespace %q is terminating, try again: %v", refusal, a.GetNamespace(), err))
 	}
 	return refusal
+}
+
+// affectedUnits returns the edited Unit, or else the existing Units with the sorted names.
+func (g *Guard) affectedUnits(ctx context.Context, e *edit, names []string) ([]*v1alpha1.Unit, error) {
+	if stored, ok := e.before.(*v1alpha1.Unit); ok {
+		return []*v1alpha1.Unit{stored}, nil
+	}
+	units, err := g.readUnits(ctx, e.key.Namespace, names)
+	if err != nil {
+		return nil, readError(e, err)
+	}
+	return units, nil
+}
+
+func notReady() error {
+	return apierrors.NewServiceUnavailable("the server is still reading ControlModules and IOModules, try again")
 }
 
 func readError(e *edit, err error) error {

@@ -146,10 +146,12 @@ func New(settings Settings) (*Server, error) {
 	}
 
 	config.AddReadyzChecks(healthz.NamedCheck("installation", func(*http.Request) error { return settings.Installation.Problem() }))
+	// The stores are opened after the handlers are built, and before the first request.
+	bodies := bodyTypes{}
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
 		handler = unitregistry.WithTagPatterns(handler)
 		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
-		handler = checkRequests(handler, scheme, codecs, chain.MaxRequestBodyBytes)
+		handler = checkRequests(handler, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
 		handler = limitLargeBodies(handler, codecs, chain.MaxRequestBodyBytes)
 		return genericapiserver.DefaultBuildHandlerChain(settings.Installation.guard(handler, codecs), chain)
 	}
@@ -164,6 +166,7 @@ func New(settings Settings) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	bodies.add(stores)
 	if direct, ok := server.Client.(*directClient); ok {
 		direct.stores = stores[physical.GroupName]
 		direct.admission = config.AdmissionControl.(admission.ValidationInterface)

@@ -4,16 +4,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"reflect"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver/shape"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 const (
@@ -25,13 +28,36 @@ const (
 	maxCopyBytes = 64 << 10
 )
 
+// bodyTypes has the type of the object that each resource takes. A subresource has a name such as "units/tags".
+type bodyTypes map[schema.GroupResource]reflect.Type
+
+// add records the types of installed groups.
+func (t bodyTypes) add(groups map[string]object.Group) {
+	for name, group := range groups {
+		for resource, storage := range group.Served {
+			t[schema.GroupResource{Group: name, Resource: resource}] = reflect.TypeOf(storage.New()).Elem()
+		}
+	}
+}
+
+// of returns the type of the object that a request writes, completely or in part. It returns nil for other requests.
+func (t bodyTypes) of(r *http.Request) reflect.Type {
+	info, ok := request.RequestInfoFrom(r.Context())
+	if !ok || r.Method == http.MethodDelete {
+		return nil
+	}
+	return t[schema.GroupResource{Group: info.APIGroup, Resource: strings.TrimSuffix(info.Resource+"/"+info.Subresource, "/")}]
+}
+
 // checkRequests refuses requests that would cause too much work, before a decoder sees them. It also explains values of the wrong type.
 // The server's own requests pass: it must be able to store any status.
-func checkRequests(handler http.Handler, scheme *runtime.Scheme, codecs runtime.NegotiatedSerializer, maxBytes int64) http.Handler {
+func checkRequests(
+	handler http.Handler, scheme *runtime.Scheme, bodies bodyTypes, codecs runtime.NegotiatedSerializer, maxBytes int64,
+) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Anonymous users reach some other paths. No handler of those reads a body.
 		if info, ok := request.RequestInfoFrom(r.Context()); ok && info.IsResourceRequest && !isLoopback(r) {
-			if err := checkRequest(r, scheme, maxBytes); err != nil {
+			if err := checkRequest(r, scheme, bodies.of(r), maxBytes); err != nil {
 				responsewriters.ErrorNegotiated(err, codecs, schema.GroupVersion{}, w, r)
 				return
 			}
@@ -40,7 +66,8 @@ func checkRequests(handler http.Handler, scheme *runtime.Scheme, codecs runtime.
 	})
 }
 
-func checkRequest(r *http.Request, scheme *runtime.Scheme, maxBytes int64) error {
+// checkRequest checks one request. bodyType is nil if it writes no object.
+func checkRequest(r *http.Request, scheme *runtime.Scheme, bodyType reflect.Type, maxBytes int64) error {
 	for name, values := range r.URL.Query() {
 		if strings.HasSuffix(name, "Selector") && len(values[0]) > maxSelectorBytes {
 			return apierrors.NewBadRequest(fmt.Sprintf("a selector has %d bytes, and the limit is %d: use fewer terms",
@@ -64,10 +91,16 @@ func checkRequest(r *http.Request, scheme *runtime.Scheme, maxBytes int64) error
 	if err != nil {
 		return apierrors.NewBadRequest("the body " + err.Error())
 	}
-	if objectType := writtenType(r, scheme); objectType != nil {
-		if problem := unquoted(content, objectType, nil); problem != "" {
-			return apierrors.NewBadRequest(problem)
+	if bodyType == nil {
+		return nil
+	}
+	if mediaType(r) == string(types.StrategicMergePatchType) {
+		if err := shape.CheckStrategicPatch(content, strategicpatch.PatchMetaFromStruct{T: bodyType}); err != nil {
+			return apierrors.NewBadRequest("the body " + err.Error())
 		}
+	}
+	if problem := unquoted(content, bodyType, nil); problem != "" {
+		return apierrors.NewBadRequest(problem)
 	}
 	return nil
 }

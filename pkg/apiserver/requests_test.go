@@ -29,7 +29,7 @@ func TestNoUncheckedBodyReachesADecoder(t *testing.T) {
 	const limit = 1 << 20
 	scheme := NewScheme()
 	codecs := serializer.NewCodecFactory(scheme)
-	handler := limitLargeBodies(checkRequests(http.NotFoundHandler(), scheme, codecs, limit), codecs, limit)
+	handler := limitLargeBodies(checkRequests(http.NotFoundHandler(), scheme, nil, codecs, limit), codecs, limit)
 	spaces := func(count int) io.Reader { return strings.NewReader(strings.Repeat(" ", count)) }
 	for name, tc := range map[string]struct {
 		method     string

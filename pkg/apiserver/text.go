@@ -4,32 +4,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/endpoints/request"
 )
-
-// writtenType returns the type of the object that a request writes, completely or in part. It returns nil for other requests.
-func writtenType(r *http.Request, scheme *runtime.Scheme) reflect.Type {
-	info, ok := request.RequestInfoFrom(r.Context())
-	if !ok || r.Method == http.MethodDelete || info.Subresource != "" {
-		return nil
-	}
-	for kind, objectType := range scheme.KnownTypes(schema.GroupVersion{Group: info.APIGroup, Version: info.APIVersion}) {
-		if strings.ToLower(kind)+"s" == info.Resource {
-			return objectType
-		}
-	}
-	return nil
-}
 
 // unquoted returns an error message for the first text, number or boolean in a field of another type.
 // It returns "" if there is none. The decoders also refuse such values, but their errors contain Go types.

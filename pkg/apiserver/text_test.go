@@ -4,17 +4,27 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/endpoints/request"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 func TestUnquotedTextIsExplained(t *testing.T) {
 	scheme := NewScheme()
 	const limit = 1000
+	bodies := bodyTypes{
+		physical.Resource("controllers"):    reflect.TypeFor[physical.Controller](),
+		physical.Resource("controlmodules"): reflect.TypeFor[physical.ControlModule](),
+		physical.Resource("iomodules"):      reflect.TypeFor[physical.IOModule](),
+		physical.Resource("units"):          reflect.TypeFor[physical.Unit](),
+		physical.Resource("units/command"):  reflect.TypeFor[physical.UnitCommand](),
+	}
 	for _, tc := range []struct {
 		name, resource, subresource, contentType, body string
 		want                                           string
@@ -67,7 +77,7 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 		{"null", "controlmodules", "", "application/json", `{"spec":{"tags":null,"unitRef":{"name":null}}}`, ""},
 		{"another structure", "controlmodules", "", "application/json", `{"spec":[1,{"tags":{"a":1}}]}`, ""},
 		{"neither JSON nor YAML", "controlmodules", "", "application/json", "{\x00", ""},
-		{"subresource", "units", "command", "application/json", `{"spec":{"command":1}}`, ""},
+		{"subresource", "units", "command", "application/json", `{"spec":{"id":1}}`, `spec.id: must be text, not 1: put quotes`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			arrived := ""
@@ -75,7 +85,7 @@ func TestUnquotedTextIsExplained(t *testing.T) {
 				body, err := io.ReadAll(r.Body)
 				assert.NoError(t, err)
 				arrived = string(body)
-			}), scheme, serializer.NewCodecFactory(scheme), limit)
+			}), scheme, bodies, serializer.NewCodecFactory(scheme), limit)
 			r := httptest.NewRequest(http.MethodPatch, "/", strings.NewReader(tc.body))
 			r.Header.Set("Content-Type", tc.contentType)
 			group := "physical.fieldplane.dev"

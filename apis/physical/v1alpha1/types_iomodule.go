@@ -85,14 +85,12 @@ type IOModuleSpec struct {
 	Simulation *SimulationSettings `json:"simulation,omitempty" protobuf:"bytes,7,opt,name=simulation"`
 	// Declared channels, for devices that cannot report their channels: the register
 	// map of a Modbus device, or the channels of a simulation. At most 4096.
-	// Server-side apply treats the list as one value with one owner.
+	// Patches and server-side apply treat the list as one value.
 	// +optional
 	// +listType=atomic
-	// +patchStrategy=merge
-	// +patchMergeKey=name
 	// +k8s:optional
 	// +k8s:maxItems=4096
-	Channels []Channel `json:"channels,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,8,rep,name=channels"`
+	Channels []Channel `json:"channels,omitempty" protobuf:"bytes,8,rep,name=channels"`
 	// How often the probe checks the device, and how many results change the state.
 	// +optional
 	// +k8s:optional

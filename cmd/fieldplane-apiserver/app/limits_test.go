@@ -259,6 +259,28 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 		code, answer = o.write(t, "", o.bodyWith(t, generator{}, decode(string(answer))))
 		require.Equal(t, http.StatusOK, code, "%.400s", answer)
 	})
+	t.Run("the longest lists can be reordered", func(t *testing.T) {
+		list := func(count int, item string) (forward, backward string) {
+			all := strings.Split(items(count, item+"\n"), "\n,")
+			forward = strings.Join(all, ",")
+			slices.Reverse(all)
+			return forward, strings.Join(all, ",")
+		}
+		channels, reversedChannels := list(4096, `{"name": "c§", "address": "holding:§", "dataType": "int16"}`)
+		tags, reversedTags := list(1024, `{"name": "t§", "ioModuleRef": {"name": "a"}, "address": "holding:§", "dataType": "int16"}`)
+		for resource, specs := range map[string][]string{
+			"iomodules":      {`"channels": [` + channels + `]`, `"channels": [` + reversedChannels + `]`},
+			"controlmodules": {`"tags": [` + tags + `]`, `"$setElementOrder/tags": [` + reversedTags + `], "tags": [` + reversedTags + `]`},
+		} {
+			o := subjectOf(t, "PATCH "+resource+"/ "+strategicPatch)
+			for _, spec := range specs {
+				testkit.AtMost(t, testkit.Cost{AllocatedMiB: 1024, CPU: 5 * time.Second}, resource, func() {
+					code, answer := o.send(t, o.method, o.path(), o.media, []byte(`{"spec": {`+spec+`}}`))
+					require.Equal(t, http.StatusOK, code, "%.400s", answer)
+				})
+			}
+		}
+	})
 	t.Run("field managers cannot add up", func(t *testing.T) {
 		for _, resource := range []string{"controllers/", "controllers/status"} {
 			o := subjectOf(t, "PATCH "+resource+" "+applyPatch)
@@ -275,6 +297,9 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 		{"PATCH units/ " + mergePatch, "dryRun=All", `{"spec": {"publish": {"queueSize": "1e-2000000000"}}}`, "queueSize"},
 		{"PATCH units/ " + applyPatch, "", "a: &a " + strings.Repeat("a", 1<<20) + "\nb: [" + items(4000, "*a") + "]", "aliases"},
 		{"PATCH iomodules/ " + strategicPatch, "", `{"spec": {"channels": [` + items(100_000, `{"name": "§"}`) + `]}}`, "5000 items"},
+		{"PATCH units/ " + strategicPatch, "", `{"spec": {"interlocks": [` + items(4000, `{"name": "§"}`) + `]}}`, "2500 items"},
+		{"PATCH units/status " + strategicPatch, "", `{"spec": {"$setElementOrder/safeWhen": [{}], "safeWhen": [{}]}}`, "replaces"},
+		{"PUT units/tags " + runtime.ContentTypeJSON, "", `{"writes": [{"tag": "a/b", "value": 7.5}]}`, "writes[0].value: must be text"},
 		{
 			"PATCH units/ " + jsonPatch, "",
 			`[{"op": "add", "path": "/a", "value": [1]},` + items(40, `{"op": "copy", "from": "/a", "path": "/a/-"}`) + "]", "levels",

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/strategicpatch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -110,5 +111,34 @@ func TestJSONPatchCannotBuildWhatIsRefused(t *testing.T) {
 		items(25, `{"op": "move", "from": "/a", "path": "/b/a"}`):                               "24 levels",
 	} {
 		check(t, want, CheckJSONPatch([]byte("["+operations+"]")), operations)
+	}
+}
+
+// Req: I-12
+func TestStrategicPatchMergesFewItems(t *testing.T) {
+	list := func(key string, count int) string { return `"` + key + `": [` + items(count, `{"name": "a§"}`) + `]` }
+	spec := func(members ...string) string { return `{"spec": {` + strings.Join(members, ",") + `}}` }
+	for _, tc := range []struct {
+		object     any
+		body, want string
+	}{
+		{v1alpha1.ControlModule{}, spec(list("tags", 1024), list("$setElementOrder/tags", 1024)), ""},
+		{v1alpha1.ControlModule{}, spec(list("tags", 1251), list("$setElementOrder/tags", 1250)), "2500 items"},
+		{v1alpha1.Unit{}, spec(list("interlocks", 2501)), "2500 items"},
+		{v1alpha1.Unit{}, `{"status": {` + list("conditions", 2000) + `}, "spec": {` + list("interlocks", 2000) + `}}`, "2500 items"},
+		{v1alpha1.IOModule{}, spec(list("channels", 4096)), ""},
+		{v1alpha1.IOModule{}, spec(list("$setElementOrder/channels", 2)), "replaces this field"},
+		{v1alpha1.Unit{}, spec(list("$deleteFromPrimitiveList/safeWhen", 1)), "replaces this field"},
+		{v1alpha1.Unit{}, spec(`"interlocks": [{"name": {}}, {"name": {}}]`), "use a text"},
+		{v1alpha1.Unit{}, spec(`"interlocks": [{"$patch": "replace"}]`, `"$retainKeys": ["interlocks"]`), ""},
+		{v1alpha1.Unit{}, `{"metadata": {"$deleteFromPrimitiveList/finalizers": ["a"], "labels": {"a/b": null}}}`, ""},
+		{v1alpha1.Unit{}, `{"metadata": {"$setElementOrder/finalizers": [{}]}}`, "use a text"},
+		{v1alpha1.Unit{}, `{"metadata": {"labels": {"a": [{}], "b": {"c": [1]}}, "name": {"a": []}}, "unknown": [{}]}`, ""},
+	} {
+		content, err := ReadJSON([]byte(tc.body))
+		require.NoError(t, err)
+		schema, err := strategicpatch.NewPatchMetaFromStruct(tc.object)
+		require.NoError(t, err)
+		check(t, tc.want, CheckStrategicPatch(content, schema), tc.body)
 	}
 }

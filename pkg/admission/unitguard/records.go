@@ -38,6 +38,9 @@ func (g *Guard) Admit(ctx context.Context, a admission.Attributes, _ admission.O
 			active = append(active, unit{name: u.Name, state: u.Status.State})
 		}
 	}
+	if len(active) == 0 {
+		return nil
+	}
 	if err := g.require(ctx, a, e, active); !apierrors.IsForbidden(err) {
 		return err
 	}

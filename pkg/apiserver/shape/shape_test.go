@@ -130,6 +130,7 @@ func TestStrategicPatchMergesFewItems(t *testing.T) {
 		{v1alpha1.IOModule{}, spec(list("$setElementOrder/channels", 2)), "replaces this field"},
 		{v1alpha1.Unit{}, spec(list("$deleteFromPrimitiveList/safeWhen", 1)), "replaces this field"},
 		{v1alpha1.Unit{}, spec(`"interlocks": [{"name": {}}, {"name": {}}]`), "use a text"},
+		{v1alpha1.Unit{}, spec(`"interlocks": [null]`), "use a text"},
 		{v1alpha1.Unit{}, spec(`"interlocks": [{"$patch": "replace"}]`, `"$retainKeys": ["interlocks"]`), ""},
 		{v1alpha1.Unit{}, `{"metadata": {"$deleteFromPrimitiveList/finalizers": ["a"], "labels": {"a/b": null}}}`, ""},
 		{v1alpha1.Unit{}, `{"metadata": {"$setElementOrder/finalizers": [{}]}}`, "use a text"},

@@ -61,7 +61,7 @@ func (m *merger) list(key string, items []any, schema strategicpatch.LookupPatch
 	}
 	for _, item := range items {
 		if !isComparable(item, meta.GetPatchMergeKey()) {
-			return fmt.Errorf("has an item in %.64q that is identified by a list or a map: use a text", key)
+			return fmt.Errorf("has an item in %.64q that is null, or is identified by a list or a map: use a text", key)
 		}
 		if err := m.object(item, inner); err != nil {
 			return err
@@ -72,6 +72,9 @@ func (m *merger) list(key string, items []any, schema strategicpatch.LookupPatch
 
 // isComparable reports whether the library can compare the identity of an item without a panic. A list of texts has no merge key.
 func isComparable(item any, mergeKey string) bool {
+	if item == nil {
+		return false
+	}
 	if members, isMap := item.(map[string]any); isMap && mergeKey != "" {
 		item = members[mergeKey]
 	}

@@ -83,3 +83,11 @@ const CauseMachineSilent metav1.CauseType = "MachineSilent"
 
 // CauseClusterChanged is in the details of a conflict if the TalosCluster has changed, and not the machine.
 const CauseClusterChanged metav1.CauseType = "ClusterChanged"
+
+// Causes in the details of a refused approval for which no permission helps.
+const (
+	// CauseMachineTerminating means that the machine is being deleted.
+	CauseMachineTerminating metav1.CauseType = "MachineTerminating"
+	// CauseSharedHardware means that the approval needs spec.acceptSharedHardware.
+	CauseSharedHardware metav1.CauseType = ReasonSharedHardwareNotAccepted
+)

@@ -50,6 +50,17 @@ type MachineReview struct {
 	// +k8s:optional
 	// +listType=atomic
 	Warnings []ReviewWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
+	// Why the machine that last answered would not get its first configuration with this approval.
+	// The plugin and the console do not send such an approval.
+	// +optional
+	// +k8s:optional
+	// +listType=atomic
+	Blockers []ReviewWarning `json:"blockers,omitempty" protobuf:"bytes,12,rep,name=blockers"`
+	// Why the machine needs a renewed approval, which erases its install disk again. If it is
+	// approved, withdraw the approval first. Absent if it needs none.
+	// +optional
+	// +k8s:optional
+	Renewal *ReviewWarning `json:"renewal,omitempty" protobuf:"bytes,13,opt,name=renewal"`
 }
 
 // ReviewedPatch shows what a patch changes in the configuration of one machine.

@@ -125,7 +125,7 @@ func validateApproval(spec *talos.TalosMachineSpec, path *field.Path) field.Erro
 	var errs field.ErrorList
 	if spec.Rejected != nil {
 		errs = append(errs, field.Invalid(path.Child("approved"), true,
-			"must not be true while spec.rejected is set; clear spec.rejected through the approval subresource"))
+			"must not be true while spec.rejected is set: withdraw the approval, or clear spec.rejected through the approval subresource"))
 	}
 	if spec.Role == "" {
 		errs = append(errs, field.Required(path.Child("role"), "spec.approved is true: set the role, controlplane or worker"))

@@ -89,12 +89,14 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 		return nil
 	}
 
-	refuse := func(reason string) error {
-		return apierrors.NewForbidden(a.GetResource().GroupResource(), machine.Name, errors.New(reason))
+	refuse := func(reason string, causes ...metav1.StatusCause) error {
+		forbidden := apierrors.NewForbidden(a.GetResource().GroupResource(), machine.Name, errors.New(reason))
+		forbidden.ErrStatus.Details.Causes = causes
+		return forbidden
 	}
 	switch {
 	case action.kind == approving && (machine.DeletionTimestamp != nil || stored.DeletionTimestamp != nil):
-		return refuse("a machine that is being deleted cannot be approved")
+		return refuse("a machine that is being deleted cannot be approved", metav1.StatusCause{Type: talos.CauseMachineTerminating})
 	case action.kind == approving && machine.Spec.Rejected != nil:
 		return refuse("a machine with spec.rejected cannot be approved; clear spec.rejected through the approval subresource")
 	// The server may withdraw an approval if RBAC allows it, because that only stops work.
@@ -112,7 +114,8 @@ func (p *Approval) validateMachine(ctx context.Context, a admission.Attributes) 
 	// Check this after the permission, because the error contains details of the machine.
 	withdraws := action.kind == altering && stored.Spec.AcceptSharedHardware
 	if shared := sharedHardware(stored); shared != "" && !machine.Spec.AcceptSharedHardware && (action.kind == approving || withdraws) {
-		return refuse(shared + "; check which machine it is, then approve it with spec.acceptSharedHardware: true")
+		return refuse(shared+"; check which machine it is, then approve it with spec.acceptSharedHardware: true",
+			metav1.StatusCause{Type: talos.CauseSharedHardware})
 	}
 	if action.kind != approving || a.IsDryRun() {
 		return nil

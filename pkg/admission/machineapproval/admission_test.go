@@ -422,6 +422,7 @@ func TestDeletedAndRejectedMachinesCannotBeApproved(t *testing.T) {
 				assert.Equal(t, tc.code, code(err))
 				if err != nil {
 					assert.ErrorContains(t, err, tc.text)
+					assert.Equal(t, tc.text == "being deleted", apierrors.HasStatusCause(err, talos.CauseMachineTerminating))
 				}
 			})
 		}
@@ -464,6 +465,7 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 				err := validate(newPlugin(&recorder{decision: authorizer.DecisionAllow}), tc.stored, tc.machine, subresource, false,
 					"alice")
 				require.Equal(t, tc.code, code(err), err)
+				assert.Equal(t, err != nil, apierrors.HasStatusCause(err, talos.CauseSharedHardware))
 				for _, text := range tc.texts {
 					assert.ErrorContains(t, err, text)
 				}

@@ -141,7 +141,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval
 		row.Shared = sentence(machines.SharedWith(machine))
-		row.Renewal = machines.NeedsRenewal(machine)
+		row.Renewal = machines.BackInMaintenance(machine)
 		if row.Renewal {
 			row.Finding = "It is in maintenance mode again."
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"math"
 	"os"
 	"strings"
 	"time"
@@ -40,11 +41,6 @@ const talosconfigExample = `  # Write a talosconfig for one hour into a new file
 
   # Print a talosconfig that can restart services
   kubectl fieldplane talosconfig plant --role os:operator --ttl 10m`
-
-const (
-	minTTL = v1alpha1.MinAccessSeconds * time.Second
-	maxTTL = v1alpha1.MaxAccessSeconds * time.Second
-)
 
 // accessCommand is one run of the command kubeconfig or talosconfig.
 type accessCommand struct {
@@ -87,10 +83,6 @@ func (a *accessCommand) build(short, long, example string) *cobra.Command {
 			var err error
 			if a.cluster, err = parseCluster(a.subresource, args); err != nil {
 				return err
-			}
-			if a.ttl < minTTL || a.ttl > maxTTL {
-				return terminal.NewError(fmt.Sprintf("--ttl %s is not between 1m and 8h", a.ttl),
-					"Use a shorter or longer time, and run the command again when it has ended.")
 			}
 			if a.Target, err = a.Connect(); err != nil {
 				return err
@@ -156,7 +148,8 @@ func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.
 	if a.subresource == v1alpha1.SubresourceTalosconfig {
 		send = clusters.RequestTalosconfig
 	}
-	seconds := int32(a.ttl.Seconds())
+	// A longer time must not wrap around to one that the server accepts.
+	seconds := int32(min(max(a.ttl.Seconds(), math.MinInt32), math.MaxInt32))
 	spec := v1alpha1.AccessRequestSpec{PublicKey: string(key.PublicPEM), ExpirationSeconds: &seconds, Groups: a.groups}
 	response, err := send(ctx, a.cluster, &v1alpha1.AccessRequest{Spec: spec}, metav1.CreateOptions{})
 	if err != nil {

@@ -11,13 +11,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
-	"k8s.io/cli-runtime/pkg/printers"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
 const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
@@ -54,8 +52,6 @@ const approveExample = `  # Show a machine and approve it as a worker
 
   # Renew the approval of a worker that was wiped
   kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda --renew`
-
-const fingerprintRequired = "a control plane needs the fingerprint from the machine's own console"
 
 // approveCommand is one run of the command.
 type approveCommand struct {
@@ -225,9 +221,11 @@ type reviewedApproval struct {
 	// shown is the stored machine. wanted has the approval and the hash of its review.
 	shown, wanted *v1alpha1.TalosMachine
 	review        *v1alpha1.MachineReview
-	// renewal is why the approval needs a renewal, or "".
-	renewal   string
-	unchanged bool
+}
+
+// unchanged reports whether the approval would change nothing.
+func (r *reviewedApproval) unchanged() bool {
+	return r.review.Renewal == nil && equality.Semantic.DeepEqual(r.shown.Spec, r.wanted.Spec)
 }
 
 // run shows the machine and its review before it asks and writes, so that users approve only what they have seen.
@@ -243,12 +241,12 @@ func (a approveCommand) run(ctx context.Context) error {
 	}
 	role := approval.wanted.Spec.Role
 	switch {
-	case approval.unchanged:
+	case approval.unchanged():
 		fmt.Fprintf(a.Out, "\n%s is already approved with these values. Nothing to do.\n", resourceName(a.machine))
 		return nil
 	case a.dryRun:
-		if approval.renewal != "" {
-			fmt.Fprintf(a.Out, "\n%s\n", approval.renewal)
+		if renewal := approval.review.Renewal; renewal != nil {
+			fmt.Fprintf(a.Out, "\n%s\n", describeRenewal(renewal))
 		}
 		fmt.Fprintf(a.Out, "\n%s approved as %s (server dry run: nothing was stored)\n", resourceName(a.machine), role)
 		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", terminal.Clean(approval.review.Hash))
@@ -265,7 +263,7 @@ func (a approveCommand) run(ctx context.Context) error {
 	return nil
 }
 
-// requestReview shows the hardware of the machine, checks the user's choices for it, and sends the approval as a dry run.
+// requestReview shows the hardware of the machine, and sends the approval as a dry run.
 func (a approveCommand) requestReview(ctx context.Context) (*reviewedApproval, error) {
 	shown, err := getMachine(ctx, a.Target, a.machine)
 	if err != nil {
@@ -274,34 +272,54 @@ func (a approveCommand) requestReview(ctx context.Context) (*reviewedApproval, e
 	if a.expected != nil && !sameSpecAndHardware(a.expected, shown) {
 		return nil, terminal.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
 	}
-	renewal := a.renewalReason(shown)
-	// A renewed approval counts as a first one. The approver must accept all risks again.
-	base := shown
-	if renewal != "" {
-		base = withoutApproval(shown)
-	}
-	wanted := a.values.applyTo(base)
+	wanted := a.values.applyTo(shown)
 	printHardware(a.Out, shown, wanted.Spec.Install, a.Clock.Now())
-	unchanged := renewal == "" && equality.Semantic.DeepEqual(shown.Spec, wanted.Spec)
-	if err := a.validate(base, wanted, unchanged, renewal); err != nil {
-		return nil, err
+	if a.values.role == "" {
+		return nil, terminal.NewError("the role is missing",
+			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
 	}
-
-	wanted.Status.Review = &v1alpha1.MachineReview{Hash: a.reviewHash}
-	review, err := a.sendDryRun(ctx, wanted)
+	if v1alpha1.IsApproved(shown) {
+		review, err := a.sendDryRun(ctx, wanted, "")
+		if err != nil {
+			return nil, err
+		}
+		// A renewed approval counts as a first one. The approver must accept all risks again.
+		if review.Renewal != nil {
+			wanted = a.values.applyTo(withoutApproval(shown))
+		}
+	}
+	review, err := a.requestUnblocked(ctx, wanted, a.reviewHash)
 	if err != nil {
 		return nil, err
 	}
-	wanted.Status.Review.Hash = review.Hash
-	return &reviewedApproval{shown: shown, wanted: wanted, review: review, renewal: renewal, unchanged: unchanged}, nil
+	if a.renew && review.Renewal == nil {
+		return nil, terminal.NewError("the approval needs no renewal", "Remove --renew.")
+	}
+	wanted.Status.Review = &v1alpha1.MachineReview{Hash: review.Hash}
+	return &reviewedApproval{shown: shown, wanted: wanted, review: review}, nil
 }
 
 const toApprove = "approve the machine"
 
-func (a approveCommand) sendDryRun(ctx context.Context, wanted *v1alpha1.TalosMachine) (*v1alpha1.MachineReview, error) {
-	checked, err := updateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+// requestUnblocked is like sendDryRun, but also returns an error if the review has a blocker.
+func (a approveCommand) requestUnblocked(ctx context.Context, wanted *v1alpha1.TalosMachine, hash string) (*v1alpha1.MachineReview, error) {
+	review, err := a.sendDryRun(ctx, wanted, hash)
 	if err != nil {
 		return nil, err
+	}
+	if len(review.Blockers) > 0 {
+		return nil, explainBlocker(review.Blockers[0], wanted)
+	}
+	return review, nil
+}
+
+// sendDryRun returns the review of an approval. With a hash, the server refuses any other review.
+func (a approveCommand) sendDryRun(ctx context.Context, wanted *v1alpha1.TalosMachine, hash string) (*v1alpha1.MachineReview, error) {
+	sent := wanted.DeepCopy()
+	sent.Status.Review = &v1alpha1.MachineReview{Hash: hash}
+	checked, err := updateApproval(ctx, a.Target, toApprove, sent, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+	if err != nil {
+		return nil, withAdvice(err, approvalAdvice(wanted))
 	}
 	if checked.Status.Review == nil {
 		return nil, terminal.NewError("the server sent no review; nothing was written",
@@ -310,13 +328,17 @@ func (a approveCommand) sendDryRun(ctx context.Context, wanted *v1alpha1.TalosMa
 	return checked.Status.Review, nil
 }
 
+func describeRenewal(renewal *v1alpha1.ReviewWarning) string {
+	return "The approval needs a renewal: " + terminal.Clean(renewal.Message) + "."
+}
+
 func sameSpecAndHardware(a, b *v1alpha1.TalosMachine) bool {
 	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Status.Hardware, b.Status.Hardware)
 }
 
 // write stores the approval, against the resourceVersion and the review that were shown.
 func (a approveCommand) write(ctx context.Context, approval *reviewedApproval) error {
-	if approval.renewal != "" && v1alpha1.IsApproved(approval.shown) {
+	if approval.review.Renewal != nil && v1alpha1.IsApproved(approval.shown) {
 		return a.writeRenewal(ctx, approval.shown, approval.wanted)
 	}
 	_, err := updateApproval(ctx, a.Target, toApprove, approval.wanted, metav1.UpdateOptions{})
@@ -326,7 +348,7 @@ func (a approveCommand) write(ctx context.Context, approval *reviewedApproval) e
 // writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
 func (a approveCommand) writeRenewal(ctx context.Context, shown, wanted *v1alpha1.TalosMachine) error {
 	// Keep the old approval if the review is out of date.
-	if _, err := a.sendDryRun(ctx, wanted); err != nil {
+	if _, err := a.sendDryRun(ctx, wanted, wanted.Status.Review.Hash); err != nil {
 		return err
 	}
 	withdrawn, err := updateApproval(ctx, a.Target, "withdraw the old approval", withoutApproval(shown), metav1.UpdateOptions{})
@@ -363,144 +385,15 @@ func withoutApproval(machine *v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
 	return out
 }
 
-// renewalReason returns why the approval needs a renewal, or "".
-func (a approveCommand) renewalReason(shown *v1alpha1.TalosMachine) string {
-	if condition(shown, v1alpha1.ConditionBackInMaintenance) != nil {
-		return "The machine is back in maintenance mode. A renewed approval installs it again."
-	}
-	given := shown.Status.Approval
-	if !v1alpha1.IsApproved(shown) || v1alpha1.IsConfigured(shown) || given == nil || given.InstallDisk == nil {
-		return ""
-	}
-	install := a.values.applyTo(shown).Spec.Install
-	// A new install disk is a normal change.
-	if !equality.Semantic.DeepEqual(install, shown.Spec.Install) {
-		return ""
-	}
-	meant := installdisk.Only(install, hardwareOf(shown).Disks)
-	if meant == nil || installdisk.Same(*given.InstallDisk, *meant) {
-		return ""
-	}
-	return fmt.Sprintf("The approved install disk was %s. It would now be %s.", describeDisk(given.InstallDisk), describeDisk(meant))
-}
-
-// validate returns an error with advice if the server would refuse the approval or does not know the risk.
-func (a approveCommand) validate(shown, wanted *v1alpha1.TalosMachine, unchanged bool, renewal string) error {
-	spec := &wanted.Spec
-	if a.values.role == "" {
-		return terminal.NewError("the role is missing",
-			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
-	}
-	if found := condition(shown, v1alpha1.ConditionSharesHardware); found != nil && !spec.AcceptSharedHardware {
-		return terminal.NewError("the machine shares hardware with another machine: "+terminal.Clean(found.Message),
-			"Compare both machines. To approve it anyway, add --accept-shared-hardware. To reject it: "+
-				fmt.Sprintf("kubectl fieldplane -n %s reject machine %s --reason TEXT", a.Namespace, a.machine))
-	}
-	if unchanged && !a.renew {
-		return nil
-	}
-	switch {
-	case a.renew && renewal == "":
-		return terminal.NewError("the approval needs no renewal: the machine is not in maintenance mode and has the approved disk",
-			"Remove --renew.")
-	case shown.DeletionTimestamp != nil:
-		return terminal.NewError("the machine is being deleted", "After the deletion, discovery finds it again: kubectl fieldplane pending")
-	case shown.Spec.Rejected != nil:
-		return terminal.NewError("the machine was rejected: "+terminal.Clean(shown.Spec.Rejected.Reason),
-			fmt.Sprintf("To approve it anyway, withdraw the rejection first: kubectl fieldplane -n %s unreject machine %s",
-				a.Namespace, a.machine))
-	}
-	if err := validateDisk(spec.Install, shown.Status.Hardware); err != nil {
-		return err
-	}
-	return a.validateFingerprint(shown, wanted, renewal)
-}
-
-func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHardware) error {
-	var disks []v1alpha1.MachineDisk
-	if hardware != nil {
-		disks = hardware.Disks
-	}
-	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
-		return terminal.NewError("the install disk is missing",
-			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
-	}
-	if len(disks) == 0 {
-		return nil
-	}
-	picked := installdisk.Choose(install, disks)
-	switch {
-	case install.Disk != "" && picked.Count == 0:
-		return terminal.NewError("the machine has no disk "+terminal.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && picked.Count == 0:
-		return terminal.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
-			"Choose one of its disks."+listDisks(disks))
-	case install.Disk == "" && picked.Count > 1:
-		return terminal.NewError(
-			fmt.Sprintf("%d disks have %s, but exactly one must", picked.Count, describeSelector(install.DiskSelector)),
-			"Add a property that only one disk has, for example the serial number."+listDisks(disks))
-	}
-	return nil
-}
-
-func listDisks(disks []v1alpha1.MachineDisk) string {
-	if len(disks) == 0 {
-		return " The machine's disks are not known."
-	}
-	var lines strings.Builder
-	table := printers.GetNewTabWriter(&lines)
-	for _, disk := range disks {
-		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
-			terminal.Clean(disk.Path), size(disk.SizeBytes), diskType(disk), terminal.Clean(disk.Model), terminal.Clean(disk.Serial))
-	}
-	_ = table.Flush()
-	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
-}
-
-func (a approveCommand) validateFingerprint(shown, wanted *v1alpha1.TalosMachine, renewal string) error {
-	const readFingerprint = "Read it on the console, in the last line \"server certificate issued\", and add --fingerprint. " +
-		"To go without it, add --accept-unverified-fingerprint. This is recorded."
-	spec := &wanted.Spec
-	acceptedBefore := v1alpha1.IsApproved(shown) && spec.Trust != nil
-	if spec.Role == v1alpha1.RoleControlPlane && a.values.fingerprint == "" && !a.values.acceptUnverified && !acceptedBefore {
-		return terminal.NewError(fingerprintRequired, readFingerprint)
-	}
-	seen := ""
-	if shown.Status.Hardware != nil {
-		seen = shown.Status.Hardware.Fingerprint
-	}
-	switch trust := spec.Trust; {
-	case seen == "", trust == nil, trust.Mode == v1alpha1.TrustUnverified:
-		return nil
-	case trust.Mode == v1alpha1.TrustAdopt:
-		return terminal.NewError("spec.trust.mode is Adopt, so an installation needs the fingerprint of the machine", readFingerprint)
-	case sameFingerprint(trust.Fingerprint, seen):
-		return nil
-	case renewal != "" && a.values.fingerprint == "":
-		return terminal.NewError("the accepted fingerprint is out of date: it changes with every start of the machine", readFingerprint)
-	}
-	source := "--fingerprint"
-	if a.values.fingerprint == "" {
-		source = "the stored spec.trust.fingerprint"
-	}
-	return terminal.NewError(fmt.Sprintf("DO NOT APPROVE: the fingerprints differ. %s is %s, but the machine at this address has %s",
-		source, terminal.Clean(spec.Trust.Fingerprint), terminal.Clean(seen)),
-		"Another machine may answer at this address, or the fingerprint is out of date: "+
-			"it changes when the machine starts, sets its clock or gets another address, "+
-			"and every 12 hours. "+
-			"Read the last line \"server certificate issued\" on the console again and wait a minute for the next search. "+
-			"If they still differ, find out which machine answers.")
-}
-
 // confirm asks before anything is written. --yes does not confirm that a disk is erased a second time.
 func (a approveCommand) confirm(approval *reviewedApproval) error {
 	wanted := approval.wanted
-	renewal := approval.renewal
-	disk := describeInstall(wanted.Spec.Install, hardwareOf(wanted).Disks)
+	renewal := approval.review.Renewal
+	disk := describeInstall(wanted.Spec.Install, approval.review.InstallDisk)
 	switch {
-	case renewal != "" && !a.renew:
+	case renewal != nil && !a.renew:
 		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("%s This erases %s AGAIN. Renew the approval as %s?", renewal, disk, wanted.Spec.Role),
+			Text: fmt.Sprintf("%s This erases %s AGAIN. Renew the approval as %s?", describeRenewal(renewal), disk, wanted.Spec.Role),
 			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:

@@ -129,25 +129,25 @@ func TestApproveRefuses(t *testing.T) {
 		{
 			name: "install disk missing, known disks",
 			args: approve("--role", "worker", "--yes"),
-			what: "the install disk is missing",
+			what: "spec.install: Required",
 			todo: disks,
 		},
 		{name: "install disk missing, unknown disks", edit: func(m *v1alpha1.TalosMachine) { m.Status.Hardware = nil },
-			args: approve("--role", "worker", "--yes"), what: "the install disk is missing", todo: "not known"},
+			args: approve("--role", "worker", "--yes"), what: "spec.install: Required", todo: "not known"},
 		{
 			name: "unknown disk",
 			args: approve("--role", "worker", "--install-disk", "/dev/vda", "--yes"),
-			what: "has no disk /dev/vda",
+			what: "spec.install matches 0 disks",
 			todo: disks,
 		},
 		{
 			name: "selector without a matching disk",
 			args: approve("--role", "worker", "--install-disk-selector", "type=ssd,serial=ZC1A", "--yes"),
-			what: "has no disk with serial=ZC1A,type=ssd",
+			what: "spec.install matches 0 disks",
 			todo: disks,
 		},
 		{name: "selector with two matching disks", args: approve("--role", "worker", "--install-disk-selector", "model=ST*", "--yes"),
-			what: "2 disks have model=ST*, but exactly one must", todo: "serial"},
+			what: "spec.install matches 2 disks", todo: disks},
 		{
 			name:   "selector with an unknown key",
 			args:   approve("--role", "worker", "--install-disk-selector", "size=4GB"),
@@ -184,26 +184,18 @@ func TestApproveRefuses(t *testing.T) {
 			unseen: true,
 		},
 		{name: "control plane without a fingerprint", args: approve("--role", "controlplane", "--install-disk", "/dev/sda", "--yes"),
-			what: "needs the fingerprint", todo: "console"},
+			what: "spec.trust: Required", todo: "console"},
 		{
 			name: "control plane accepted as unverified only by a manifest",
 			edit: unverifiedByManifest,
 			args: approve("--role", "controlplane", "--install-disk", "/dev/sda", "--yes"),
-			what: "needs the fingerprint",
+			what: "spec.trust: Required",
 			todo: "--accept-unverified-fingerprint",
-		},
-		{
-			name: "control plane with a fingerprint only in a manifest",
-			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.Fingerprint) },
-			args: approve("--role", "controlplane", "--install-disk", "/dev/sda", "--yes"),
-			what: "needs the fingerprint",
-			todo: "console",
 		},
 		{
 			name: "fingerprint of another machine",
 			args: approve("--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint", plugintest.OtherFingerprint, "--yes"),
-			what: "DO NOT APPROVE: the fingerprints differ. --fingerprint is " + plugintest.OtherFingerprint +
-				", but the machine at this address has " + plugintest.Fingerprint,
+			what: "DO NOT APPROVE: the certificate at 192.0.2.10 has the fingerprint " + plugintest.Fingerprint,
 			todo: "Another machine may answer",
 		},
 		{
@@ -219,7 +211,7 @@ func TestApproveRefuses(t *testing.T) {
 				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 			},
 			args: plugintest.ApprovalArgs("--yes"),
-			what: "DO NOT APPROVE: the fingerprints differ. the stored spec.trust.fingerprint",
+			what: "DO NOT APPROVE",
 			todo: "Another machine",
 		},
 		{
@@ -240,13 +232,9 @@ func TestApproveRefuses(t *testing.T) {
 			name: "rejected machine",
 			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Rejected = &v1alpha1.MachineRejection{Reason: "scrap"} },
 			args: plugintest.ApprovalArgs("--yes"),
-			what: "rejected: scrap",
+			what: "while spec.rejected is set",
 			todo: "kubectl fieldplane -n site-a unreject machine " + plugintest.UUID,
 		},
-		{name: "machine being deleted", edit: func(m *v1alpha1.TalosMachine) {
-			m.DeletionTimestamp = ptr.To(metav1.NewTime(plugintest.Now()))
-			m.Finalizers = []string{"example.com/hold"}
-		}, args: plugintest.ApprovalArgs("--yes"), what: "being deleted", todo: "pending"},
 		{
 			name:       "without a terminal and without --yes",
 			args:       plugintest.ApprovalArgs(),
@@ -516,8 +504,9 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 				{Key: "a", Effect: v1alpha1.TaintNoExecute}, {Key: "b", Effect: v1alpha1.TaintNoExecute},
 			}
 		}, args: plugintest.ApprovalArgs("--taint", "b:NoExecute", "--taint", "a:NoExecute")},
-		{name: "control plane with a changed fingerprint",
+		{name: "installed control plane with a changed fingerprint",
 			edit: func(m *v1alpha1.TalosMachine) {
+				m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(plugintest.Now()))}
 				plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
 				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 			},
@@ -578,6 +567,11 @@ Patch machine spec.configPatches[0]:
 func TestApproveShowsServerErrors(t *testing.T) {
 	resource := machinesResource()
 	group := v1alpha1.Resource(resource.Resource)
+	refusedFor := func(cause metav1.CauseType) error {
+		refusal := apierrors.NewForbidden(group, plugintest.UUID, errors.New("refused"))
+		refusal.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: cause}}
+		return refusal
+	}
 	for _, test := range []struct {
 		name       string
 		answer     error
@@ -607,6 +601,8 @@ func TestApproveShowsServerErrors(t *testing.T) {
 			}),
 			"spec.nodeLabels", "Nothing was written",
 		},
+		{"machine being deleted", refusedFor(v1alpha1.CauseMachineTerminating), "refused", "discovery finds it again"},
+		{"shared hardware", refusedFor(v1alpha1.CauseSharedHardware), "refused", "--accept-shared-hardware"},
 		{"deleted machine", apierrors.NewNotFound(group, plugintest.UUID),
 			"there is no machine " + plugintest.UUID + " in namespace site-a", "get talosmachines -A"},
 		{"no server behind the aggregator", apierrors.NewServiceUnavailable("no endpoints"), "no endpoints",

@@ -30,9 +30,6 @@ const consentExample = `  # Show what the operation waits for, and accept it
   # Withdraw the consent before the machine begins
   kubectl fieldplane consent machine ` + ExampleUUID + ` --withdraw`
 
-// maxConsentReason is the limit of the server for the reason of a consent.
-const maxConsentReason = 256
-
 // consentCommand is one run of the command.
 type consentCommand struct {
 	connection.Environment
@@ -66,11 +63,8 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c *consentCommand) check() error {
-	switch c.reason = strings.TrimSpace(c.reason); {
-	case len(c.reason) > maxConsentReason:
-		return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(c.reason), maxConsentReason),
-			"Use a shorter text.")
-	case c.withdraw && (c.skipDrain || c.reason != ""):
+	c.reason = strings.TrimSpace(c.reason)
+	if c.withdraw && (c.skipDrain || c.reason != "") {
 		return terminal.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
 	}
 	return nil

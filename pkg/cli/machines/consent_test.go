@@ -80,7 +80,6 @@ func TestConsentRefuses(t *testing.T) {
 		{needed, "", "the answer was not yes", "nothing was written"},
 		{needed, "--yes --skip-drain", "no problem with the drain", "Remove --skip-drain"},
 		{needed, "--withdraw --skip-drain", "cannot be used with", "only --withdraw"},
-		{needed, "--reason " + strings.Repeat("x", 257), "the limit is 256", "shorter"},
 		{undrainable, "--yes", "cannot be drained", "add --skip-drain"},
 	} {
 		t.Run(test.what, func(t *testing.T) {

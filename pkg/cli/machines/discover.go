@@ -81,9 +81,6 @@ func (d discoverCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.validate(before); err != nil {
-		return err
-	}
 	known, err := d.knownMachines(ctx)
 	if err != nil {
 		return err
@@ -103,26 +100,6 @@ func (d discoverCommand) run(ctx context.Context) error {
 		return err
 	}
 	return d.report(ctx, swept, known)
-}
-
-// validate returns an error if the cluster cannot be searched.
-func (d discoverCommand) validate(cluster *v1alpha1.TalosCluster) error {
-	declared := &cluster.Spec.Discovery
-	switch {
-	case cluster.DeletionTimestamp != nil:
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", d.Namespace, d.cluster),
-			"Its addresses are no longer searched.")
-	case len(declared.Addresses)+len(declared.Cidrs) == 0:
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s/%s declares no addresses to search", d.Namespace, d.cluster),
-			fmt.Sprintf("Declare the addresses, for example: kubectl -n %s patch taloscluster %s --type=merge -p "+
-				"'{\"spec\":{\"discovery\":{\"cidrs\":[\"192.0.2.0/24\"]}}}'", d.Namespace, d.cluster))
-	case cluster.Spec.Paused:
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s/%s is paused, so it is not searched", d.Namespace, d.cluster),
-			fmt.Sprintf("To resume it: kubectl -n %s patch taloscluster %s --type=merge -p '{\"spec\":{\"paused\":false}}'",
-				d.Namespace, d.cluster))
-	default:
-		return nil
-	}
 }
 
 // knownMachines returns the names of all machines, or nil if the user may not list them.
@@ -159,9 +136,6 @@ func (d discoverCommand) follow(
 		case err != nil:
 			return nil, request{operation: "read the cluster", namespace: d.Namespace, cluster: d.cluster}.explain(err)
 		default:
-			if err := d.validate(cluster); err != nil {
-				return nil, err
-			}
 			swept := cluster.Status.Discovery
 			if begun = startedAfterRequest(swept, before, rebootRequest); begun && swept.CompletedAt != nil {
 				return cluster, nil

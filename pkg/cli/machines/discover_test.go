@@ -210,31 +210,9 @@ func TestDiscoverRefuses(t *testing.T) {
 			what: "there is no TalosCluster filling in namespace site-a",
 			todo: "kubectl get talosclusters -A",
 		},
-		{name: "cluster without discovery ranges",
-			edit: func(c *v1alpha1.TalosCluster) { c.Spec.Discovery = v1alpha1.TalosDiscovery{} },
-			what: "TalosCluster site-a/plant declares no addresses",
-			todo: `kubectl -n site-a patch taloscluster plant --type=merge -p '{"spec":{"discovery"`},
-		{
-			name: "paused cluster",
-			edit: func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true },
-			what: "is paused",
-			todo: `'{"spec":{"paused":false}}'`,
-		},
-		{name: "cluster being deleted", edit: func(c *v1alpha1.TalosCluster) {
-			c.DeletionTimestamp = ptr.To(metav1.NewTime(plugintest.Now()))
-			c.Finalizers = []string{"example.com/hold"}
-		}, what: "being deleted", todo: "no longer searched"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			cluster := plugintest.PlantCluster()
-			if test.edit != nil {
-				test.edit(cluster)
-			}
-			args := test.args
-			if args == nil {
-				args = []string{"discover", "plant"}
-			}
-			newSession(cluster).Run(t, args...).WantRefused(t, test.what, test.todo)
+			newSession(plugintest.PlantCluster()).Run(t, test.args...).WantRefused(t, test.what, test.todo)
 		})
 	}
 }
@@ -255,7 +233,7 @@ func TestDiscoverShowsServerErrors(t *testing.T) {
 				"Ask for a RoleBinding in namespace site-a, and check with: " +
 				"kubectl auth can-i create talosclusters.talos.fieldplane.dev/plant --subresource=discover -n site-a",
 		},
-		{"cluster paused during the request", apierrors.NewConflict(group, "plant", errors.New("spec.paused stops discovery")),
+		{"paused cluster", apierrors.NewConflict(group, "plant", errors.New("spec.paused stops discovery")),
 			"spec.paused stops discovery", "Solve the problem"},
 		{"no such subresource", apierrors.NewGenericServerResponse(404, "post", group, "plant", "404 page not found", 0, true),
 			"does not know talosclusters/discover", "older than this plugin"},
@@ -285,9 +263,6 @@ func TestDiscoverEndsWithoutResult(t *testing.T) {
 			"kubectl -n fieldplane-system logs deployment/fieldplane-apiserver"},
 		{"sweep does not end in time", running(12, 0, 0), "the search has not ended within 3m0s",
 			"It continues in the background. List the machines later with: kubectl fieldplane -n site-a pending"},
-		{"cluster paused during the sweep", func(c *v1alpha1.TalosCluster) { c.Spec.Paused = true }, "is paused", "spec"},
-		{"ranges removed during the sweep", func(c *v1alpha1.TalosCluster) { c.Spec.Discovery = v1alpha1.TalosDiscovery{} },
-			"declares no addresses", "spec"},
 		{"machines cannot be registered", func(c *v1alpha1.TalosCluster) {
 			c.Status.Discovery = plugintest.Sweep(1, 2)
 			c.Status.Conditions = []metav1.Condition{{Type: "DiscoveryReady", Status: metav1.ConditionFalse, Message: "quota exceeded"}}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
+	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -86,9 +86,23 @@ func describeDisk(disk *v1alpha1.MachineDisk) string {
 	return fmt.Sprintf("%s (%s)", terminal.Clean(disk.Path), strings.Join(parts, ", "))
 }
 
-// describeInstall describes the install disk.
-func describeInstall(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) string {
-	if disk := installdisk.Only(install, disks); disk != nil {
+func listDisks(disks []v1alpha1.MachineDisk) string {
+	if len(disks) == 0 {
+		return " The machine's disks are not known."
+	}
+	var lines strings.Builder
+	table := printers.GetNewTabWriter(&lines)
+	for _, disk := range disks {
+		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
+			terminal.Clean(disk.Path), size(disk.SizeBytes), diskType(disk), terminal.Clean(disk.Model), terminal.Clean(disk.Serial))
+	}
+	_ = table.Flush()
+	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
+}
+
+// describeInstall describes the install disk. disk is nil if it is not known which one install selects.
+func describeInstall(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
+	if disk != nil {
 		return describeDisk(disk)
 	}
 	if install.Disk != "" {

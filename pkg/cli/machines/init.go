@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -189,7 +190,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 					request.Address)
 			}
 			if request.Fingerprint == "" && !f.approval.acceptUnverified {
-				return terminal.NewError(fingerprintRequired,
+				return terminal.NewError("a control plane needs the fingerprint from the machine's own console",
 					"Read it in the last line \"server certificate issued\", and add --fingerprint. "+
 						"Or add --accept-unverified-fingerprint.")
 			}
@@ -199,13 +200,41 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 			if f.approval.yes {
 				return nil
 			}
-			disk := describeInstall(request.Install, shown.Status.Hardware.Disks)
+			disk := describeInstall(request.Install, installdisk.Only(request.Install, shown.Status.Hardware.Disks))
 			return env.Confirm(terminal.Question{
 				Text: fmt.Sprintf("Create the cluster %s on this machine? This erases %s.", request.Name, disk),
 				Done: "sent", Flag: "--yes",
 			})
 		},
 	}
+}
+
+// validateDisk explains a wrong choice of the install disk. init has no server that could do that.
+func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHardware) error {
+	var disks []v1alpha1.MachineDisk
+	if hardware != nil {
+		disks = hardware.Disks
+	}
+	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
+		return terminal.NewError("the install disk is missing",
+			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
+	}
+	if len(disks) == 0 {
+		return nil
+	}
+	picked := installdisk.Choose(install, disks)
+	switch {
+	case install.Disk != "" && picked.Count == 0:
+		return terminal.NewError("the machine has no disk "+terminal.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
+	case install.Disk == "" && picked.Count == 0:
+		return terminal.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
+			"Choose one of its disks."+listDisks(disks))
+	case install.Disk == "" && picked.Count > 1:
+		return terminal.NewError(
+			fmt.Sprintf("%d disks have %s, but exactly one must", picked.Count, describeSelector(install.DiskSelector)),
+			"Add a property that only one disk has, for example the serial number."+listDisks(disks))
+	}
+	return nil
 }
 
 // listImages prints a line for each image, with its name in the user's registry if it needs a copy.

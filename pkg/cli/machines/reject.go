@@ -28,9 +28,6 @@ const unrejectLong = `Withdraw the rejection of a machine. It waits for approval
 const unrejectExample = `  # Withdraw the rejection
   kubectl fieldplane unreject machine ` + ExampleUUID
 
-// maxReason is the limit of the server for spec.rejected.reason.
-const maxReason = 1024
-
 // rejection is one run of reject or unreject.
 type rejection struct {
 	connection.Environment
@@ -49,14 +46,8 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 			return !v1alpha1.IsApproved(machine) && machine.Spec.Rejected == nil
 		},
 		check: func() error {
-			switch reason = strings.TrimSpace(reason); {
-			case reason == "":
-				return terminal.NewError("the reason is missing", "Add --reason. All users who can read the machine see it.")
-			case len(reason) > maxReason:
-				return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(reason), maxReason),
-					"Use a shorter text.")
-			}
-			return nil
+			reason = strings.TrimSpace(reason)
+			return requireReason(reason)
 		},
 		run: func(ctx context.Context, t connection.Target, machine string) error {
 			return rejection{Environment: env, Target: t, machine: machine, reason: reason}.run(ctx)
@@ -75,6 +66,14 @@ func newUnrejectCommand(env connection.Environment) *cobra.Command {
 			return rejection{Environment: env, Target: t, machine: machine}.run(ctx)
 		},
 	})
+}
+
+// requireReason refuses an empty reason, with which run would withdraw the rejection.
+func requireReason(reason string) error {
+	if reason == "" {
+		return terminal.NewError("the reason is missing", "Add --reason. All users who can read the machine see it.")
+	}
+	return nil
 }
 
 func (r rejection) run(ctx context.Context) error {
@@ -98,16 +97,15 @@ func (r rejection) run(ctx context.Context) error {
 	case r.reason == "" && shown.Spec.Rejected == nil:
 		fmt.Fprintf(r.Out, "\n%s is not rejected. Nothing to do.\n", resourceName(r.machine))
 		return nil
-	case r.reason != "" && v1alpha1.IsApproved(shown):
-		return terminal.NewError("the machine is approved; only machines that wait can be rejected",
-			fmt.Sprintf("Withdraw the approval first: kubectl fieldplane -n %s unapprove machine %s", r.Namespace, r.machine))
 	case r.reason != "" && shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == r.reason:
 		fmt.Fprintf(r.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(r.machine))
 		return nil
 	}
 	// The resourceVersion is that of the machine that was shown.
 	if _, err := updateApproval(ctx, r.Target, to, wanted, metav1.UpdateOptions{}); err != nil {
-		return err
+		return withAdvice(err, adviceByCause{
+			"spec.approved": "Withdraw the approval first: " + pluginCommand(r.Namespace, "unapprove machine", r.machine),
+		})
 	}
 	fmt.Fprintf(r.Out, "\n%s %s\n", resourceName(r.machine), done)
 	return nil
@@ -115,8 +113,9 @@ func (r rejection) run(ctx context.Context) error {
 
 // Reject rejects a machine as the command does.
 func Reject(ctx context.Context, env connection.Environment, t connection.Target, machine, reason string) error {
-	if reason = strings.TrimSpace(reason); reason == "" || len(reason) > maxReason {
-		return terminal.NewError(fmt.Sprintf("the reason must have 1 to %d bytes", maxReason), "All users who can read the machine see it.")
+	reason = strings.TrimSpace(reason)
+	if err := requireReason(reason); err != nil {
+		return err
 	}
 	env.Terminal = env.Silent()
 	return rejection{Environment: env, Target: t, machine: machine, reason: reason}.run(ctx)

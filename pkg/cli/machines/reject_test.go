@@ -119,14 +119,6 @@ func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
 			todo: "--reason",
 		},
 		{
-			name: "reject with a reason that is too long",
-			args: []string{"reject", "machine", plugintest.UUID, "--reason", strings.Repeat("x", 1025)},
-			what: "the limit is 1024",
-			todo: "shorter",
-		},
-		{name: "reject an approved machine", edit: asWorker, args: []string{"reject", "machine", plugintest.UUID, "--reason", "scrap"},
-			what: "the machine is approved", todo: "kubectl fieldplane -n site-a unapprove machine " + plugintest.UUID},
-		{
 			name: "reject an unknown machine",
 			args: []string{"reject", "machine", plugintest.SecondUUID, "--reason", "scrap"},
 			what: "there is no machine " + plugintest.SecondUUID,
@@ -173,6 +165,14 @@ func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
 			s.Run(t, test.args...).WantRefused(t, test.what, test.todo)
 		})
 	}
+}
+
+// Req: T-13, A-12
+func TestRefusedRejectionNamesUnapprove(t *testing.T) {
+	s := newSession(plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }))
+	s.Run(t, "reject", "machine", plugintest.UUID, "--reason", "scrap").Approval(t)
+	s.Client.ClearActions()
+	s.WantRefused(t, "the server refuses", "kubectl fieldplane -n site-a unapprove machine "+plugintest.UUID)
 }
 
 // Req: T-13

@@ -70,7 +70,7 @@ func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
 			args:  plugintest.ApprovalArgs(),
 			input: "y\n",
 			want:  both,
-			out: "\nThe machine is back in maintenance mode. A renewed approval installs it again. This erases " + disk +
+			out: "\nThe approval needs a renewal: the machine is back in maintenance mode. This erases " + disk +
 				" AGAIN. Renew the approval as worker? [y/N]: ",
 		},
 		{
@@ -111,7 +111,7 @@ func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
 			out:  "approved as worker\n",
 		},
 		{name: "another disk", edit: anotherDisk, args: plugintest.ApprovalArgs(), input: "y\n", want: both,
-			out: "The approved install disk was /dev/sda (2.0 TB OLD, serial OLD1, wwid naa.0). It would now be " + disk},
+			out: "The approval needs a renewal: spec.install matches another disk than at the approval"},
 		{name: "another disk set by a flag",
 			edit: anotherDisk,
 			want: []string{"approve at 4711"},
@@ -162,13 +162,13 @@ func TestApprovalIsNotRenewed(t *testing.T) {
 		{name: "control plane, unverified fingerprint accepted only before",
 			edit: asControlPlane,
 			args: []string{"approve", "machine", plugintest.UUID, "--role", "controlplane", "--renew", "--yes"},
-			what: "needs the fingerprint",
+			what: "spec.trust: Required",
 			todo: "console"},
 		{name: "control plane, fingerprint only of the last approval", edit: func(m *v1alpha1.TalosMachine) {
 			plugintest.BackInMaintenance(m)
 			m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 		},
-			args: plugintest.ApprovalArgs("--renew", "--yes"), what: "the accepted fingerprint is out of date", todo: "add --fingerprint"},
+			args: plugintest.ApprovalArgs("--renew", "--yes"), what: "not the accepted one", todo: "add --fingerprint"},
 		{
 			name: "machine without an earlier approval",
 			edit: func(*v1alpha1.TalosMachine) {},
@@ -336,7 +336,7 @@ func TestDryRunShowsDiskThatWouldBeErased(t *testing.T) {
 			[]string{"the one that spec.install selects is erased\n", "spec.install.disk: /dev/sda\n"},
 		},
 		{"renewed approval", plugintest.BackInMaintenance, plugintest.ApprovalArgs("--dry-run"),
-			[]string{"A renewed approval installs it again.\n", "serial ZC1A, wwid naa.1) is erased\n"}},
+			[]string{"needs a renewal: the machine is back in maintenance mode.\n", "serial ZC1A, wwid naa.1) is erased\n"}},
 		{"no disk of an installed machine", func(m *v1alpha1.TalosMachine) {
 			plugintest.BackInMaintenance(m)
 			m.Status.Conditions = nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -187,14 +188,28 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	values.role = r.machine.Spec.Role
 	next := &succession{stored: stored, wanted: values.applyTo(stored), values: values}
 	next.wanted.Spec.ConfigPatches = values.inherited.ConfigPatches
-	check := approveCommand{Target: r.Target, machine: stored.Name, values: values}
-	if err := check.validate(stored, next.wanted, false, ""); err != nil {
-		return nil, err
-	}
 	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
 		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
 	}
-	return next, requireRights(ctx, r.Target, r.rights(next))
+	if err := requireRights(ctx, r.Target, r.rights(next)); err != nil {
+		return nil, err
+	}
+	return next, r.checkApproval(ctx, next)
+}
+
+// checkApproval asks the server about the role, the disk and the fingerprint of the new machine. It leaves out the settings of the old
+// machine, because the server refuses a host name or an address that two machines have.
+func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
+	values := next.values
+	values.inherited = nil
+	values.hostname = ""
+	values.labels = nil
+	_, err := approveCommand{Target: r.Target}.requestUnblocked(ctx, values.applyTo(next.stored), "")
+	// An interrupted run may have copied patches with such values.
+	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
+		return nil
+	}
+	return err
 }
 
 func (r *replaceCommand) checkSuccessor(machine *v1alpha1.TalosMachine) error {

@@ -106,16 +106,16 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		{"replace machine 4c4c --yes", same, same, "", "--yes is for the new machine"},
 		{"replace machine 4c4c --with mixer-1", same, same, "", "the old and the new machine are both"},
 		{"replace machine 5d5d --with 4c4c", same, same, "", "Check the order"},
-		{"replace machine 4c4c --with 5d5d", same, same, "", "the install disk is missing"},
+		{"replace machine 4c4c --with 5d5d", same, same, "", "spec.install: Required"},
 		{confirmed, same, same, "approve", "you lack rights: approve on talosmachines/approval"},
 		{confirmed, same, same, "create", "you lack rights: create on talosmachines/replace"},
 		{confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: b}}"}}
 		}, same, "patch", "patch on talosmachines"},
 		{confirmed, same, plugintest.Member, "", "already approved or installed"},
-		{confirmed, same, plugintest.RejectedMachine, "", "the machine was rejected"},
+		{confirmed, same, plugintest.RejectedMachine, "", "unreject machine"},
 		{confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, "", "belongs to TalosCluster other"},
-		{confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, "", fingerprintRequired},
+		{confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, "", "add --fingerprint"},
 		{confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, "", "DO NOT APPROVE"},
 		{confirmed + "--disk-role data:type=ssd", same, same, "", `no disk role "data"`},
 		{confirmed, func(m *v1alpha1.TalosMachine) {

@@ -51,8 +51,8 @@ func Product(machine *v1alpha1.TalosMachine) string { return product(hardwareOf(
 // DescribeDisk describes a disk by properties that do not change with its path.
 func DescribeDisk(disk *v1alpha1.MachineDisk) string { return describeDisk(disk) }
 
-// NeedsRenewal reports whether an approval would erase the install disk again.
-func NeedsRenewal(machine *v1alpha1.TalosMachine) bool {
+// BackInMaintenance reports whether a machine has lost its configuration.
+func BackInMaintenance(machine *v1alpha1.TalosMachine) bool {
 	return condition(machine, v1alpha1.ConditionBackInMaintenance) != nil
 }
 

@@ -74,7 +74,7 @@ func TestMissingDisksAreReported(t *testing.T) {
 			read.Disks = []maintenance.Disk{{DevPath: disks}}
 		}
 		m := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"}}}
-		mismatch := verifyInstallDisk(m, read)
+		mismatch := verifyInstallDisk(m, Disks(read))
 		require.NotNil(t, mismatch)
 		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, mismatch.Reason)
 		assert.True(t, strings.HasSuffix(mismatch.Message, want), "%q", mismatch.Message)

@@ -2,7 +2,10 @@ package inventory
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
@@ -25,7 +28,35 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 			fmt.Sprintf("another machine answers at %s: %s", address, difference(machine.Spec.Identity, id)),
 		}
 	}
-	switch trust := machine.Spec.Trust; {
+	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {
+		return mismatch
+	}
+	if mismatch := verifyInstallDisk(machine, Disks(read)); mismatch != nil {
+		return mismatch
+	}
+	// A configured machine stays in maintenance mode for a moment.
+	switch read.Stage {
+	case "", "unknown", "maintenance":
+		return nil
+	}
+	return &Mismatch{v1alpha1.ReasonMachineBusy, fmt.Sprintf("%s is not ready for a configuration: its stage is %s", address, read.Stage)}
+}
+
+// Predict returns what Verify finds if the machine still has the fingerprint and the disks in its status. It skips what is unknown.
+func Predict(machine *v1alpha1.TalosMachine) []*Mismatch {
+	hardware := ptr.Deref(machine.Status.Hardware, v1alpha1.MachineHardware{})
+	var found []*Mismatch
+	if len(hardware.Disks) > 0 {
+		found = append(found, verifyInstallDisk(machine, hardware.Disks))
+	}
+	if hardware.Fingerprint != "" {
+		found = append(found, verifyFingerprint(machine.Spec.Trust, machine.Spec.Endpoint, hardware.Fingerprint))
+	}
+	return slices.DeleteFunc(found, func(mismatch *Mismatch) bool { return mismatch == nil })
+}
+
+func verifyFingerprint(trust *v1alpha1.MachineTrust, address, fingerprint string) *Mismatch {
+	switch {
 	case trust == nil, trust.Mode == v1alpha1.TrustUnverified:
 	case trust.Mode == v1alpha1.TrustAdopt:
 		return &Mismatch{
@@ -38,15 +69,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 			fmt.Sprintf("the certificate at %s has the fingerprint %s, not the accepted one", address, fingerprint),
 		}
 	}
-	if mismatch := verifyInstallDisk(machine, read); mismatch != nil {
-		return mismatch
-	}
-	// A configured machine stays in maintenance mode for a moment.
-	switch read.Stage {
-	case "", "unknown", "maintenance":
-		return nil
-	}
-	return &Mismatch{v1alpha1.ReasonMachineBusy, fmt.Sprintf("%s is not ready for a configuration: its stage is %s", address, read.Stage)}
+	return nil
 }
 
 // difference returns how a machine differs from the approved one.
@@ -65,8 +88,7 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 
 // verifyInstallDisk checks that spec.install matches exactly one disk, the one at the approval. The disks may have been replaced since, and
 // their paths change at every boot.
-func verifyInstallDisk(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
-	disks := Disks(read)
+func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineDisk) *Mismatch {
 	disk := installdisk.Only(machine.Spec.Install, disks)
 	if disk == nil {
 		have := make([]string, len(disks))

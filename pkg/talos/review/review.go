@@ -29,6 +29,7 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 		ErasesDisk: erasesDisk(machine),
 		Settings:   Settings(&machine.Spec),
 		Warnings:   machineWarnings(machine),
+		Blockers:   blockersOf(machine),
 	}
 	if hardware := machine.Status.Hardware; hardware != nil {
 		review.InstallDisk = installdisk.Only(machine.Spec.Install, hardware.Disks).DeepCopy()
@@ -101,10 +102,12 @@ func marksOf(patches []v1alpha1.ReviewedPatch) []string {
 
 // erasesDisk reports whether the approval leads to an installation.
 func erasesDisk(machine *v1alpha1.TalosMachine) bool {
-	adopted := machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
-	configured := v1alpha1.IsConfigured(machine)
-	installed := configured && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
-	return !adopted && !installed
+	return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !isInstalled(machine)
+}
+
+// isInstalled reports whether a machine has its first configuration, and has not lost it.
+func isInstalled(machine *v1alpha1.TalosMachine) bool {
+	return v1alpha1.IsConfigured(machine) && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
 }
 
 // hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes
@@ -138,8 +141,10 @@ func makePrintable(review *v1alpha1.MachineReview) {
 	for _, patch := range review.Patches {
 		replace(patch.Settings)
 	}
-	for i, w := range review.Warnings {
-		review.Warnings[i].Message = escape(w.Message)
+	for _, problems := range [][]v1alpha1.ReviewWarning{review.Warnings, review.Blockers} {
+		for i, problem := range problems {
+			problems[i].Message = escape(problem.Message)
+		}
 	}
 }
 

@@ -231,6 +231,59 @@ func TestPatchesAreShownWithoutRendering(t *testing.T) {
 	}
 }
 
+// Req: A-12, T-18
+func TestReviewHasBlockersAndRenewal(t *testing.T) {
+	type machine = v1alpha1.TalosMachine
+	isTrue := func(m *machine, condition string) {
+		m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{Type: condition, Status: metav1.ConditionTrue})
+	}
+	otherDisk := func(m *machine) {
+		m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "former"}}
+	}
+	trusting := func(trust *v1alpha1.MachineTrust) func(*machine) {
+		return func(m *machine) {
+			m.Status.Hardware.Fingerprint = base64.StdEncoding.EncodeToString(make([]byte, 32))
+			m.Spec.Trust = trust
+		}
+	}
+	otherFingerprint := v1alpha1.NewFingerprintTrust(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", 32))))
+	for i, tc := range []struct {
+		edit             func(*machine)
+		blocker, renewal string
+	}{
+		{edit: func(*machine) {}},
+		{edit: func(m *machine) { m.Status.Hardware = nil }},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified})},
+		{edit: trusting(otherFingerprint), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: func(m *machine) { m.Spec.Install.Disk = "/dev/sdz" }, blocker: v1alpha1.ReasonInstallDiskNotFound},
+		{edit: func(m *machine) { isTrue(m, v1alpha1.ConditionSharesHardware) }, blocker: v1alpha1.ReasonSharedHardwareNotAccepted},
+		{edit: otherDisk, renewal: v1alpha1.ReasonInstallDiskChanged},
+	} {
+		reported := func(m *machine) (blocker, renewal string) {
+			for _, found := range Of(render.Input{Machine: m}).Blockers {
+				blocker += found.Reason
+			}
+			if found := RenewalOf(m, m); found != nil {
+				renewal = found.Reason
+			}
+			return blocker, renewal
+		}
+		m := newInput().Machine
+		tc.edit(m)
+		blocker, renewal := reported(m)
+		assert.Equal(t, []string{tc.blocker, tc.renewal}, []string{blocker, renewal}, "case %d", i)
+
+		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
+		blocker, renewal = reported(m)
+		assert.Empty(t, blocker+renewal, "case %d, installed", i)
+
+		isTrue(m, v1alpha1.ConditionBackInMaintenance)
+		blocker, renewal = reported(m)
+		assert.Equal(t, []string{tc.blocker, v1alpha1.ReasonBackInMaintenance}, []string{blocker, renewal}, "case %d, wiped", i)
+	}
+}
+
 // Req: I-13
 func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 	hashes := map[string]string{}

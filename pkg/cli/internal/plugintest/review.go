@@ -8,6 +8,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/talos/validation"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
@@ -17,9 +18,19 @@ func IsReview(action clienttesting.Action) bool {
 	return action.GetSubresource() == "approval" && isDryRun(action)
 }
 
-// reviewApproval answers the dry run of an approval, and refuses an approval whose review is out of date.
+// reviewApproval answers the dry run of an approval, and refuses an approval that is not valid or whose review is out of date.
 func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Object, error) {
 	machine := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
+	found, _ := s.Client.Tracker().Get(action.GetResource(), machine.Namespace, machine.Name)
+	former, exists := found.(*v1alpha1.TalosMachine)
+	if !exists || action.GetSubresource() != "approval" {
+		return false, nil, nil
+	}
+	// Some tests store machines that are not valid.
+	errs := validation.ValidateTalosMachineUpdate(machine, former)
+	if len(errs) > len(validation.ValidateTalosMachineUpdate(former, former)) {
+		return true, nil, apierrors.NewInvalid(v1alpha1.Kind("TalosMachine"), machine.Name, errs)
+	}
 	if machine.Status.Review == nil {
 		return false, nil, nil
 	}
@@ -28,6 +39,7 @@ func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Obj
 	cluster, _ := stored.(*v1alpha1.TalosCluster)
 	reviewedHash := machine.Status.Review.Hash
 	machine.Status.Review = review.Of(render.Input{Cluster: cluster, Machine: machine})
+	machine.Status.Review.Renewal = review.RenewalOf(former, machine)
 	if reviewedHash != "" && reviewedHash != machine.Status.Review.Hash {
 		return true, nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name, errors.New("out of date"))
 	}

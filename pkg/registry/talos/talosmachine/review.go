@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	machinereview "github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
 // Reviewer lists everything that a machine gets if it is approved. The result contains no secrets.
@@ -124,10 +125,14 @@ func (a *Approval) Update(ctx context.Context, name string, request rest.Updated
 		}
 		machine := obj.(*v1alpha1.TalosMachine)
 		needsReview := isDryRun || check.sentHash != ""
-		if needsReview && v1alpha1.IsApproved(machine) {
-			review, err = check.review(ctx, machine)
+		if !needsReview || !v1alpha1.IsApproved(machine) {
+			return nil
 		}
-		return err
+		if review, err = check.review(ctx, machine); err != nil {
+			return err
+		}
+		review.Renewal = machinereview.RenewalOf(old.(*v1alpha1.TalosMachine), machine)
+		return nil
 	}
 
 	obj, created, err := a.Subresource.Update(ctx, name, check.wrap(request), createValidation, admitAndReview, forceCreate, options)

@@ -177,9 +177,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
       ? 'Choose the install disk.'
       : fingerprint.value.trim().length < 8
         ? 'The fingerprint is missing.'
-        : machine.shared && !shared.value
-          ? 'Accept the shared hardware, or reject the machine.'
-          : ''
+        : ''
   const approval = {
     machine: machine.name,
     role: role.value,
@@ -187,7 +185,6 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
     hostname: hostname.value,
     fingerprint: fingerprint.value,
     acceptShared: shared.value,
-    renew: machine.renewal,
   }
   // A review is valid only for the choices with which it was requested.
   const choices = JSON.stringify(approval)
@@ -196,7 +193,7 @@ function Approve({ machine, site }: { machine: MachineRow; site: string }) {
   const requestReview = async () => {
     reviewed.value = { choices, review: await act<MachineReview>({ approve: approval }) }
   }
-  const approve = () => act({ approve: { ...approval, review: review?.hash } })
+  const approve = () => act({ approve: { ...approval, review: review?.hash, renew: Boolean(review?.renewal) } })
   const back = openIfStillHere(to(site, 'machines'))
   return (
     <form class="fields" onSubmit={event => event.preventDefault()}>

@@ -33,6 +33,7 @@ export function Review({ of }: { of: MachineReview }) {
           Warning: {message}.
         </p>
       ))}
+      {of.renewal && <p class="warning">The approval needs a renewal: {of.renewal.message}. The disk is erased again.</p>}
     </section>
   )
 }

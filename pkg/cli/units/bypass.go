@@ -32,9 +32,6 @@ const bypassExample = `  # Bypass an interlock for two hours
   # End the bypass
   kubectl fieldplane bypass mixing overfill --end`
 
-// maxBypass is the limit of the server.
-const maxBypass = 7 * 24 * time.Hour
-
 // bypassCommand is one run of bypass.
 type bypassCommand struct {
 	connection.Environment
@@ -91,12 +88,8 @@ func (c *bypassCommand) checkFlags() error {
 		return terminal.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
 	case c.end:
 		return nil
-	case c.duration < time.Second || c.duration > maxBypass:
-		return terminal.NewError("a bypass needs --for with a time from 1s to 168h", "Add a time such as --for 2h, or use --end.")
-	case c.reason == "":
-		return terminal.NewError("a bypass needs --reason", "Add --reason and say why it is safe.")
-	case len(c.reason) > maxCommandReason:
-		return reasonTooLong(c.reason)
+	case c.duration < time.Second:
+		return terminal.NewError("a bypass needs --for with a time of at least 1s", "Add a time such as --for 2h, or use --end.")
 	default:
 		return nil
 	}

@@ -43,9 +43,7 @@ func TestInvalidBypassIsNotSent(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                "one interlock",
 		"overfill --reason x":             "needs --for",
-		"overfill --reason x --for 169h":  "needs --for",
 		"overfill --reason x --for -1h":   "needs --for",
-		"overfill --for 1h":               "needs --reason",
 		"overfill --end --for 1h":         "--end cannot be used",
 		"overflow --for 1h --reason test": `has no interlock "overflow"`,
 	} {

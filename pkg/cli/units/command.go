@@ -27,10 +27,6 @@ const (
 	postTimeout = 5 * time.Second
 	// followEvery is the time between two reads of the Unit.
 	followEvery = 250 * time.Millisecond
-	// maxCommandID is the limit of the server for spec.id.
-	maxCommandID = 128
-	// maxCommandReason is the limit of the server for the reason of a command or a write.
-	maxCommandReason = 1024
 )
 
 // unitVerb describes a command to a Unit.
@@ -200,14 +196,8 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 
 // start checks the flags and runs the command.
 func (c *unitCommand) start(ctx context.Context) error {
-	switch c.reason = strings.TrimSpace(c.reason); {
-	case c.override && c.reason == "":
-		return overrideNeedsReason()
-	case len(c.reason) > maxCommandReason:
-		return reasonTooLong(c.reason)
-	case len(c.id) > maxCommandID:
-		return terminal.NewError(fmt.Sprintf("--id has %d bytes, the limit is %d", len(c.id), maxCommandID), "Use a shorter one.")
-	case c.timeout <= 0:
+	c.reason = strings.TrimSpace(c.reason)
+	if c.timeout <= 0 {
 		return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
 	}
 	switch c.output {

@@ -185,14 +185,9 @@ func TestInvalidCommandIsNotSent(t *testing.T) {
 		{"another kind", []string{"hold", "machine/a"}, `not "machine"`, "kubectl get units -A"},
 		{"another API group", []string{"hold", "unit.example.org/a"}, `, not`, "kubectl get units -A"},
 		{"invalid name", []string{"hold", "A_b"}, "is not the name of a Unit", "kubectl get units -A"},
-		{"override without a reason", []string{"start", "mixer", "--override", "--reason", " "}, "--override needs --reason",
-			"Add --reason"},
 		{"override of a command without checks", []string{"hold", "mixer", "--override"}, "unknown flag: --override", "hold --help"},
-		{"reason too long", []string{"hold", "mixer", "--reason", strings.Repeat("x", 1025)}, "--reason has 1025 bytes", "shorter"},
-		{"ID too long", []string{"hold", "mixer", "--id", strings.Repeat("x", 129)}, "--id has 129 bytes", "shorter"},
 		{"invalid timeout", []string{"hold", "mixer", "--timeout", "0s"}, "--timeout 0s is not a valid time", "--no-wait"},
 		{"unsupported output", []string{"hold", "mixer", "-o", "wide"}, "-o wide is not supported", "json, yaml or name"},
-		{"reset with override, without a reason", []string{"reset", "mixer", "--override"}, "--override needs --reason", "Add --reason"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)

@@ -49,12 +49,9 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			command.reason = strings.TrimSpace(command.reason)
-			switch {
-			case len(args) > 1:
+			if len(args) > 1 {
 				return terminal.NewError(fmt.Sprintf("restore-setpoints takes one Unit, not %d arguments", len(args)),
 					"Write: kubectl fieldplane "+form)
-			case len(command.reason) > maxCommandReason:
-				return reasonTooLong(command.reason)
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err

@@ -120,14 +120,6 @@ func (a unitAttempt) explainRight() string {
 		needs, checked, v1alpha1.GroupName, a.unit, subresource, a.namespace)
 }
 
-func overrideNeedsReason() error {
-	return terminal.NewError("--override needs --reason", "Add --reason and say why it is safe.")
-}
-
-func reasonTooLong(reason string) error {
-	return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(reason), maxCommandReason), "Use a shorter text.")
-}
-
 // CompleteOneUnit completes a command whose only argument is a Unit.
 func CompleteOneUnit(env connection.Environment, offers func(*v1alpha1.Unit) bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {

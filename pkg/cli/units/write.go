@@ -36,9 +36,8 @@ const writeExample = `  # Write one value
   kubectl fieldplane write mixing dosing/pump=false --override --reason 'test of the flow switch'`
 
 const (
-	// maxWrites and maxWriteValue are limits of the server.
-	maxWrites     = 32
-	maxWriteValue = 1024
+	// maxWrites is the number of values that the server takes in one request.
+	maxWrites = 32
 	// writeTimeout allows for several timeouts of a device.
 	writeTimeout = 30 * time.Second
 )
@@ -77,16 +76,8 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 			}
 			command.assignments = args[1:]
 			command.reason = strings.TrimSpace(command.reason)
-			switch {
-			case len(command.assignments) == 0:
+			if len(command.assignments) == 0 {
 				return terminal.NewError("the values are missing", "Write: kubectl fieldplane "+form)
-			case len(command.assignments) > maxWrites:
-				return terminal.NewError(fmt.Sprintf("%d values are given, the limit is %d", len(command.assignments), maxWrites),
-					"Use several commands.")
-			case command.override && command.reason == "":
-				return overrideNeedsReason()
-			case len(command.reason) > maxCommandReason:
-				return reasonTooLong(command.reason)
 			}
 			for _, assignment := range command.assignments {
 				if _, err := parseAssignment(assignment, nil); err != nil {
@@ -126,13 +117,9 @@ func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWr
 			value = after
 		}
 	}
-	switch {
-	case !ok || !assigned || controlModule == "" || name == "":
+	if !ok || !assigned || controlModule == "" || name == "" {
 		return v1alpha1.TagWrite{}, terminal.NewError(fmt.Sprintf("%q is not MODULE/TAG=VALUE", assignment),
 			"Name the ControlModule, its tag and the value, for example: pump-3/speed=1450")
-	case len(value) > maxWriteValue:
-		return v1alpha1.TagWrite{}, terminal.NewError(fmt.Sprintf("the value of %s/%s has %d bytes, the limit is %d",
-			controlModule, name, len(value), maxWriteValue), "Use a shorter value.")
 	}
 	return v1alpha1.TagWrite{Tag: tagName(controlModule, name), Value: value}, nil
 }
@@ -143,9 +130,6 @@ func (w *writeCommand) run(ctx context.Context) error {
 		write, err := w.parse(ctx, assignment)
 		if err != nil {
 			return err
-		}
-		if slices.ContainsFunc(writes, func(other v1alpha1.TagWrite) bool { return other.Tag == write.Tag }) {
-			return terminal.NewError(write.Tag+" is given twice", "Nothing was written. Name each tag once.")
 		}
 		writes = append(writes, write)
 	}
@@ -174,7 +158,7 @@ func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) err
 	case apierrors.IsInvalid(err):
 		named := func(field string) string {
 			for i, write := range writes {
-				if strings.HasPrefix(field, fmt.Sprintf("writes[%d].", i)) {
+				if strings.HasPrefix(field, fmt.Sprintf("writes[%d]", i)) {
 					return write.Tag
 				}
 			}

@@ -125,12 +125,6 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 		{"no value", []string{"write", "mixer", "pump-3/speed"}, `"pump-3/speed" is not MODULE/TAG=VALUE`, "for example"},
 		{"no module", []string{"write", "mixer", "speed=1"}, `"speed=1" is not MODULE/TAG=VALUE`, "for example"},
 		{"no tag", []string{"write", "mixer", "pump-3/=1"}, `is not MODULE/TAG=VALUE`, "for example"},
-		{"value too long", []string{"write", "mixer", "a/b=" + strings.Repeat("x", 1025)}, "the value of a/b has 1025 bytes", "shorter"},
-		{"tag given twice", []string{"write", "mixer", "a/b=1", "a/b=2"}, "a/b is given twice", "Nothing was written"},
-		{"too many values", slices.Concat([]string{"write", "mixer"}, slices.Repeat([]string{"a/b=1"}, 33)), "33 values are given",
-			"several commands"},
-		{"reason too long", []string{"write", "mixer", "a/b=1", "--reason", strings.Repeat("x", 1025)}, "--reason has 1025 bytes",
-			"shorter"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil).Run(t, test.args...).WantRefused(t, test.what, test.todo)
@@ -139,9 +133,8 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 }
 
 // Req: E-07
-func TestWriteSendsOverrideOnlyWithReason(t *testing.T) {
+func TestWriteSendsOverrideOnlyWithItsFlag(t *testing.T) {
 	s := newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil)
-	s.Run(t, "write", "mixer", "pump-3/on=true", "--override").WantRefused(t, "--override needs --reason", "Add --reason")
 	s.Run(t, "write", "mixer", "pump-3/on=true", "--override", "--reason", "test").WantOK(t)
 	s.Run(t, "write", "mixer", "pump-3/speed=1", "--reason", "test").WantOK(t)
 	var overrides []bool

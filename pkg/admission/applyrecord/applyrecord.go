@@ -48,7 +48,7 @@ func Keep(ctx context.Context, stored, sent metav1.Object, open []string, verb s
 		sent.SetManagedFields(entries)
 	}
 	if annotationChanged || entriesChanged {
-		warning.AddWarning(ctx, "", fmt.Sprintf("the field managers of guarded fields are unchanged: changing them needs the verb %q", verb))
+		warning.AddWarning(ctx, "", fmt.Sprintf("guarded fields keep their field managers: a change needs the verb %q", verb))
 	}
 }
 

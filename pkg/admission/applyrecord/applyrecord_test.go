@@ -15,7 +15,8 @@ import (
 
 var (
 	fields = []string{
-		"spec.install.disk", "spec.install.wipe", "spec.paused", "spec.role", "metadata.finalizers", "metadata.labels.a", "metadata.labels.b",
+		"spec.install.disk", "spec.install.wipe", "spec.paused", "spec.role",
+		"metadata.finalizers", "metadata.labels.a", "metadata.labels.b",
 	}
 	// writers has the managers, and "" for the annotation.
 	writers = []string{"", "gitops", "kubectl"}

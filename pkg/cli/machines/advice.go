@@ -16,7 +16,8 @@ type adviceByCause map[string]string
 // approvalAdvice names the flags and commands that solve the server's objections to an approval.
 func approvalAdvice(machine *v1alpha1.TalosMachine) adviceByCause {
 	const readFingerprint = "Read the fingerprint on the console, in the last line \"server certificate issued\", and add --fingerprint."
-	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased." + listDisks(hardwareOf(machine).Disks)
+	chooseDisk := "Choose one disk with --install-disk or --install-disk-selector. It will be erased." +
+		listDisks(hardwareOf(machine).Disks)
 	return adviceByCause{
 		"spec.install":                     chooseDisk,
 		v1alpha1.ReasonInstallDiskNotFound: chooseDisk,

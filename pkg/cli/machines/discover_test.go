@@ -184,7 +184,6 @@ func TestDiscoverNoWaitReturnsAtOnce(t *testing.T) {
 func TestDiscoverRefuses(t *testing.T) {
 	for _, test := range []struct {
 		name       string
-		edit       func(*v1alpha1.TalosCluster)
 		args       []string
 		what, todo string
 	}{

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"

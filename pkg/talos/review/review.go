@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +29,7 @@ func Of(in render.Input) *v1alpha1.MachineReview {
 		ErasesDisk: erasesDisk(machine),
 		Settings:   Settings(&machine.Spec),
 		Warnings:   machineWarnings(machine),
+		Blockers:   blockersOf(machine),
 	}
 	if hardware := machine.Status.Hardware; hardware != nil {
 		review.InstallDisk = installdisk.Only(machine.Spec.Install, hardware.Disks).DeepCopy()
@@ -102,22 +102,26 @@ func marksOf(patches []v1alpha1.ReviewedPatch) []string {
 
 // erasesDisk reports whether the approval leads to an installation.
 func erasesDisk(machine *v1alpha1.TalosMachine) bool {
-	adopted := machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
-	configured := v1alpha1.IsConfigured(machine)
-	installed := configured && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
-	return !adopted && !installed
+	return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !isInstalled(machine)
+}
+
+// isInstalled reports whether a machine has its first configuration, and has not lost it.
+func isInstalled(machine *v1alpha1.TalosMachine) bool {
+	return v1alpha1.IsConfigured(machine) && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
 }
 
 // hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes
-// while the approver reads.
+// while the approver reads. The text of a Secret enters only through the keyed SourceHash, so that no user can test guesses of it.
 func hashOf(in render.Input) string {
 	machine := in.Machine
-	values := []any{machine.UID, machine.Labels, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
+	values := []any{machine.UID, machine.Spec, machine.Status.Hardware, erasesDisk(machine)}
 	if in.Cluster != nil {
 		values = append(values, in.Cluster.UID, in.Cluster.Spec, render.SourceHash(in))
-	}
-	if in.Bundle == nil {
-		values = append(values, fmt.Sprint(in.Secrets)) // SourceHash needs a bundle.
+		for _, patch := range render.PatchesOf(in.Cluster, machine) {
+			if ref := patch.SecretRef; ref != nil {
+				values = append(values, in.Secrets[*ref].Version)
+			}
+		}
 	}
 	encoded, _ := json.Marshal(values) // It cannot fail for API types.
 	sum := sha256.Sum256(encoded)
@@ -137,8 +141,10 @@ func makePrintable(review *v1alpha1.MachineReview) {
 	for _, patch := range review.Patches {
 		replace(patch.Settings)
 	}
-	for i, w := range review.Warnings {
-		review.Warnings[i].Message = escape(w.Message)
+	for _, problems := range [][]v1alpha1.ReviewWarning{review.Warnings, review.Blockers} {
+		for i, problem := range problems {
+			problems[i].Message = escape(problem.Message)
+		}
 	}
 }
 

@@ -1935,13 +1935,11 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					"channels": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
-								"x-kubernetes-list-type":       "atomic",
-								"x-kubernetes-patch-merge-key": "name",
-								"x-kubernetes-patch-strategy":  "merge",
+								"x-kubernetes-list-type": "atomic",
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Declared channels, for devices that cannot report their channels: the register map of a Modbus device, or the channels of a simulation. At most 4096. Server-side apply treats the list as one value with one owner.",
+							Description: "Declared channels, for devices that cannot report their channels: the register map of a Modbus device, or the channels of a simulation. At most 4096. Patches and server-side apply treat the list as one value.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6050,7 +6048,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConfigPatch(ref common.ReferenceCallb
 					},
 					"machineSelector": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Limits the patch to TalosMachines with these labels. Only in a TalosCluster.",
+							Description: "Limits the patch to TalosMachines with these spec.nodeLabels. Only in a TalosCluster.",
 							Ref:         ref(v1.LabelSelector{}.OpenAPIModelName()),
 						},
 					},
@@ -7517,6 +7515,30 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref common.ReferenceCal
 							},
 						},
 					},
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the machine that last answered would not get its first configuration with this approval. The plugin and the console do not send such an approval.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"renewal": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why the machine needs a renewed approval, which erases its install disk again. If it is approved, withdraw the approval first. Absent if it needs none.",
+							Ref:         ref(talosv1alpha1.ReviewWarning{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
@@ -8805,7 +8827,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref common.Reference
 					},
 					"nodeLabels": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Labels of the Node.",
+							Description: "Labels of the Node. They also select patches of the cluster.",
 							Type:        []string{"object"},
 							AdditionalProperties: &spec.SchemaOrBool{
 								Allows: true,

@@ -2217,6 +2217,32 @@ func (m *MachineReview) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.Renewal != nil {
+		{
+			size, err := m.Renewal.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x6a
+	}
+	if len(m.Blockers) > 0 {
+		for iNdEx := len(m.Blockers) - 1; iNdEx >= 0; iNdEx-- {
+			{
+				size, err := m.Blockers[iNdEx].MarshalToSizedBuffer(dAtA[:i])
+				if err != nil {
+					return 0, err
+				}
+				i -= size
+				i = encodeVarintGenerated(dAtA, i, uint64(size))
+			}
+			i--
+			dAtA[i] = 0x62
+		}
+	}
 	if len(m.Warnings) > 0 {
 		for iNdEx := len(m.Warnings) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -5086,6 +5112,16 @@ func (m *MachineReview) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
+	if len(m.Blockers) > 0 {
+		for _, e := range m.Blockers {
+			l = e.Size()
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
+	if m.Renewal != nil {
+		l = m.Renewal.Size()
+		n += 1 + l + sovGenerated(uint64(l))
+	}
 	return n
 }
 
@@ -6348,6 +6384,11 @@ func (this *MachineReview) String() string {
 		repeatedStringForWarnings += strings.Replace(strings.Replace(f.String(), "ReviewWarning", "ReviewWarning", 1), `&`, ``, 1) + ","
 	}
 	repeatedStringForWarnings += "}"
+	repeatedStringForBlockers := "[]ReviewWarning{"
+	for _, f := range this.Blockers {
+		repeatedStringForBlockers += strings.Replace(strings.Replace(f.String(), "ReviewWarning", "ReviewWarning", 1), `&`, ``, 1) + ","
+	}
+	repeatedStringForBlockers += "}"
 	s := strings.Join([]string{`&MachineReview{`,
 		`Hash:` + fmt.Sprintf("%v", this.Hash) + `,`,
 		`Identity:` + strings.Replace(strings.Replace(this.Identity.String(), "MachineIdentity", "MachineIdentity", 1), `&`, ``, 1) + `,`,
@@ -6360,6 +6401,8 @@ func (this *MachineReview) String() string {
 		`Settings:` + repeatedStringForSettings + `,`,
 		`Patches:` + repeatedStringForPatches + `,`,
 		`Warnings:` + repeatedStringForWarnings + `,`,
+		`Blockers:` + repeatedStringForBlockers + `,`,
+		`Renewal:` + strings.Replace(this.Renewal.String(), "ReviewWarning", "ReviewWarning", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -14015,6 +14058,76 @@ func (m *MachineReview) Unmarshal(dAtA []byte) error {
 			}
 			m.Warnings = append(m.Warnings, ReviewWarning{})
 			if err := m.Warnings[len(m.Warnings)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 12:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Blockers", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Blockers = append(m.Blockers, ReviewWarning{})
+			if err := m.Blockers[len(m.Blockers)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Renewal", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Renewal == nil {
+				m.Renewal = &ReviewWarning{}
+			}
+			if err := m.Renewal.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -928,6 +928,16 @@ func (in *MachineReview) DeepCopyInto(out *MachineReview) {
 		*out = make([]ReviewWarning, len(*in))
 		copy(*out, *in)
 	}
+	if in.Blockers != nil {
+		in, out := &in.Blockers, &out.Blockers
+		*out = make([]ReviewWarning, len(*in))
+		copy(*out, *in)
+	}
+	if in.Renewal != nil {
+		in, out := &in.Renewal, &out.Renewal
+		*out = new(ReviewWarning)
+		**out = **in
+	}
 	return
 }
 

@@ -5220,6 +5220,62 @@ func Validate_MachineReview(
 		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
 	}
 
+	{ // field MachineReview.Blockers
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ReviewWarning,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) []ReviewWarning {
+				return oldObj.Blockers
+			})
+		errs = append(errs, fn(fldPath.Child("blockers"), obj.Blockers, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineReview.Renewal
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ReviewWarning,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineReview) *ReviewWarning {
+				return oldObj.Renewal
+			})
+		errs = append(errs, fn(fldPath.Child("renewal"), obj.Renewal, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 

@@ -2053,6 +2053,12 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview
   map:
     fields:
+    - name: blockers
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
+          elementRelationship: atomic
     - name: controlPlaneEndpoint
       type:
         scalar: string
@@ -2084,6 +2090,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewedPatch
           elementRelationship: atomic
+    - name: renewal
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
     - name: settings
       type:
         list:

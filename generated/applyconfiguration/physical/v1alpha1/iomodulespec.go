@@ -31,7 +31,7 @@ type IOModuleSpecApplyConfiguration struct {
 	Simulation *SimulationSettingsApplyConfiguration `json:"simulation,omitempty"`
 	// Declared channels, for devices that cannot report their channels: the register
 	// map of a Modbus device, or the channels of a simulation. At most 4096.
-	// Server-side apply treats the list as one value with one owner.
+	// Patches and server-side apply treat the list as one value.
 	Channels []ChannelApplyConfiguration `json:"channels,omitempty"`
 	// How often the probe checks the device, and how many results change the state.
 	Probe *ProbeSettingsApplyConfiguration `json:"probe,omitempty"`

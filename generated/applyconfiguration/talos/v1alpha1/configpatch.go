@@ -21,7 +21,7 @@ type ConfigPatchApplyConfiguration struct {
 	SecretRef *SecretKeyReferenceApplyConfiguration `json:"secretRef,omitempty"`
 	// Limits the patch to machines with this role. Only in a TalosCluster.
 	Role *talosv1alpha1.MachineRole `json:"role,omitempty"`
-	// Limits the patch to TalosMachines with these labels. Only in a TalosCluster.
+	// Limits the patch to TalosMachines with these spec.nodeLabels. Only in a TalosCluster.
 	MachineSelector *v1.LabelSelectorApplyConfiguration `json:"machineSelector,omitempty"`
 }
 

@@ -31,6 +31,12 @@ type MachineReviewApplyConfiguration struct {
 	Patches []ReviewedPatchApplyConfiguration `json:"patches,omitempty"`
 	// Doubts about the machine, and reasons why it would get no configuration.
 	Warnings []ReviewWarningApplyConfiguration `json:"warnings,omitempty"`
+	// Why the machine that last answered would not get its first configuration with this approval.
+	// The plugin and the console do not send such an approval.
+	Blockers []ReviewWarningApplyConfiguration `json:"blockers,omitempty"`
+	// Why the machine needs a renewed approval, which erases its install disk again. If it is
+	// approved, withdraw the approval first. Absent if it needs none.
+	Renewal *ReviewWarningApplyConfiguration `json:"renewal,omitempty"`
 }
 
 // MachineReviewApplyConfiguration constructs a declarative configuration of the MachineReview type for use with
@@ -139,5 +145,26 @@ func (b *MachineReviewApplyConfiguration) WithWarnings(values ...*ReviewWarningA
 		}
 		b.Warnings = append(b.Warnings, *values[i])
 	}
+	return b
+}
+
+// WithBlockers adds the given value to the Blockers field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Blockers field.
+func (b *MachineReviewApplyConfiguration) WithBlockers(values ...*ReviewWarningApplyConfiguration) *MachineReviewApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithBlockers")
+		}
+		b.Blockers = append(b.Blockers, *values[i])
+	}
+	return b
+}
+
+// WithRenewal sets the Renewal field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Renewal field is set to the value of the last call.
+func (b *MachineReviewApplyConfiguration) WithRenewal(value *ReviewWarningApplyConfiguration) *MachineReviewApplyConfiguration {
+	b.Renewal = value
 	return b
 }

@@ -28,7 +28,7 @@ type TalosMachineSpecApplyConfiguration struct {
 	// be in the ranges that the cluster declares, unless you may update
 	// talosmachines/endpoint.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Labels of the Node.
+	// Labels of the Node. They also select patches of the cluster.
 	NodeLabels map[string]string `json:"nodeLabels,omitempty"`
 	// Taints of the Node.
 	NodeTaints []NodeTaintApplyConfiguration `json:"nodeTaints,omitempty"`

@@ -511,6 +511,8 @@ export interface MachineReview {
   settings?: ReviewedSetting[]
   patches?: ReviewedPatch[]
   warnings?: ReviewWarning[]
+  blockers?: ReviewWarning[]
+  renewal?: ReviewWarning
 }
 export interface ReviewedPatch {
   source: string

@@ -42,7 +42,7 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 		"with a short one":       {edit: func(a *Approval) { a.Fingerprint = a.Fingerprint[:7] }, problem: "first 8 characters"},
 		"with that of another":   {edit: func(a *Approval) { a.Fingerprint = plugintest.OtherFingerprint }, problem: "DO NOT APPROVE"},
 		"without a role":         {edit: func(a *Approval) { a.Role = "" }, problem: "the role is missing"},
-		"with another disk":      {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "spec.install matches 0 disks"},
+		"with another disk":      {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "changed after it was shown"},
 		"with another host name": {edit: func(a *Approval) { a.Hostname = "other" }, problem: "changed after it was shown"},
 		"after another one came": {
 			stored: func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = "OTHER" }, problem: "changed after it was shown",

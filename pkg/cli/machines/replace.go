@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -48,18 +49,18 @@ type replaceCommand struct {
 
 func newReplaceCommand(env connection.Environment) *cobra.Command {
 	r := &replaceCommand{removal: removal{Environment: env, kind: v1alpha1.OperationReplace}}
-	forSuccessor := pflag.NewFlagSet("", pflag.ContinueOnError)
-	forSuccessor.SortFlags = false
-	r.approval.addApprovalFlags(forSuccessor)
-	forSuccessor.StringArrayVar(&r.links, "link", nil,
+	forNewMachine := pflag.NewFlagSet("", pflag.ContinueOnError)
+	forNewMachine.SortFlags = false
+	r.approval.addApprovalFlags(forNewMachine)
+	forNewMachine.StringArrayVar(&r.links, "link", nil,
 		"Link that gets the settings of an old link, OLD-MAC=NAME or OLD-MAC=MAC; may be repeated")
-	forSuccessor.StringArrayVar(&r.diskRoles, "disk-role", nil,
+	forNewMachine.StringArrayVar(&r.diskRoles, "disk-role", nil,
 		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
-	forSuccessor.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
+	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
 
 	cmd := &cobra.Command{
 		Use:     "replace machine UUID [--with UUID (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
-		Short:   "Remove a dead machine and approve its successor",
+		Short:   "Remove a dead machine and approve its replacement",
 		Long:    replaceLong + anyNameHelp(),
 		Example: replaceExample,
 		// The help lists the flags below.
@@ -70,7 +71,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := r.checkFlags(forSuccessor); err != nil {
+			if err := r.checkFlags(forNewMachine); err != nil {
 				return err
 			}
 			if r.Target, err = env.Connect(); err != nil {
@@ -85,7 +86,7 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&r.with, "with", "", "New machine. It must wait for approval in the same cluster")
-	set.AddFlagSet(forSuccessor)
+	set.AddFlagSet(forNewMachine)
 	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm without a terminal that it is off for good")
 	set.BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
 	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Longest time to wait for the removal")
@@ -95,9 +96,9 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (r *replaceCommand) checkFlags(forSuccessor *pflag.FlagSet) error {
+func (r *replaceCommand) checkFlags(forNewMachine *pflag.FlagSet) error {
 	var err error
-	forSuccessor.VisitAll(func(flag *pflag.Flag) {
+	forNewMachine.VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && r.with == "" {
 			err = terminal.NewError("--"+flag.Name+" is for the new machine, which is missing",
 				"Add --with, or remove the flag. Only --confirm answers the question about the old machine.")
@@ -159,7 +160,7 @@ type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
 	values         approvalValues
-	// patch has the labels and patches for the new machine, which an approval cannot write. It is nil if the machine has them.
+	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
 	patch map[string]any
 }
 
@@ -178,11 +179,7 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", resourceName(stored.Name))
 		return nil, nil
 	}
-	if err := r.checkSuccessor(stored); err != nil {
-		return nil, err
-	}
-	cluster, err := getCluster(ctx, r.Target, stored.Spec.ClusterRef.Name)
-	if err != nil {
+	if err := r.checkNewMachine(stored); err != nil {
 		return nil, err
 	}
 	if values.inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
@@ -191,21 +188,31 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	values.role = r.machine.Spec.Role
 	next := &succession{stored: stored, wanted: values.applyTo(stored), values: values}
 	next.wanted.Spec.ConfigPatches = values.inherited.ConfigPatches
-	check := approveCommand{Target: r.Target, machine: stored.Name, values: values}
-	if err := check.validate(stored, next.wanted, false, ""); err != nil {
+	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
+		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
+	}
+	if err := requireRights(ctx, r.Target, r.rights(next)); err != nil {
 		return nil, err
 	}
-	labels := labelChanges(cluster, r.machine, stored)
-	if len(labels) > 0 || !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
-		next.patch = map[string]any{
-			"metadata": map[string]any{"labels": labels},
-			"spec":     map[string]any{"configPatches": next.wanted.Spec.ConfigPatches},
-		}
-	}
-	return next, requireRights(ctx, r.Target, r.rights(next))
+	return next, r.checkApproval(ctx, next)
 }
 
-func (r *replaceCommand) checkSuccessor(machine *v1alpha1.TalosMachine) error {
+// checkApproval asks the server about the role, the disk and the fingerprint of the new machine. It leaves out the settings of the old
+// machine, because the server refuses a host name or an address that two machines have.
+func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
+	values := next.values
+	values.inherited = nil
+	values.hostname = ""
+	values.labels = nil
+	_, err := approveCommand{Target: r.Target}.requestUnblocked(ctx, values.applyTo(next.stored), "")
+	// An interrupted run may have copied patches with such values.
+	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
+		return nil
+	}
+	return err
+}
+
+func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "pending")
 	switch {
 	case machine.Name == r.machine.Name:
@@ -270,7 +277,7 @@ func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
 	return nil
 }
 
-// copyPatches gives the new machine the labels and patches of the old one. They have no effect before the approval.
+// copyPatches gives the new machine the patches of the old one. They have no effect before the approval.
 func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) error {
 	if next == nil || next.patch == nil {
 		return nil
@@ -313,9 +320,9 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 }
 
 // futureAddress returns the endpoint of the old machine if it becomes a static address of the new one, else "".
-func futureAddress(old, successor *v1alpha1.TalosMachine) string {
+func futureAddress(old, newMachine *v1alpha1.TalosMachine) string {
 	address, err := netip.ParseAddr(old.Spec.Endpoint)
-	if err != nil || old.Spec.Endpoint == successor.Spec.Endpoint || !slices.Contains(addresses.Of(successor), address) {
+	if err != nil || old.Spec.Endpoint == newMachine.Spec.Endpoint || !slices.Contains(addresses.Of(newMachine), address) {
 		return ""
 	}
 	return address.String()

@@ -113,7 +113,7 @@ func TestMarksFollowTheRenderedEffect(t *testing.T) {
 // Req: I-13
 func TestReviewHasThePatchesThatApply(t *testing.T) {
 	in := newInput("machine: {install: {image: example.com/own:v1.13.9}, sysctls: {b: {$patch: delete}}}")
-	in.Machine.Labels = map[string]string{"line": "a"}
+	in.Machine.Spec.NodeLabels = map[string]string{"line": "a"}
 	line := func(name string) *metav1.LabelSelector {
 		return &metav1.LabelSelector{MatchLabels: map[string]string{"line": name}}
 	}
@@ -205,6 +205,17 @@ func TestReviewConfirmsNoGuessOfTheBundle(t *testing.T) {
 	assert.Equal(t, without, with)
 }
 
+// Req: I-13, T-15
+func TestHashWithoutBundleConfirmsNoGuess(t *testing.T) {
+	hashWith := func(password, version string) string {
+		in := withSecret(newInput(), "")
+		in.Secrets[secretRef] = render.SecretPatch{Text: []byte("machine: {env: {A: " + password + "}}"), Version: version}
+		return Of(in).Hash
+	}
+	assert.Equal(t, hashWith("hunter2", "7"), hashWith("guess", "7"))
+	assert.NotEqual(t, hashWith("hunter2", "7"), hashWith("hunter3", "8"))
+}
+
 // Req: I-13
 func TestPatchesAreShownWithoutRendering(t *testing.T) {
 	for reason, edit := range map[string]func(*render.Input){
@@ -220,6 +231,59 @@ func TestPatchesAreShownWithoutRendering(t *testing.T) {
 	}
 }
 
+// Req: A-12, T-18
+func TestReviewHasBlockersAndRenewal(t *testing.T) {
+	type machine = v1alpha1.TalosMachine
+	isTrue := func(m *machine, condition string) {
+		m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{Type: condition, Status: metav1.ConditionTrue})
+	}
+	otherDisk := func(m *machine) {
+		m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "former"}}
+	}
+	trusting := func(trust *v1alpha1.MachineTrust) func(*machine) {
+		return func(m *machine) {
+			m.Status.Hardware.Fingerprint = base64.StdEncoding.EncodeToString(make([]byte, 32))
+			m.Spec.Trust = trust
+		}
+	}
+	otherFingerprint := v1alpha1.NewFingerprintTrust(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", 32))))
+	for i, tc := range []struct {
+		edit             func(*machine)
+		blocker, renewal string
+	}{
+		{edit: func(*machine) {}},
+		{edit: func(m *machine) { m.Status.Hardware = nil }},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified})},
+		{edit: trusting(otherFingerprint), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: func(m *machine) { m.Spec.Install.Disk = "/dev/sdz" }, blocker: v1alpha1.ReasonInstallDiskNotFound},
+		{edit: func(m *machine) { isTrue(m, v1alpha1.ConditionSharesHardware) }, blocker: v1alpha1.ReasonSharedHardwareNotAccepted},
+		{edit: otherDisk, renewal: v1alpha1.ReasonInstallDiskChanged},
+	} {
+		reported := func(m *machine) (blocker, renewal string) {
+			for _, found := range Of(render.Input{Machine: m}).Blockers {
+				blocker += found.Reason
+			}
+			if found := RenewalOf(m, m); found != nil {
+				renewal = found.Reason
+			}
+			return blocker, renewal
+		}
+		m := newInput().Machine
+		tc.edit(m)
+		blocker, renewal := reported(m)
+		assert.Equal(t, []string{tc.blocker, tc.renewal}, []string{blocker, renewal}, "case %d", i)
+
+		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
+		blocker, renewal = reported(m)
+		assert.Empty(t, blocker+renewal, "case %d, installed", i)
+
+		isTrue(m, v1alpha1.ConditionBackInMaintenance)
+		blocker, renewal = reported(m)
+		assert.Equal(t, []string{tc.blocker, v1alpha1.ReasonBackInMaintenance}, []string{blocker, renewal}, "case %d, wiped", i)
+	}
+}
+
 // Req: I-13
 func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 	hashes := map[string]string{}
@@ -228,9 +292,11 @@ func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
 		"another cluster": func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.UID = "other" },
 		"installer":       func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.Spec.InstallImage = "other" },
 		"another machine": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.UID = "other" },
-		"label":           func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Labels = map[string]string{"a": "b"} },
-		"endpoint":        func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "192.0.2.66" },
-		"disk":            func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "other" },
+		"label": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Spec.NodeLabels = map[string]string{"a": "b"}
+		},
+		"endpoint": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "192.0.2.66" },
+		"disk":     func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "other" },
 		"installation": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
 			m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
 		},

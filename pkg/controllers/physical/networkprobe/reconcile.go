@@ -254,10 +254,10 @@ func (c *Controller) ensure(
 		probe.Owner = hosted.Owner("Controller", s.controller)
 	}
 	want := fieldpod.Build(probe)
-	turn, replaceErr := c.replace(ctx, configMap, pod, want)
+	recheck, replaceErr := c.replace(ctx, configMap, pod, want)
 	hosted.AvoidMaintenance(c.Nodes, want, false)
 	problem, after, err := c.ensurePod(ctx, s, pod, want)
-	after = hosted.Earliest(after, turn)
+	after = hosted.Earliest(after, recheck)
 	if err := errors.Join(replaceErr, err); err != nil {
 		return after, err
 	}
@@ -330,9 +330,6 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))
 		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeUnschedulable, "The probe "+places)
 		return "", d.After, c.room.Withdraw(ctx, work.Key(want), have, want, fieldpod.Smallest)
-	}
-	if warning := c.room.TooSmall(have, want); warning != "" {
-		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeTooSmall, warning)
 	}
 	return "", d.After, nil
 }

@@ -69,7 +69,7 @@ func (c *Controller) delete(ctx context.Context, pods []*corev1.Pod, configMap *
 // The returned problem is nil if the runtime was not checked.
 func (c *Controller) ensure(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
-) (time.Duration, *problem, error) {
+) (time.Duration, *deployProblem, error) {
 	certificateErr := c.certificates.ensure(ctx, unit.Namespace)
 	if certificateErr != nil && len(pods) == 0 {
 		// A new pod cannot start without the Secret.
@@ -81,21 +81,26 @@ func (c *Controller) ensure(
 
 func (c *Controller) ensureRuntime(
 	ctx context.Context, unit *v1alpha1.Unit, configMap *corev1.ConfigMap, pods []*corev1.Pod,
-) (time.Duration, *problem, error) {
+) (time.Duration, *deployProblem, error) {
 	name := fieldpod.RuntimeName(unit.Name)
 	want := fieldpod.Build(fieldpod.Pod{
 		Namespace: unit.Namespace, Name: name, Config: name, Kind: fieldpod.Unit, Image: c.Image, Template: c.Template,
 		NodeSelector: unit.Spec.NodeSelector, Owner: hosted.Owner("Unit", unit),
 	})
-	s, err := c.observe(ctx, unit, pods, want)
-	if err != nil {
-		return 0, nil, err
-	}
-	config, err := c.configOf(ctx, unit, configMap, s.second)
+	second := len(pods) > 1
+	config, err := c.configOf(ctx, unit, configMap, second)
 	if err != nil {
 		return 0, nil, err
 	}
 	fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
+	s, err := c.observe(ctx, unit, pods, want)
+	if err == nil && s.second != second {
+		// The standby runtime that starts now changes the paths to the devices.
+		config, err = c.configOf(ctx, unit, configMap, s.second)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
 	p := config.problem
 	if config.tooLarge() {
 		p = tooLarge(config, configMap != nil)
@@ -118,9 +123,6 @@ func (c *Controller) ensureRuntime(
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(config.file))
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
 	metav1.SetMetaDataLabel(&want.ObjectMeta, fieldpod.UnitUIDLabel, string(unit.UID))
-	if delay := c.firstPodDelay(unit); len(pods) == 0 && delay > 0 {
-		return delay, nil, nil
-	}
 	after, podProblem, err := c.ensurePods(ctx, unit, pods, s, want)
 	if p.reason == "" {
 		p = podProblem
@@ -147,13 +149,13 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 }
 
 // ensurePods creates, updates and deletes the pods of a runtime.
-// A runtime that is lost or must move gets a successor with another name, which does not wait for the former pod.
-// The former pod runs until the status names the successor; then it is deleted.
+// If a runtime is lost or must move, a standby runtime starts with another name, which does not wait for the former pod.
+// The former pod runs until the status names the standby runtime; then it is deleted.
 func (c *Controller) ensurePods(
 	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
-) (time.Duration, problem, error) {
+) (time.Duration, deployProblem, error) {
 	if s.former != nil {
-		want.Name = fieldpod.SuccessorName(unit.Name, s.former.UID)
+		want.Name = fieldpod.TakeoverName(unit.Name, s.former.UID)
 		s.avoidSilentNodes(want)
 	}
 	hosted.AvoidMaintenance(c.Nodes, want, s.cause == causeDrained)
@@ -168,7 +170,9 @@ func (c *Controller) ensurePods(
 		p = s.moving()
 	}
 	if p.reason == "" && s.noDestination {
-		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")}
+		p = deployProblem{
+			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, ""),
+		}
 	}
 	return hosted.Earliest(after, s.after), p, errors.Join(append(errs, err)...)
 }
@@ -176,9 +180,9 @@ func (c *Controller) ensurePods(
 // ensurePod creates, updates or deletes the pod that is or becomes the runtime.
 func (c *Controller) ensurePod(
 	ctx context.Context, unit *v1alpha1.Unit, s observedState, want *corev1.Pod,
-) (time.Duration, problem, error) {
+) (time.Duration, deployProblem, error) {
 	have := s.have
-	p := problem{}
+	p := deployProblem{}
 	if s.keepsSpec && have != nil {
 		hosted.KeepSpec(have, want)
 	}
@@ -188,12 +192,12 @@ func (c *Controller) ensurePod(
 		if s.former != nil && !s.isMove() {
 			p = s.replaced()
 		}
-		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.fallbackSize(s))
+		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.leastSize(s))
 		switch {
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
 		case hosted.IsRefusal(err):
-			p = problem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
+			p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
 		}
@@ -211,15 +215,16 @@ func (c *Controller) ensurePod(
 	}
 	if hosted.Unschedulable(have) {
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
-		p = problem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
+		p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, "The runtime " + places}
 	}
 	if hosted.LacksRoom(have) {
 		p.message = hosted.NoRoom(have)
 	}
-	if warning := c.room.TooSmall(have, want); warning != "" {
+	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
+	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, warning)
 	}
-	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.fallbackSize(s))
+	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.leastSize(s))
 }
 
 func unitReference(unit *v1alpha1.Unit) *corev1.ObjectReference {

@@ -23,6 +23,9 @@ type controlPlane struct {
 	resources []resource.Resource
 	// pods are in the order in which Talos renders them.
 	pods [3]staticPod
+	// lastRead are the pods that Talos has last read from the kubelet. readWith is the version of the secrets at that time.
+	lastRead []*kubeletPod
+	readWith int
 }
 
 func (n *Node) advanceControlPlaneLocked() {
@@ -53,7 +56,29 @@ func (n *Node) advanceControlPlaneLocked() {
 		for i := range plane.pods {
 			n.advancePodLocked(&plane.pods[i])
 		}
+
+		if n.canReadPodsLocked() {
+			plane.lastRead = plane.kubeletPods()
+			plane.readWith = plane.secrets.number
+		}
 	}
+}
+
+// canReadPodsLocked reports whether the kubelet admits Talos. New secrets give Talos a new certificate, and the kubelet must ask an API
+// server about it. Until one answers, Talos shows the former pods as ready.
+func (n *Node) canReadPodsLocked() bool {
+	plane := &n.system.plane
+	_, members, _ := n.options.Trustd.list(n, "")
+	if len(plane.lastRead) == 0 || plane.readWith == plane.secrets.number || len(members) > 1 {
+		return true
+	}
+
+	apiServer := plane.pods[0].current
+	if apiServer == nil || !apiServer.runsAt(n.system.now) {
+		return false
+	}
+
+	return apiServer.annotations[constants.AnnotationStaticPodSecretsVersion] == strconv.Itoa(plane.secrets.number)
 }
 
 // renderPodsLocked updates the versions of the settings, and returns the pods that follow from them. A disabled pod is nil.

@@ -117,7 +117,7 @@ func (n *Node) reportedPodsLocked() []*kubeletPod {
 		return nil
 	}
 
-	return n.system.plane.kubeletPods()
+	return n.system.plane.lastRead
 }
 
 // ServesKubernetes reports whether the node's API server answers.

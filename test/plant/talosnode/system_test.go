@@ -5,9 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cosi-project/runtime/pkg/safe"
 	talosx509 "github.com/siderolabs/crypto/x509"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"github.com/siderolabs/talos/pkg/machinery/role"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -52,6 +54,22 @@ func TestKubernetesIsDownWhileAPIServerRestarts(t *testing.T) {
 	require.NoError(t, node.PatchConfiguration([]byte("cluster: {scheduler: {extraArgs: {v: '2'}}}")))
 	patiently.For(t, "the restart", func() bool { return node.Restarts(talosnode.ProgramAPIServer) == 1 })
 	assert.False(t, node.ServesKubernetes())
+}
+
+func TestNewSecretsHideCrashOfOnlyAPIServer(t *testing.T) {
+	t.Parallel()
+
+	for settings, shownAsReady := range map[string]bool{"": false, "certSANs: [kubernetes.example], ": true} {
+		node := startBootstrapped(t, quickPods)
+		require.NoError(t, node.PatchConfiguration([]byte("cluster: {apiServer: {"+settings+"extraArgs: {no-such-flag: '1'}}}")))
+		patiently.For(t, "the restart", func() bool { return node.Restarts(talosnode.ProgramAPIServer) == 1 })
+		require.False(t, node.ServesKubernetes())
+
+		resources := apidClient(t, node, anyBundle(t), role.Reader).COSI
+		status, err := safe.StateGetByID[*runtime.MachineStatus](timeoutContext(t), resources, runtime.MachineStatusID)
+		require.NoError(t, err)
+		assert.Equal(t, shownAsReady, status.TypedSpec().Status.Ready, settings)
+	}
 }
 
 func TestEachProgramTakesItsFlagsInItsOwnTime(t *testing.T) {

@@ -40,6 +40,13 @@ import (
 // callLimit limits one call. Talos needs 5 s to refuse some.
 const callLimit = 30 * time.Second
 
+// quickRestarts saves more than a minute at each restart of a real API server. The former one waits 30 s for its watches, and KubePrism
+// needs up to 50 s to find the new one.
+const quickRestarts = `
+machine: {features: {kubePrism: {enabled: false}}}
+cluster: {apiServer: {extraArgs: {shutdown-send-retry-after: 'true'}}}
+`
+
 // machine is the control plane under test. It uses only Talos's own client, and no code of the product.
 type machine struct {
 	machines.Machine
@@ -72,6 +79,7 @@ func newMachine(t *testing.T, found machines.Machine) *machine {
 	m.config, err = input.Config(machinetype.TypeControlPlane)
 	require.NoError(t, err)
 
+	m.config = m.patched(t, quickRestarts)
 	if len(settings.Patch) > 0 {
 		m.config = m.patched(t, string(settings.Patch))
 	}

@@ -111,6 +111,7 @@ func (a unitAttempt) explainRight() string {
 	needs := verbs + " on " + strings.TrimSuffix("units/"+a.subresource, "/") + ", as in the ClusterRole " + a.role
 	if a.override {
 		needs += ", and for --override the verb override, as in fieldplane-unit-override"
+		checked = "override"
 	}
 	subresource := ""
 	if a.subresource != "" {

@@ -94,12 +94,16 @@ func (c *Controller) ensureRuntime(
 	}
 	fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	s, err := c.observe(ctx, unit, pods, want)
-	if err == nil && s.second != second {
-		// The standby runtime that starts now changes the paths to the devices.
-		config, err = c.configOf(ctx, unit, configMap, s.second)
-	}
 	if err != nil {
 		return 0, nil, err
+	}
+	if s.second != second {
+		// The standby runtime that starts now changes the paths to the devices.
+		if config, err = c.configOf(ctx, unit, configMap, s.second); err != nil {
+			return 0, nil, err
+		}
+		// The next reconcile uses this config, and deletes a pending pod that is too small for it.
+		fieldpod.SetSize(want, c.Template, loadOf(unit, config, configMap).Size())
 	}
 	p := config.problem
 	if config.tooLarge() {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sort"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,6 +91,34 @@ func TestEditsAroundABoundaryMoveOnce(t *testing.T) {
 		sizes = append(sizes, c.activeRuntimeSize())
 	}
 	assert.Equal(t, []string{"xs", "s", "s", "s", "s"}, sizes)
+}
+
+// With a standby runtime, the device has too few connections. The path through the probe makes the config some bytes longer.
+//
+// Req: P-15, S-17
+func TestStandbyGetsTheSizeOfItsOwnConfig(t *testing.T) {
+	c := newSizedCluster(t, v1alpha1.UnitIdle)
+	c.put(modbusModule("plc", "tcp://192.0.2.1:502", 2), controlModule("valve", "mixer", "plc"))
+	c.queue(19)
+	pad := func(bytes int) func(*v1alpha1.Unit) {
+		return func(u *v1alpha1.Unit) { u.Spec.Publish.Tags = []string{strings.Repeat("x", bytes)} }
+	}
+	firstTooLarge := sort.Search(1<<18, func(bytes int) bool {
+		padded := next(c.unit, pad(bytes))
+		rendered, err := c.c.configOf(t.Context(), padded, nil, false)
+		require.NoError(t, err)
+		return loadOf(padded, rendered, nil).Size() > fieldpod.Smallest
+	})
+	require.Positive(t, firstTooLarge)
+	c.edit(pad(firstTooLarge - 1))
+	c.run(handover)
+	require.Equal(t, "xs", c.activeRuntimeSize())
+
+	c.hang()
+	c.become(v1alpha1.UnitHolding)
+	c.run(quiet + 2*handover)
+	require.True(t, c.activeRuntimeAnswers())
+	assert.Equal(t, "s", c.activeRuntimeSize())
 }
 
 // Req: P-15, S-03

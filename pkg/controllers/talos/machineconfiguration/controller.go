@@ -4,7 +4,6 @@ package machineconfiguration
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -91,7 +90,7 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 		return
 	}
 	unchanged := before != nil && before.UID == after.UID &&
-		equality.Semantic.DeepEqual(before.Spec, after.Spec) && maps.Equal(before.Labels, after.Labels) &&
+		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
 		equality.Semantic.DeepEqual(before.Status.Approval, after.Status.Approval) &&
 		equality.Semantic.DeepEqual(before.Status.Hardware, after.Status.Hardware) &&
 		before.Status.ObservedEndpoint == after.Status.ObservedEndpoint

@@ -197,13 +197,13 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	return next, r.checkApproval(ctx, next)
 }
 
-// checkApproval asks the server about the role, the disk and the fingerprint of the new machine. It leaves out the settings of the old
+// checkApproval asks the server about the role, the disk and the fingerprint of the new machine. It leaves out the network of the old
 // machine, because the server refuses a host name or an address that two machines have.
 func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
 	values := next.values
-	values.inherited = nil
+	// The labels select the patches of the cluster.
+	values.inherited = &v1alpha1.TalosMachineSpec{NodeLabels: next.values.inherited.NodeLabels}
 	values.hostname = ""
-	values.labels = nil
 	_, err := approveCommand{Target: r.Target}.requestUnblocked(ctx, values.applyTo(next.stored), "")
 	// An interrupted run may have copied patches with such values.
 	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {

@@ -101,7 +101,7 @@ func (r *Room) TooSmall(have, want *corev1.Pod) string {
 	}
 	advice := "Make room for it. Then delete the pod while its Units are Idle"
 	if r.Outgrown(have, want) {
-		advice = "The server replaces it when its Units are Idle"
+		advice = "The server replaces it when no active Unit depends on it"
 	}
 	return fmt.Sprintf("Pod %s has size %s, but needs %s. %s", have.Name, size, fieldpod.DescribeSize(want), advice)
 }

@@ -54,28 +54,28 @@ func (n *Node) advancePodLocked(pod *staticPod) {
 		return
 	}
 
-	// The name of the Node is part of the pod's name, so a kubelet with a new name ends the pod at once.
-	if pod.current.nodeName == n.system.kubelet.nodeName {
-		if reflect.DeepEqual(pod.current.podSpec, pod.wanted) {
-			pod.replacedAt = time.Time{}
+	// The name of the Node is part of the pod's name, but not of its UID. So the container survives a new name.
+	pod.current.nodeName = n.system.kubelet.nodeName
 
-			return
-		}
+	if reflect.DeepEqual(pod.current.podSpec, pod.wanted) {
+		pod.replacedAt = time.Time{}
 
-		if pod.replacedAt.IsZero() {
-			pod.replacedAt = n.wakeAfterLocked(n.options.PodDelay)
-		}
+		return
+	}
 
-		if !n.reachedLocked(pod.replacedAt) {
-			return
-		}
+	if pod.replacedAt.IsZero() {
+		pod.replacedAt = n.wakeAfterLocked(n.options.PodDelay)
+	}
+
+	if !n.reachedLocked(pod.replacedAt) {
+		return
 	}
 
 	n.restarts[pod.current.program]++
 	n.logf("ends the pod %s", pod.current.program)
 
 	next := n.createPodLocked(pod.wanted, n.options.PodStart)
-	if next != nil && next.name() == pod.current.name() {
+	if next != nil {
 		next.startTime = pod.current.startTime
 	}
 

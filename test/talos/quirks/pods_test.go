@@ -165,5 +165,5 @@ func (m *machine) newHostNameIsNewNode(t *testing.T) {
 	getWhen(t, m, k8s.NodenameID, func(node *k8s.Nodename) bool { return node.TypedSpec().Nodename == name })
 	getWhen(t, m, name, func(node *k8s.NodeStatus) bool { return node.TypedSpec().NodeReady })
 	m.waitForReady(t)
-	assert.NotEqual(t, former, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID)
+	assert.Equal(t, former, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID, "static pods keep their containers")
 }

@@ -1,6 +1,7 @@
 package machineconfig
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,7 +44,8 @@ func (c change) checkRendering(ctx context.Context) *field.Error {
 
 // checkExample checks what all machines of a role get.
 func (c change) checkExample(ctx context.Context) *field.Error {
-	switch claims := c.newClaims(); {
+	claims := render.NewClaims(c.after.Claims, c.before.Claims)
+	switch i := slices.IndexFunc(claims, render.Claim.Exclusive); {
 	case c.afterErr != nil:
 		invalid := c.checkRendering(ctx)
 		if invalid != nil && c.in.Machine.Spec.Role == v1alpha1.RoleWorker {
@@ -54,10 +56,10 @@ func (c change) checkExample(ctx context.Context) *field.Error {
 			return unlessSecretsMayHelp(ctx, c.in, invalid)
 		}
 		return invalid
-	case len(claims) > 0:
-		return invalidPatches(fmt.Sprintf("must not set the same %s for all; set spec.network of each TalosMachine", claims[0].What))
+	case i >= 0:
+		return invalidPatches(fmt.Sprintf("must not set the same %s for all; set spec.network of each TalosMachine", claims[i].What))
 	}
-	return c.checkTaints()
+	return cmp.Or(c.checkUnique(), c.checkTaints())
 }
 
 // checkApproved checks the configuration of an approved machine against its cluster.
@@ -111,7 +113,7 @@ func (c change) runningNetwork() *v1alpha1.ClusterNetwork {
 }
 
 func (c change) checkUnique() *field.Error {
-	claim, other := render.Duplicate(c.newClaims(), c.in)
+	claim, other := render.Duplicate(c.after.Claims, c.before.Claims, c.in)
 	if other == nil {
 		return nil
 	}
@@ -119,12 +121,6 @@ func (c change) checkUnique() *field.Error {
 		Type: field.ErrorTypeDuplicate, Field: claim.FieldIn(&c.in.Machine.Spec), BadValue: claim.Value,
 		Detail: fmt.Sprintf("TalosMachine %s has the same %s; it must be unique in the cluster", other.Name, claim.What),
 	}
-}
-
-func (c change) newClaims() []render.Claim {
-	return slices.DeleteFunc(slices.Clone(c.after.Claims), func(claim render.Claim) bool {
-		return slices.ContainsFunc(c.before.Claims, claim.Same)
-	})
 }
 
 func (c change) checkTaints() *field.Error {

@@ -87,11 +87,11 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 			summary, err := Preview(in)
 			require.NoError(t, err)
 
-			claim, who := Duplicate(summary.Claims, in)
+			claim, who := Duplicate(summary.Claims, nil, in)
 			assert.Nil(t, who, "%v is reported although the other machine is not approved", claim)
 			other.Spec.Approved = ptr.To(true)
 			have := ""
-			if claim, who := Duplicate(summary.Claims, in); who != nil {
+			if claim, who := Duplicate(summary.Claims, nil, in); who != nil {
 				have = claim.FieldIn(&in.Machine.Spec) + " " + claim.Value
 			}
 			assert.Equal(t, tc.want, have)

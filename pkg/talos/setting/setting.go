@@ -88,7 +88,7 @@ func ChangedPaths(a, b []byte) ([]string, error) {
 	}
 	all := maps.Clone(before)
 	maps.Copy(all, after)
-	maps.DeleteFunc(all, func(path string, _ []Setting) bool { return slices.Equal(before[path], after[path]) })
+	maps.DeleteFunc(all, func(path string, _ []Located) bool { return slices.Equal(before[path], after[path]) })
 	return slices.Sorted(maps.Keys(all)), nil
 }
 
@@ -107,9 +107,9 @@ func (s Setting) upToList() string {
 	return path
 }
 
-func byList(text []byte) (map[string][]Setting, error) {
-	out := map[string][]Setting{}
-	_, err := walk(text, func(s Located, _ *yaml.Node) { out[s.upToList()] = append(out[s.upToList()], s.Setting) })
+func byList(text []byte) (map[string][]Located, error) {
+	out := map[string][]Located{}
+	_, err := walk(text, func(s Located, _ *yaml.Node) { out[s.upToList()] = append(out[s.upToList()], s) })
 	return out, err
 }
 

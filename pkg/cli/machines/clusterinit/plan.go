@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
@@ -29,7 +30,7 @@ const (
 	// storePatch creates the folder of artifacts/deploy/local-volume.yaml. It is not a partition, because EPHEMERAL fills the install disk.
 	storePatch = `apiVersion: v1alpha1
 kind: UserVolumeConfig
-name: fieldplane
+name: ` + effect.StoreVolume + `
 volumeType: directory
 `
 )
@@ -171,13 +172,14 @@ func (p plan) validatePatches() error {
 	for _, role := range []v1alpha1.MachineRole{v1alpha1.RoleControlPlane, v1alpha1.RoleWorker} {
 		in.Machine = render.ExampleMachine(role)
 		shared, err := render.Preview(in)
+		exclusive := slices.IndexFunc(shared.Claims, render.Claim.Exclusive)
 		switch {
 		case err != nil && role == v1alpha1.RoleWorker:
 			return fmt.Errorf("--patch is not valid for workers; use --control-plane-patch: %w", err)
 		case err != nil:
 			return fmt.Errorf("a patch is valid only for this machine; use --machine-patch: %w", err)
-		case len(shared.Claims) > 0:
-			return fmt.Errorf("a patch sets the same %s for several machines; use --machine-patch", shared.Claims[0].What)
+		case exclusive >= 0:
+			return fmt.Errorf("a patch sets the same %s for several machines; use --machine-patch", shared.Claims[exclusive].What)
 		case shared.WorkerTaints:
 			return fmt.Errorf("--patch sets machine.nodeTaints, which a %s cannot apply", role)
 		}

@@ -126,7 +126,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	}
 	// Admission checks the same, but two approvals may come at the same time, and Secrets may change.
 	in.Machines = earlier
-	if claim, other := render.Duplicate(render.ClaimsOf(config), in); other != nil {
+	if claim, other := render.Duplicate(render.ClaimsOf(config), nil, in); other != nil {
 		return stop(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
 			claim.FieldIn(&machine.Spec), other.Name, claim.What, claim.Value, claim.What)
 	}

@@ -1,0 +1,120 @@
+package render
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+// Claim is a host name or an address that a configuration gives to its machine.
+type Claim struct {
+	// What is "host name" or "address".
+	What string
+	// Value is a host name without its domain, because that is the name of the Node, or an address without its prefix length.
+	Value string
+	// Prefix is the address with the length of its network. It is not valid for a host name.
+	Prefix netip.Prefix
+	// Shared is true for a virtual or an anycast address. Several machines may share it, but none may have it as its own.
+	Shared bool
+}
+
+// Same reports whether two claims are for the same value, and of the same type.
+func (c Claim) Same(other Claim) bool {
+	return c.What == other.What && c.Value == other.Value && c.Shared == other.Shared
+}
+
+// Exclusive reports whether only one machine may make the claim.
+func (c Claim) Exclusive() bool { return !c.Shared }
+
+// FieldIn returns the field of a machine that makes the claim.
+func (c Claim) FieldIn(spec *v1alpha1.TalosMachineSpec) string {
+	if network := spec.Network; network != nil {
+		if slices.ContainsFunc(appendHostname(nil, network.Hostname), c.Same) {
+			return "spec.network.hostname"
+		}
+		for i, link := range network.Links {
+			for j, address := range link.Addresses {
+				if slices.ContainsFunc(appendAddress(nil, address, false), c.Same) {
+					return fmt.Sprintf("spec.network.links[%d].addresses[%d]", i, j)
+				}
+			}
+		}
+	}
+	return "spec.configPatches"
+}
+
+// LinkKinds returns the kinds of the documents that configure a link with its addresses and routes.
+func LinkKinds() []string {
+	return []string{"LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "DummyLinkConfig", "WireguardConfig"}
+}
+
+// These match the paths of all settings that make a claim. A test compares them with the machinery's types.
+var (
+	hostnamePath = regexp.MustCompile(
+		`^(HostnameConfig\.hostname|machine\.network\.hostname|machine\.kubelet\.extraArgs\.hostname-override(\[\])?)$`)
+	addressPath = regexp.MustCompile(`^(` + strings.Join([]string{
+		`machine\.network\.interfaces\[\](\.vlans\[\])?\.(addresses\[\]|cidr)`,
+		`(` + strings.Join(LinkKinds(), "|") + `)/.*\.addresses\[\]\.address`,
+	}, "|") + `)$`)
+	virtualAddressPath = regexp.MustCompile(`^(machine\.network\.interfaces\[\](\.vlans\[\])?\.vip\.ip|(Layer2|HCloud)VIPConfig/.*\.name)$`)
+)
+
+// ClaimsOf returns the host name and the static and virtual addresses in a configuration.
+func ClaimsOf(config []byte) []Claim {
+	settings, _ := setting.Locate(config)
+	anycast := anycastLinks(settings)
+	var out []Claim
+	for _, s := range settings {
+		switch {
+		case hostnamePath.MatchString(s.Path):
+			out = appendHostname(out, s.Value)
+		case virtualAddressPath.MatchString(s.Path):
+			out = appendAddress(out, s.Value, true)
+		case addressPath.MatchString(s.Path):
+			isOnLink := func(link string) bool { return strings.HasPrefix(s.Location, link) }
+			out = appendAddress(out, s.Value, slices.ContainsFunc(anycast, isOnLink))
+		}
+	}
+	return out
+}
+
+// anycastLinks returns how the locations of addresses begin on the loopback interface and on dummy links.
+func anycastLinks(settings []setting.Located) []string {
+	links := []string{"DummyLinkConfig/", "LinkConfig/lo.addresses["}
+	for _, s := range settings {
+		isLoopback := s.Setting == setting.Setting{Path: "machine.network.interfaces[].interface", Value: "lo"}
+		isDummy := s.Setting == setting.Setting{Path: "machine.network.interfaces[].dummy", Value: "true"}
+		if isLoopback || isDummy {
+			item, _, _ := strings.Cut(s.Location, "]")
+			links = append(links, item+"]")
+		}
+	}
+	return links
+}
+
+func appendHostname(claims []Claim, hostname string) []Claim {
+	if hostname == "" {
+		return claims
+	}
+	name, _, _ := strings.Cut(strings.ToLower(hostname), ".")
+	return append(claims, Claim{What: "host name", Value: name})
+}
+
+// appendAddress appends an address, which may have a prefix length.
+func appendAddress(claims []Claim, text string, shared bool) []Claim {
+	prefix, err := netip.ParsePrefix(text)
+	if err != nil {
+		address, _ := netip.ParseAddr(text)
+		prefix = netip.PrefixFrom(address, address.BitLen())
+	}
+	// A link-local address is only unique on its link.
+	if !prefix.IsValid() || prefix.Addr().IsLinkLocalUnicast() {
+		return claims
+	}
+	return append(claims, Claim{What: "address", Value: prefix.Addr().Unmap().String(), Prefix: prefix, Shared: shared})
+}

@@ -1,10 +1,6 @@
 package v1alpha1
 
-import (
-	"slices"
-
-	"k8s.io/apimachinery/pkg/api/meta"
-)
+import "k8s.io/apimachinery/pkg/api/meta"
 
 // NewFingerprintTrust returns the trust in the certificate with a fingerprint, or nil for an empty fingerprint.
 func NewFingerprintTrust(fingerprint string) *MachineTrust {
@@ -19,22 +15,20 @@ func (t *MachineTrust) HasMode(mode TrustMode) bool {
 	return t != nil && t.Mode == mode
 }
 
-// ConditionsForApprovers returns the conditions of an approved machine that only another approval solves.
-func ConditionsForApprovers() []string {
-	return []string{
-		ConditionFingerprintRequired, ConditionFingerprintMismatch, ConditionInstallDiskNotFound, ConditionInstallDiskChanged,
-		ConditionSharedHardwareNotAccepted, ConditionDuplicateValue,
-	}
+// BlockerForApprover returns the blocker of an approved machine that only another approval solves, or nil.
+func (m *TalosMachine) BlockerForApprover() *Blocker {
+	return FindBlocker(m.Status.Blockers,
+		ReasonFingerprintRequired, ReasonFingerprintMismatch, ReasonInstallDiskNotFound, ReasonInstallDiskChanged,
+		ReasonSharedHardwareNotAccepted, ReasonDuplicateValue)
 }
 
 // AwaitsApproval reports whether the machine needs an approver, for its first approval or for another one.
 func (m *TalosMachine) AwaitsApproval() bool {
-	isTrue := func(condition string) bool { return meta.IsStatusConditionTrue(m.Status.Conditions, condition) }
-	switch approved := m.Spec.Approved != nil && *m.Spec.Approved; {
-	case isTrue(ConditionBackInMaintenance):
+	switch approved := IsApproved(m); {
+	case meta.IsStatusConditionTrue(m.Status.Conditions, ConditionBackInMaintenance):
 		return approved || m.Spec.Rejected == nil
 	case approved:
-		return slices.ContainsFunc(ConditionsForApprovers(), isTrue)
+		return m.BlockerForApprover() != nil
 	default:
 		return m.Spec.Rejected == nil && m.Status.Phase == MachinePending
 	}

@@ -43,7 +43,17 @@ func (c *Consent) covers(reason string, required *Consent) bool {
 
 // BlockedBy reports whether a blocker has a reason.
 func (a *Assessment) BlockedBy(reason string) bool {
-	return slices.ContainsFunc(a.Blockers, func(blocker Blocker) bool { return blocker.Reason == reason })
+	return FindBlocker(a.Blockers, reason) != nil
+}
+
+// FindBlocker returns the first blocker or warning with one of the reasons, or nil.
+func FindBlocker(blockers []Blocker, reasons ...string) *Blocker {
+	for i := range blockers {
+		if slices.Contains(reasons, blockers[i].Reason) {
+			return &blockers[i]
+		}
+	}
+	return nil
 }
 
 // OverridableBlockers returns the blockers that wait for consent.

@@ -24,7 +24,7 @@ const (
 	ConditionRendered = "Rendered"
 	// ConditionConfigured is True when the machine took its configuration. Otherwise the reason names the problem.
 	ConditionConfigured = "Configured"
-	// ConditionUpToDate is True when the machine runs the configuration that the server renders for it now, and the versions in it.
+	// ConditionUpToDate is True when the configuration that the server renders for the machine now is observed in effect.
 	ConditionUpToDate = "UpToDate"
 	// ConditionDrifted is True when the machine runs another configuration than the server sent.
 	ConditionDrifted = "Drifted"
@@ -34,7 +34,8 @@ const (
 	ConditionTaintsApplied = "TaintsApplied"
 )
 
-// Condition types that a TalosMachine has, with status True, only while the problem exists.
+// Condition types that a TalosMachine has, with status True, only while the problem exists. All other problems are in
+// status.blockers and status.warnings.
 const (
 	// ConditionPaused means that spec.paused of the cluster stops all work on the machine. It replaces Ready.
 	ConditionPaused = "Paused"
@@ -46,36 +47,10 @@ const (
 	ConditionBackInMaintenance = "BackInMaintenance"
 	// ConditionApprovalLapsed means that the approval came from a snapshot and is void. Approve or reject the machine again.
 	ConditionApprovalLapsed = "ApprovalLapsed"
-	// ConditionNodeAmbiguous means that several Nodes have the machine's UUID, so the server binds it to none of them.
-	ConditionNodeAmbiguous = "NodeAmbiguous"
-	// ConditionIdentityMismatch means that another machine answers at the machine's address.
-	ConditionIdentityMismatch = "IdentityMismatch"
 	// ConditionRenderFailed means that the server cannot render the configuration.
 	ConditionRenderFailed = "RenderFailed"
-	// ConditionBundleNotFound means that the Secret with the cluster's secrets bundle does not exist.
-	ConditionBundleNotFound = "BundleNotFound"
-	// ConditionBundleInvalid means that the cluster's secrets bundle is incomplete or unreadable.
-	ConditionBundleInvalid = "BundleInvalid"
 	// ConditionBundleNotForThisCluster means that the Secret's label names another cluster.
 	ConditionBundleNotForThisCluster = "BundleNotForThisCluster"
-	// ConditionFingerprintRequired means that the approval needs the fingerprint of the machine's certificate.
-	ConditionFingerprintRequired = "FingerprintRequired"
-	// ConditionFingerprintMismatch means that the machine's certificate does not have the accepted fingerprint.
-	ConditionFingerprintMismatch = "FingerprintMismatch"
-	// ConditionSharedHardwareNotAccepted means that the machine shares hardware and spec.acceptSharedHardware is not set.
-	ConditionSharedHardwareNotAccepted = "SharedHardwareNotAccepted"
-	// ConditionDuplicateValue means that another machine of the cluster has the same hostname or address.
-	ConditionDuplicateValue = "DuplicateValue"
-	// ConditionInstallDiskNotFound means that the machine does not have the install disk.
-	ConditionInstallDiskNotFound = "InstallDiskNotFound"
-	// ConditionInstallDiskChanged means that the install disk is another one than at the approval.
-	ConditionInstallDiskChanged = "InstallDiskChanged"
-	// ConditionUnreachable means that the machine does not answer.
-	ConditionUnreachable = "Unreachable"
-	// ConditionConfigurationRefused means that the machine refused its configuration.
-	ConditionConfigurationRefused = "ConfigurationRefused"
-	// ConditionOutcomeUnknown means that the connection broke while the server sent the configuration.
-	ConditionOutcomeUnknown = "OutcomeUnknown"
 )
 
 // CauseMachineSilent is in the details of a server error if the machine did not answer the server.

@@ -1,7 +1,9 @@
 package v1alpha1
 
+import "slices"
+
 // MaintenanceLabel marks a Node that the server empties for an operation. Runtimes and probes leave such a Node and avoid it, also when
-// it is not cordoned.
+// it is not cordoned. It is also the key of the taint that closes the Node of fieldplane's server, which tolerates it.
 const MaintenanceLabel = "fieldplane.dev/maintenance"
 
 // Underway reports whether an operation has begun and has not failed. Only one machine of a cluster has such an operation.
@@ -14,19 +16,29 @@ func (o *MachineOperation) Removes() bool {
 	return o != nil && (o.Type == OperationReset || o.Type == OperationReplace)
 }
 
-// RebootRequested reports whether a requested reboot waits or is in progress. A request that has failed, or that is older than the
-// approval or the change, does not count.
-func (m *TalosMachine) RebootRequested() bool {
-	update := m.Status.Update
-	request := m.Status.Reboot
-	approval := m.Status.Approval
-	switch {
-	case update == nil || request == nil || request.Hash != update.Hash || request.RequestedAt == nil || request.CompletedAt != nil:
-		return false
-	case update.IntendedAt != nil:
-		return true
-	case request.IntendedAt != nil:
-		return false
+// Requested reports whether a user has requested the operation. The server plans all others by itself.
+func (o *MachineOperation) Requested() bool {
+	return o.Removes() || o.Is(OperationReboot)
+}
+
+// Is reports whether there is an operation, and it has a type.
+func (o *MachineOperation) Is(kind OperationType) bool { return o != nil && o.Type == kind }
+
+// In reports whether there is an operation, and it is in one of the steps.
+func (o *MachineOperation) In(steps ...OperationStep) bool { return o != nil && slices.Contains(steps, o.Step) }
+
+// ConfigHash returns the hash of the configuration that the operation gives its machine, or "".
+func (o *MachineOperation) ConfigHash() string {
+	if o == nil || o.Change == nil {
+		return ""
 	}
-	return !request.RequestedAt.Before(update.DetectedAt) && (approval == nil || !request.RequestedAt.Before(&approval.ApprovedAt))
+	return o.Change.ConfigHash
+}
+
+// Outage returns what the operation of a cluster takes from the plant now, or nil.
+func (c *TalosCluster) Outage() *Outage {
+	if c == nil || c.Status.Lock == nil {
+		return nil
+	}
+	return c.Status.Lock.Outage
 }

@@ -102,13 +102,13 @@ const (
 	ReasonDenied             = "Denied"
 )
 
-// Reasons of UpToDate of a TalosMachine.
+// Reasons of UpToDate of a TalosMachine. It also uses OperationFailed.
 const (
 	ReasonUpToDate         = "UpToDate"
 	ReasonNotAnswering     = "NotAnswering"
 	ReasonAnswersElsewhere = "AnswersElsewhere"
 	ReasonRebootRequired   = "RebootRequired"
-	ReasonRebootFailed     = "RebootFailed"
+	ReasonChangeRefused    = "ChangeRefused"
 	ReasonWaitingForLock   = "WaitingForLock"
 	ReasonWaitingForHealth = "WaitingForHealth"
 	ReasonUpdating         = "Updating"
@@ -118,7 +118,6 @@ const (
 	ReasonNetworkChanged   = "NetworkChanged"
 	ReasonImagePullFailed  = "ImagePullFailed"
 	ReasonWaitingForUnits  = "WaitingForUnits"
-	ReasonWaitingForDrain  = "WaitingForDrain"
 	ReasonTalosDiffers     = "TalosDiffers"
 )
 
@@ -159,8 +158,9 @@ const (
 	ReasonConsentChanged     = "ConsentChanged"
 )
 
-// Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, WaitingForDrain and NotAnswering.
+// Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, Updating and NotAnswering.
 const (
+	ReasonWaitingForDrain = "WaitingForDrain"
 	ReasonUnitMoves          = "UnitMoves"
 	ReasonUnitNeedsMachine   = "UnitNeedsMachine"
 	ReasonHoldUnavailable    = "HoldUnavailable"
@@ -177,7 +177,7 @@ const (
 	ReasonRequestFailed      = "RequestFailed"
 )
 
-// Reasons of BackInMaintenance, NodeAmbiguous and ApprovalLapsed of a TalosMachine.
+// Reasons of BackInMaintenance, of a warning, and of ApprovalLapsed of a TalosMachine.
 const (
 	ReasonAnswersInMaintenance = "AnswersInMaintenance"
 	ReasonSeveralNodes         = "SeveralNodes"

@@ -19,7 +19,7 @@ type Assessment struct {
 	RequiredConsent *Consent `json:"requiredConsent,omitempty" protobuf:"bytes,3,opt,name=requiredConsent"`
 }
 
-// Blocker is one reason why an operation or an upgrade cannot go on. In a list of warnings, it does not block.
+// Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.
 type Blocker struct {
 	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
 	// +k8s:required

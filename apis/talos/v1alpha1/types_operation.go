@@ -10,12 +10,12 @@ import (
 type OperationType string
 
 const (
+	// OperationConfigure sends a changed configuration that needs no reboot.
+	OperationConfigure OperationType = "Configure"
 	// OperationUpgrade installs another version of Talos and reboots.
 	OperationUpgrade OperationType = "Upgrade"
-	// OperationReboot reboots into a waiting configuration.
+	// OperationReboot reboots the machine, into its waiting configuration if it has one.
 	OperationReboot OperationType = "Reboot"
-	// OperationRestartAPIServer restarts the only Kubernetes API server of the host cluster, for another version or setting.
-	OperationRestartAPIServer OperationType = "RestartAPIServer"
 	// OperationReset removes the machine from its cluster and erases its configuration and data.
 	OperationReset OperationType = "Reset"
 	// OperationReplace removes a dead machine from its cluster.
@@ -30,6 +30,10 @@ type OperationStep string
 const (
 	// StepWaiting: the operation has not begun. The message shows what it waits for.
 	StepWaiting OperationStep = "Waiting"
+	// StepChecking: the server checks the Units for the last time before it sends a configuration.
+	StepChecking OperationStep = "Checking"
+	// StepApplying: the machine gets its configuration, or has it and is not healthy with it yet.
+	StepApplying OperationStep = "Applying"
 	// StepInstalling: the machine pulls and installs Talos. Its pods keep running.
 	StepInstalling OperationStep = "Installing"
 	// StepDraining: the pods leave the Node.
@@ -44,14 +48,15 @@ const (
 	StepFailed OperationStep = "Failed"
 )
 
-// MachineOperation is work that takes a running machine out of service.
+// MachineOperation is work that can disturb a running machine.
 type MachineOperation struct {
 	// Unique id of the operation. A ConsentRequest names it.
 	ID string `json:"id" protobuf:"bytes,12,opt,name=id"`
-	// Upgrade, Reboot, RestartAPIServer, Reset or Replace.
+	// Configure, Upgrade, Reboot, Reset or Replace.
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
-	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.
+	// Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or
+	// Failed. The server stores a step before it begins.
 	// +k8s:required
 	Step OperationStep `json:"step" protobuf:"bytes,2,opt,name=step,casttype=OperationStep"`
 	// What the operation does or waits for. After a failure: what to do.
@@ -72,6 +77,10 @@ type MachineOperation struct {
 	// +optional
 	// +k8s:optional
 	Upgrade *MachineUpgrade `json:"upgrade,omitempty" protobuf:"bytes,7,opt,name=upgrade"`
+	// Configuration that the machine gets. A reboot has it only if one waits for the reboot.
+	// +optional
+	// +k8s:optional
+	Change *MachineChange `json:"change,omitempty" protobuf:"bytes,13,opt,name=change"`
 	// Boot id of the machine's kernel before the reboot.
 	// +optional
 	// +k8s:optional
@@ -82,6 +91,52 @@ type MachineOperation struct {
 	Consent *Consent `json:"consent,omitempty" protobuf:"bytes,10,opt,name=consent"`
 	// What the operation waits for, and its effects.
 	Assessment `json:",inline" protobuf:"bytes,11,opt,name=assessment"`
+}
+
+// MachineChange is a change of a running machine's configuration.
+type MachineChange struct {
+	// SHA-256 of the new configuration.
+	ConfigHash string `json:"configHash" protobuf:"bytes,1,opt,name=configHash"`
+	// Whether static pods of the control plane restart. The change is then done only when
+	// the Kubernetes API shows the new pods.
+	// +optional
+	// +k8s:optional
+	RestartsControlPlane bool `json:"restartsControlPlane,omitempty" protobuf:"varint,2,opt,name=restartsControlPlane"`
+	// Whether the machine was unhealthy before. A repair that fails does not stop other repairs.
+	// +optional
+	// +k8s:optional
+	Repair bool `json:"repair,omitempty" protobuf:"varint,3,opt,name=repair"`
+	// Since when the machine is healthy with the new configuration.
+	// +optional
+	// +k8s:optional
+	HealthySince *metav1.Time `json:"healthySince,omitempty" protobuf:"bytes,4,opt,name=healthySince"`
+}
+
+// ClusterLock names the only operation of a cluster that may disturb a machine.
+type ClusterLock struct {
+	// Name of the TalosMachine.
+	MachineName string `json:"machineName" protobuf:"bytes,1,opt,name=machineName"`
+	// Value of status.operation.id of the machine.
+	OperationID string `json:"operationID" protobuf:"bytes,2,opt,name=operationID"`
+	// When the operation got the lock.
+	AcquiredAt metav1.Time `json:"acquiredAt" protobuf:"bytes,3,opt,name=acquiredAt"`
+	// What the plant loses. It is set from the last check of the Units until the operation
+	// ends or fails. Meanwhile the Units that need it cannot start.
+	// +optional
+	// +k8s:optional
+	Outage *Outage `json:"outage,omitempty" protobuf:"bytes,4,opt,name=outage"`
+}
+
+// Outage is the part of the host cluster that an operation stops.
+type Outage struct {
+	// Node that stops. Absent if all pods keep running.
+	// +optional
+	// +k8s:optional
+	NodeName string `json:"nodeName,omitempty" protobuf:"bytes,1,opt,name=nodeName"`
+	// Whether fieldplane's server or the Kubernetes API stops, so that no Unit can get a HOLD.
+	// +optional
+	// +k8s:optional
+	HoldUnavailable bool `json:"holdUnavailable,omitempty" protobuf:"varint,2,opt,name=holdUnavailable"`
 }
 
 // MachineUpgrade is an upgrade of Talos on one machine.
@@ -102,10 +157,6 @@ type MachineUpgrade struct {
 	// +optional
 	// +k8s:optional
 	Schematic string `json:"schematic,omitempty" protobuf:"bytes,4,opt,name=schematic"`
-	// Value of the cluster's spec.upgrade.attempt at which the upgrade began.
-	// +optional
-	// +k8s:optional
-	Attempt int32 `json:"attempt,omitempty" protobuf:"varint,5,opt,name=attempt"`
 }
 
 // Consent has the effects that a user accepts for one operation.

@@ -187,6 +187,10 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	Backup *BackupStatus `json:"backup,omitempty" protobuf:"bytes,8,opt,name=backup"`
+	// The operation that is underway. Absent if there is none.
+	// +optional
+	// +k8s:optional
+	Lock *ClusterLock `json:"lock,omitempty" protobuf:"bytes,9,opt,name=lock"`
 }
 
 // ClusterBootstrap is the bootstrap of a cluster's etcd. It happens once.

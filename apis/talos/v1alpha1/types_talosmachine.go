@@ -451,14 +451,21 @@ type TalosMachineStatus struct {
 	// +k8s:listType=map
 	// +k8s:listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty" patchStrategy:"merge" patchMergeKey:"type" protobuf:"bytes,10,rep,name=conditions"`
-	// A change of the running machine's configuration that is in progress or waits.
+	// Why the machine does not get its configuration, the first or a changed one. An operation
+	// has its own blockers.
 	// +optional
 	// +k8s:optional
-	Update *MachineUpdate `json:"update,omitempty" protobuf:"bytes,11,opt,name=update"`
-	// The last reboot that a user requested.
+	// +listType=atomic
+	Blockers []Blocker `json:"blockers,omitempty" protobuf:"bytes,20,rep,name=blockers"`
+	// Findings that block no configuration, such as several Nodes with the machine's UUID.
 	// +optional
 	// +k8s:optional
-	Reboot *MachineRebootStatus `json:"reboot,omitempty" protobuf:"bytes,12,opt,name=reboot"`
+	// +listType=atomic
+	Warnings []Blocker `json:"warnings,omitempty" protobuf:"bytes,21,rep,name=warnings"`
+	// SHA-256 of a changed configuration that waits for a request to talosmachines/reboot.
+	// +optional
+	// +k8s:optional
+	PendingConfigHash string `json:"pendingConfigHash,omitempty" protobuf:"bytes,22,opt,name=pendingConfigHash"`
 	// Kubernetes version that the machine was last seen to run: that of the API server on
 	// a control plane machine, that of the kubelet on a worker.
 	// +optional
@@ -478,7 +485,7 @@ type TalosMachineStatus struct {
 	// +k8s:optional
 	// +listType=atomic
 	ManagedTaints []string `json:"managedTaints,omitempty" protobuf:"bytes,16,rep,name=managedTaints"`
-	// An upgrade, reboot, reset or replacement that waits, runs or has failed.
+	// A change, upgrade, reboot, reset or replacement that waits, runs or has failed.
 	// +optional
 	// +k8s:optional
 	Operation *MachineOperation `json:"operation,omitempty" protobuf:"bytes,17,opt,name=operation"`
@@ -509,56 +516,6 @@ type ClusterNetwork struct {
 	// +optional
 	// +k8s:optional
 	DNSDomain string `json:"dnsDomain,omitempty" protobuf:"bytes,3,opt,name=dnsDomain"`
-}
-
-// MachineUpdate is a change of a running machine's configuration.
-type MachineUpdate struct {
-	// SHA-256 of the new configuration.
-	// +optional
-	// +k8s:optional
-	Hash string `json:"hash,omitempty" protobuf:"bytes,1,opt,name=hash"`
-	// When the server found that the machine needs the new configuration.
-	// +optional
-	// +k8s:optional
-	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,2,opt,name=detectedAt"`
-	// Whether the change needs a reboot, according to a dry run. It then waits for a
-	// request to talosmachines/reboot.
-	// +optional
-	// +k8s:optional
-	RebootRequired bool `json:"rebootRequired,omitempty" protobuf:"varint,3,opt,name=rebootRequired"`
-	// When the transfer was recorded, before it began.
-	// +optional
-	// +k8s:optional
-	IntendedAt *metav1.Time `json:"intendedAt,omitempty" protobuf:"bytes,4,opt,name=intendedAt"`
-	// When the machine accepted the configuration.
-	// +optional
-	// +k8s:optional
-	AppliedAt *metav1.Time `json:"appliedAt,omitempty" protobuf:"bytes,5,opt,name=appliedAt"`
-}
-
-// MachineRebootStatus is a reboot that a user requested.
-type MachineRebootStatus struct {
-	// When the reboot was requested.
-	// +optional
-	// +k8s:optional
-	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,1,opt,name=requestedAt"`
-	// Authenticated user who requested the reboot.
-	// +optional
-	// +k8s:optional
-	RequestedBy string `json:"requestedBy,omitempty" protobuf:"bytes,2,opt,name=requestedBy"`
-	// SHA-256 of the configuration for which the reboot was requested. Another
-	// configuration needs a new request.
-	// +optional
-	// +k8s:optional
-	Hash string `json:"hash,omitempty" protobuf:"bytes,3,opt,name=hash"`
-	// When the reboot was recorded, before it began.
-	// +optional
-	// +k8s:optional
-	IntendedAt *metav1.Time `json:"intendedAt,omitempty" protobuf:"bytes,4,opt,name=intendedAt"`
-	// When the machine was back with the new configuration.
-	// +optional
-	// +k8s:optional
-	CompletedAt *metav1.Time `json:"completedAt,omitempty" protobuf:"bytes,5,opt,name=completedAt"`
 }
 
 // MachineHardware is the hardware that an approver should compare.
@@ -690,6 +647,10 @@ type MachineConfiguration struct {
 	// +optional
 	// +k8s:optional
 	AppliedAt *metav1.Time `json:"appliedAt,omitempty" protobuf:"bytes,4,opt,name=appliedAt"`
+	// When the machine refused the configuration. It is sent again only after a later approval.
+	// +optional
+	// +k8s:optional
+	RefusedAt *metav1.Time `json:"refusedAt,omitempty" protobuf:"bytes,7,opt,name=refusedAt"`
 	// SHA-256 of the secrets bundle that the configuration contains.
 	// +optional
 	// +k8s:optional
@@ -703,9 +664,9 @@ type MachineConfiguration struct {
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
-// RebootRequest requests that a TalosMachine reboots into its waiting configuration.
-// POST it to talosmachines/reboot. It is not stored; the machine's status.reboot
-// shows its progress.
+// RebootRequest requests that a TalosMachine reboots, into its waiting configuration if
+// it has one. POST it to talosmachines/reboot. It is not stored; status.operation of the
+// machine shows the progress.
 type RebootRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.
@@ -720,7 +681,7 @@ type RebootRequest struct {
 // RebootRequestSpec defines the requested reboot.
 type RebootRequestSpec struct {
 	// SHA-256 of the configuration to reboot into, from the machine's
-	// status.update.hash. Default: the waiting configuration.
+	// status.pendingConfigHash. Default: the waiting configuration, if any.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
@@ -734,11 +695,11 @@ type RebootRequestSpec struct {
 
 // RebootRequestStatus is the result of a request for a reboot.
 type RebootRequestStatus struct {
-	// When the reboot was requested.
+	// Value of status.operation.id of the machine.
 	// +optional
 	// +k8s:optional
-	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,1,opt,name=requestedAt"`
-	// SHA-256 of the configuration that the machine will reboot into.
+	OperationID string `json:"operationID,omitempty" protobuf:"bytes,1,opt,name=operationID"`
+	// SHA-256 of the configuration that the machine will reboot into. Absent if it keeps its configuration.
 	// +optional
 	// +k8s:optional
 	Hash string `json:"hash,omitempty" protobuf:"bytes,2,opt,name=hash"`

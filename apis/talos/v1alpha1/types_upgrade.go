@@ -14,7 +14,8 @@ type ClusterUpgrade struct {
 	// +k8s:maxLength=32
 	TalosVersion string `json:"talosVersion,omitempty" protobuf:"bytes,1,opt,name=talosVersion"`
 	// Stops upgrades before the next machine. A machine that has begun finishes, and
-	// all other work goes on. spec.paused stops all work at once.
+	// all other work goes on. spec.paused stops all work at once. The end of this pause
+	// also resumes an upgrade that has failed.
 	// +optional
 	// +k8s:optional
 	PauseBeforeNextMachine bool `json:"pauseBeforeNextMachine,omitempty" protobuf:"varint,2,opt,name=pauseBeforeNextMachine"`
@@ -24,11 +25,6 @@ type ClusterUpgrade struct {
 	// +listType=atomic
 	// +k8s:maxItems=16
 	Windows []MaintenanceWindow `json:"windows,omitempty" protobuf:"bytes,3,rep,name=windows"`
-	// Increase this number to repeat a step that has failed.
-	// +optional
-	// +k8s:optional
-	// +k8s:minimum=0
-	Attempt int32 `json:"attempt,omitempty" protobuf:"varint,4,opt,name=attempt"`
 }
 
 // Weekday is a day of the week.
@@ -134,10 +130,6 @@ type UpgradeProgress struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,7,opt,name=message"`
-	// Value of spec.upgrade.attempt at which the step began.
-	// +optional
-	// +k8s:optional
-	Attempt int32 `json:"attempt,omitempty" protobuf:"varint,8,opt,name=attempt"`
 	// When the upgrade began.
 	// +optional
 	// +k8s:optional

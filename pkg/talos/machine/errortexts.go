@@ -17,6 +17,8 @@ var (
 	onlyMember   = regexp.MustCompile(`only one member$`)
 	// pullNoise matches the parts of a message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
 	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
+	// serviceExit matches the end of a service's event with the exit code and the last line of the log.
+	serviceExit = regexp.MustCompile(`(?s)\b(exit code|exit status|signal:) .*`)
 	// diffStart matches the beginning of a diff of configurations.
 	diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)
 )
@@ -31,6 +33,9 @@ func etcdRefusesUpgrade(err error) bool { return etcdRefusal.MatchString(client.
 
 // isOnlyMember reports whether etcd has no other member that could lead.
 func isOnlyMember(err error) bool { return onlyMember.MatchString(client.Status(err).Message()) }
+
+// isMissingFile reports whether a node lacks a file or a directory.
+func isMissingFile(err error) bool { return strings.Contains(client.Status(err).Message(), "no such file or directory") }
 
 // installerProblem is why a node could not pull or start an installer image.
 type installerProblem struct {

@@ -105,6 +105,8 @@ func (s *session) etcdHasData(ctx context.Context) (bool, error) {
 			return false, nil
 		case errors.Is(err, io.EOF):
 			return false, errNoDirectory
+		case isMissingFile(err):
+			return false, errNoDirectoryYet
 		case err != nil:
 			return false, err
 		case entry.GetError() != "" || entry.GetMetadata().GetError() != "":
@@ -116,7 +118,10 @@ func (s *session) etcdHasData(ctx context.Context) (bool, error) {
 	}
 }
 
-var errNoDirectory = errors.New("the node cannot read etcd's data directory")
+var (
+	errNoDirectory    = errors.New("the node cannot read etcd's data directory")
+	errNoDirectoryYet = errors.New("the node installs Talos or starts, and has no directory for etcd yet")
+)
 
 func (s *session) Bootstrap(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -55,7 +55,7 @@ const (
 // Role returns the lowest role that an operation needs.
 func (o Op) Role() Role {
 	switch o {
-	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap, OpArguments, OpManifests,
+	case OpConfiguration, OpNextConfiguration, OpTry, OpApply, OpBootstrap, OpArguments, OpManifests, OpPrograms,
 		OpBootID, OpInstall, OpUpgrade, OpPowerCycle, OpReset, OpForfeitLeadership, OpRemoveEtcdMember:
 		return RoleAdmin
 	case OpReboot, OpPull, OpEtcdSnapshot:
@@ -89,6 +89,8 @@ type Client interface {
 	Identity(ctx context.Context) (maintenance.Hardware, error)
 	// Status reads the node's status. Needs RoleReader.
 	Status(ctx context.Context) (Status, error)
+	// Programs reads which static pods the node should run, and which services and pods have failed. Needs RoleAdmin.
+	Programs(ctx context.Context) (Programs, error)
 	// Configuration reads the running configuration as YAML without comments. It contains secrets. Documents of a newer Talos
 	// are at the end and unchanged. Needs RoleAdmin.
 	Configuration(ctx context.Context) ([]byte, error)
@@ -150,8 +152,10 @@ type Image struct {
 	System bool
 }
 
-// The stages of a node that is up.
+// Stages of a node.
 const (
+	// StageInstalling is the stage in which a node writes Talos to its disk. It already has the certificate of its cluster.
+	StageInstalling = "installing"
 	// StageBooting is the stage before all services run. Without etcd a control plane stays in it.
 	StageBooting = "booting"
 	// StageRunning is the stage of a node that has started completely.

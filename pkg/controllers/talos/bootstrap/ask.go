@@ -51,7 +51,7 @@ type etcdReport struct {
 }
 
 // ask asks machines for their etcd. It limits the number at the same time and the time for each.
-func (c *Controller) ask(ctx context.Context, subjects []subject, bundle *secrets.Bundle, atOnce int, each time.Duration) []etcdReport {
+func (b *Bootstrapper) ask(ctx context.Context, subjects []subject, bundle *secrets.Bundle, atOnce int, each time.Duration) []etcdReport {
 	var (
 		asking  panics.Group
 		reports = make([]etcdReport, len(subjects))
@@ -63,7 +63,7 @@ func (c *Controller) ask(ctx context.Context, subjects []subject, bundle *secret
 			defer func() { <-places }()
 			askCtx, cancel := context.WithTimeout(ctx, each)
 			defer cancel()
-			reports[i] = c.askOne(askCtx, s, bundle)
+			reports[i] = b.askOne(askCtx, s, bundle)
 		})
 	}
 	asking.Wait()
@@ -71,10 +71,10 @@ func (c *Controller) ask(ctx context.Context, subjects []subject, bundle *secret
 }
 
 // askOne tries all addresses of a machine.
-func (c *Controller) askOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
+func (b *Bootstrapper) askOne(ctx context.Context, s subject, bundle *secrets.Bundle) etcdReport {
 	best := etcdReport{subject: s, detail: "it has no address"}
 	for i, addr := range s.addresses {
-		session, got := c.connect(ctx, s, addr, machine.Access{Bundle: bundle, Role: machine.RoleReader})
+		session, got := b.connect(ctx, s, addr, machine.Access{Bundle: bundle, Role: machine.RoleReader})
 		if session != nil {
 			got = etcdOf(ctx, session, got, bundle)
 			session.Close()
@@ -90,11 +90,11 @@ func (c *Controller) askOne(ctx context.Context, s subject, bundle *secrets.Bund
 }
 
 // connect opens a session with a machine. The session is nil if the machine does not answer at the address.
-func (c *Controller) connect(ctx context.Context, s subject, addr netip.Addr, access machine.Access) (machine.Client, etcdReport) {
+func (b *Bootstrapper) connect(ctx context.Context, s subject, addr netip.Addr, access machine.Access) (machine.Client, etcdReport) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	got := etcdReport{subject: s, address: addr}
-	session, err := machine.Connect(ctx, c.Dial, machines.Target(addr), s.uuid, access)
+	session, err := machine.Connect(ctx, b.Dial, machines.Target(addr), s.uuid, access)
 	if err != nil {
 		got.state = stateOf(err)
 		got.detail = explain(err, access.Bundle)

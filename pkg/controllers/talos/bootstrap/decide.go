@@ -172,6 +172,9 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 			"control plane %s does not answer and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
 	}
 
+	if found := filter(reports, func(report etcdReport) bool { return report.state == etcdUnknown && report.installing }); len(found) > 0 {
+		return wait(v1alpha1.ReasonAwaitingControlPlane, "control plane %s installs Talos", names(found)), true
+	}
 	// The machine has a certificate of the cluster, and may have an etcd that does not run.
 	if found := filter(reports, func(report etcdReport) bool { return report.state == etcdUnknown }); len(found) > 0 {
 		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s does not report yet whether it has an etcd: %s",

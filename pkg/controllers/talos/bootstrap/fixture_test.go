@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	clientretry "k8s.io/client-go/util/retry"
@@ -28,7 +30,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	sourcewatch "github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -230,7 +235,7 @@ func (w *fixture) run() {
 
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logger))
 	factory := informers.NewSharedInformerFactory(w.api.Fake, 0)
-	controller := New(Options{
+	bootstrapper := New(Options{
 		Dependencies: fleet.Dependencies{
 			Client:   w.api,
 			Clusters: caches.Of(factory.Talos().V1alpha1().TalosClusters()),
@@ -244,12 +249,34 @@ func (w *fixture) run() {
 
 	factory.Start(ctx.Done())
 	done := make(chan error, 1)
-	go func() { done <- controller.Run(ctx) }()
+	go func() { done <- runSteps(ctx, bootstrapper) }()
 	w.stops = append(w.stops, sync.OnceFunc(func() {
 		cancel()
 		assert.NoError(w.t, <-done, "Run")
 		factory.Shutdown()
 	}))
+}
+
+// runSteps stands in for package taloscluster. It repeats a step after its pause, and when the spec of a cluster or a machine changes.
+func runSteps(ctx context.Context, b *Bootstrapper) error {
+	queue := work.NewQueue("bootstrap", time.Second, 30*time.Second, b.Clock)
+	sources := []sourcewatch.Source{
+		sourcewatch.OnChange(b.Clusters, func(before, after *v1alpha1.TalosCluster) {
+			if after != nil && (!sourcewatch.SameSpec(before, after) || before.Status.BundleHash != after.Status.BundleHash) {
+				queue.Add(work.Key(after))
+			}
+		}),
+		sourcewatch.OnChange(b.Machines, func(before, after *v1alpha1.TalosMachine) {
+			m := cmp.Or(after, before)
+			queue.Add(types.NamespacedName{Namespace: m.Namespace, Name: m.Spec.ClusterRef.Name})
+		}),
+	}
+	step := func(ctx context.Context, key types.NamespacedName) (work.Again, error) {
+		pause, err := b.Step(ctx, key, b.Machines.In(key.Namespace), "")
+		return work.After(pause), err
+	}
+	return work.Run(ctx, queue, sources,
+		work.Workers{Object: failure.TalosCluster.Named, Count: 1, Timeout: 5 * time.Minute, Reconcile: step})
 }
 
 func (w *fixture) stop() {

@@ -27,10 +27,10 @@ type attempt struct {
 
 // send opens a connection, verifies that the machine is the right one and has no etcd, records the planned bootstrap, and sends the request
 // on the same connection.
-func (c *Controller) send(ctx context.Context, a attempt) (progress, error) {
+func (b *Bootstrapper) send(ctx context.Context, a attempt) (progress, error) {
 	connectCtx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	session, got := c.connect(connectCtx, a.target.subject, a.target.address, machine.Access{Bundle: a.secrets, Role: machine.RoleAdmin})
+	session, got := b.connect(connectCtx, a.target.subject, a.target.address, machine.Access{Bundle: a.secrets, Role: machine.RoleAdmin})
 	if session != nil {
 		defer session.Close()
 		got = etcdOf(connectCtx, session, got, a.secrets)
@@ -41,19 +41,19 @@ func (c *Controller) send(ctx context.Context, a attempt) (progress, error) {
 	}
 	// The machine had no etcd a moment ago. Only the current answer counts.
 	if session == nil || got.state != noEtcd {
-		if decided := c.decide(a.cluster, []etcdReport{got}, a.hash); decided.target == nil {
+		if decided := b.decide(a.cluster, []etcdReport{got}, a.hash); decided.target == nil {
 			return decided.progress, nil
 		}
 		return wait(v1alpha1.ReasonEtcdUnknown, "control plane %s at %s gave two different answers about its etcd", got.name, got.address).
 			progress, nil
 	}
 
-	intent, err := c.intend(ctx, a)
+	intent, err := b.intend(ctx, a)
 	if err != nil {
 		return progress{}, err
 	}
-	if stopped, err := c.stillApproved(ctx, a); err != nil || stopped != nil {
-		c.failedIntents.add(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
+	if stopped, err := b.stillApproved(ctx, a); err != nil || stopped != nil {
+		b.failedIntents.add(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
 		if err != nil {
 			return progress{}, err
 		}
@@ -62,20 +62,20 @@ func (c *Controller) send(ctx context.Context, a attempt) (progress, error) {
 
 	sendCtx, cancelSend := context.WithTimeout(ctx, sendTimeout)
 	defer cancelSend()
-	if age := c.Clock.Since(intent.Status.Bootstrap.IntendedAt.Time); age > sendWindow {
+	if age := b.Clock.Since(intent.Status.Bootstrap.IntendedAt.Time); age > sendWindow {
 		return progress{}, fmt.Errorf("TalosCluster %s/%s: the planned bootstrap is %s old, so nothing was sent",
 			a.cluster.Namespace, a.cluster.Name, age)
 	}
 	err = session.Bootstrap(sendCtx)
 	klog.FromContext(ctx).Info("Bootstrap of etcd requested", "machine", a.target.name, "address", a.target.address, "answer",
 		nodeerror.ClassOf(err))
-	return c.progressOf(a, intent, err), nil
+	return b.progressOf(a, intent, err), nil
 }
 
 // intend records the planned bootstrap. The write fails if another process wrote a record since the machines were asked. Then nothing is
 // sent.
-func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosCluster, error) {
-	clusters := c.Client.TalosV1alpha1().TalosClusters(a.cluster.Namespace)
+func (b *Bootstrapper) intend(ctx context.Context, a attempt) (*v1alpha1.TalosCluster, error) {
+	clusters := b.Client.TalosV1alpha1().TalosClusters(a.cluster.Namespace)
 	name := a.cluster.Namespace + "/" + a.cluster.Name
 	changed := func(what string) error {
 		return apierrors.NewConflict(v1alpha1.Resource("talosclusters"), a.cluster.Name, errors.New(what))
@@ -92,7 +92,7 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosClus
 		case !equality.Semantic.DeepEqual(current.Status.Bootstrap, a.cluster.Status.Bootstrap):
 			return nil, changed("another process records its bootstrap, so nothing was sent")
 		}
-		now := metav1.NewTime(c.Clock.Now())
+		now := metav1.NewTime(b.Clock.Now())
 		desired := current.DeepCopy()
 		desired.Status.Bootstrap = &v1alpha1.ClusterBootstrap{
 			MachineName: a.target.name, Endpoint: a.target.address.String(), IntendedAt: &now,
@@ -103,7 +103,7 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosClus
 			// Stored times have whole seconds.
 			a.cluster.Status.Bootstrap = recorded.Status.Bootstrap.DeepCopy()
 			if before := current.Status.Bootstrap; !intended(before) || before.MachineName != a.target.name {
-				c.event(recorded, corev1.EventTypeNormal, v1alpha1.ReasonBootstrapping,
+				b.event(recorded, corev1.EventTypeNormal, v1alpha1.ReasonBootstrapping,
 					fmt.Sprintf("the server bootstraps etcd on control plane %s at %s", a.target.name, a.target.address))
 			}
 			return recorded, nil
@@ -118,8 +118,8 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosClus
 
 // stillApproved reads the machine again after the record. A user who withdraws the approval later can see the planned bootstrap. The
 // progress is nil if the machine is unchanged.
-func (c *Controller) stillApproved(ctx context.Context, a attempt) (*progress, error) {
-	current, err := c.LiveMachine(ctx, a.cluster.Namespace, a.target.name)
+func (b *Bootstrapper) stillApproved(ctx context.Context, a attempt) (*progress, error) {
+	current, err := b.LiveMachine(ctx, a.cluster.Namespace, a.target.name)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (c *Controller) stillApproved(ctx context.Context, a attempt) (*progress, e
 }
 
 // progressOf returns the progress for the response of the machine.
-func (c *Controller) progressOf(a attempt, intent *v1alpha1.TalosCluster, err error) progress {
+func (b *Bootstrapper) progressOf(a attempt, intent *v1alpha1.TalosCluster, err error) progress {
 	targetName := fmt.Sprintf("control plane %s at %s", a.target.name, a.target.address)
 	switch class := nodeerror.ClassOf(err); {
 	case err == nil:
@@ -143,7 +143,7 @@ func (c *Controller) progressOf(a attempt, intent *v1alpha1.TalosCluster, err er
 		// Its etcd reports itself when it runs.
 		return wait(v1alpha1.ReasonBootstrapping, "%s already has etcd data. Its etcd starts", targetName).progress
 	case class == nodeerror.Busy:
-		c.failedIntents.add(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
+		b.failedIntents.add(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
 		return wait(v1alpha1.ReasonControlPlaneBusy, "%s cannot be bootstrapped yet: %s", targetName, explain(err, a.secrets)).progress
 	case class == nodeerror.Rejected, class == nodeerror.Denied:
 		return wait(v1alpha1.ReasonRefused, "%s refuses to bootstrap etcd: %s", targetName, explain(err, a.secrets)).progress

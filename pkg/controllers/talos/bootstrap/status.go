@@ -16,11 +16,11 @@ import (
 )
 
 // record stores the progress in the cluster's status, and sends an Event if its reason is new.
-func (c *Controller) record(ctx context.Context, cluster *v1alpha1.TalosCluster, p progress) error {
+func (b *Bootstrapper) record(ctx context.Context, cluster *v1alpha1.TalosCluster, p progress) error {
 	// Store the result even when the controller stops.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	replaced, err := machines.UpdateStatus(ctx, c.Client.TalosV1alpha1().TalosClusters(cluster.Namespace), fieldManager, cluster,
+	replaced, err := machines.UpdateStatus(ctx, b.Client.TalosV1alpha1().TalosClusters(cluster.Namespace), fieldManager, cluster,
 		func(latest *v1alpha1.TalosCluster) (bool, error) {
 			switch {
 			case latest.UID != cluster.UID:
@@ -30,17 +30,17 @@ func (c *Controller) record(ctx context.Context, cluster *v1alpha1.TalosCluster,
 				return false, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), cluster.Name,
 					errors.New("its bootstrap was recorded by another process"))
 			}
-			c.apply(latest, p)
+			b.apply(latest, p)
 			return true, nil
 		})
 	if replaced != nil {
-		c.sendEvents(replaced, p)
+		b.sendEvents(replaced, p)
 	}
 	return err
 }
 
 // apply writes the progress into a status.
-func (c *Controller) apply(cluster *v1alpha1.TalosCluster, p progress) {
+func (b *Bootstrapper) apply(cluster *v1alpha1.TalosCluster, p progress) {
 	if p.bootstrap != nil {
 		cluster.Status.Bootstrap = p.bootstrap.DeepCopy()
 	}
@@ -50,14 +50,14 @@ func (c *Controller) apply(cluster *v1alpha1.TalosCluster, p progress) {
 		Reason:             p.reason,
 		Message:            notice.Bounded(p.message),
 		ObservedGeneration: cluster.Generation,
-		LastTransitionTime: metav1.NewTime(c.Clock.Now()),
+		LastTransitionTime: metav1.NewTime(b.Clock.Now()),
 	})
 }
 
 // sendEvents sends an Event if the reason is new, and one for the warning.
-func (c *Controller) sendEvents(before *v1alpha1.TalosCluster, p progress) {
+func (b *Bootstrapper) sendEvents(before *v1alpha1.TalosCluster, p progress) {
 	if p.warning != "" {
-		c.event(before, corev1.EventTypeWarning, v1alpha1.ReasonSeveralEtcdClusters, p.warning)
+		b.event(before, corev1.EventTypeWarning, v1alpha1.ReasonSeveralEtcdClusters, p.warning)
 	}
 	kind := outcomes()[p.reason].event
 	previous := meta.FindStatusCondition(before.Status.Conditions, v1alpha1.ConditionBootstrapped)
@@ -65,9 +65,9 @@ func (c *Controller) sendEvents(before *v1alpha1.TalosCluster, p progress) {
 	if kind == "" || unchanged {
 		return
 	}
-	c.event(before, kind, p.reason, p.message)
+	b.event(before, kind, p.reason, p.message)
 }
 
-func (c *Controller) event(cluster *v1alpha1.TalosCluster, kind, r, message string) {
-	c.Recorder.Event(machines.Reference("TalosCluster", cluster), kind, r, notice.Bounded(message))
+func (b *Bootstrapper) event(cluster *v1alpha1.TalosCluster, kind, r, message string) {
+	b.Recorder.Event(machines.Reference("TalosCluster", cluster), kind, r, notice.Bounded(message))
 }

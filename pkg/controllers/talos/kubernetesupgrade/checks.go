@@ -20,7 +20,7 @@ import (
 )
 
 // checks runs the step Checks.
-func (s *subject) checks(ctx context.Context) outcome {
+func (s *subject) checks(ctx context.Context) Outcome {
 	if drifted := s.drifted(); !drifted.done() {
 		return drifted
 	}
@@ -31,19 +31,19 @@ func (s *subject) checks(ctx context.Context) outcome {
 	case len(problems) > 0:
 		return failed("", shortlist.JoinWith(problems, maxListed, "; "), "Correct this, or go back to the former version")
 	}
-	return outcome{}
+	return Outcome{}
 }
 
 // drifted returns the outcome for the first machine that needs a configuration and would get none. A machine that already runs the version
 // needs none: its drift ends when the upgrade has released all components.
-func (s *subject) drifted() outcome {
+func (s *subject) drifted() Outcome {
 	for _, m := range s.members {
 		if m.Status.Drift != "" && m.Status.Drift != m.Spec.AcceptedDrift && m.lacks(render.Components()) != "" {
 			return waiting(v1alpha1.ReasonDriftNotAccepted, m.Name,
 				"TalosMachine %s has drifted, so it gets no upgrade. Resolve the drift first", m.Name)
 		}
 	}
-	return outcome{}
+	return Outcome{}
 }
 
 // findProblems returns the findings that stop an upgrade. An error means that the check is not possible now. It has no secrets.
@@ -67,7 +67,7 @@ func (s *subject) findProblems(ctx context.Context) ([]string, error) {
 func (s *subject) skewProblems() []string {
 	var problems []string
 	for _, m := range s.members {
-		if pinned := m.target.Version(render.APIServer); pinned != "" && render.MinorOf(pinned) < render.MinorOf(s.version) {
+		if pinned := m.Target.Version(render.APIServer); pinned != "" && render.MinorOf(pinned) < render.MinorOf(s.version) {
 			problems = append(problems, fmt.Sprintf("a patch keeps kube-apiserver of TalosMachine %s at %s, and kubelets must not be newer",
 				m.Name, pinned))
 		}
@@ -108,7 +108,7 @@ func (s *subject) findRemoved(ctx context.Context, path *upgrade.Path) ([]string
 
 // readState returns the resources of a machine that the library checks. They are built from the command lines, because the library
 // panics on a pod without containers, and passes if a resource is missing.
-func (s *subject) readState(ctx context.Context, m member) (state.State, error) {
+func (s *subject) readState(ctx context.Context, m Machine) (state.State, error) {
 	session, err := s.connect(ctx, m, machine.RoleAdmin)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (s *subject) readState(ctx context.Context, m member) (state.State, error) 
 	out := state.WrapCore(inmem.NewState(k8s.NamespaceName))
 	for _, component := range []render.Component{render.APIServer, render.ControllerManager, render.Scheduler, render.Kubelet} {
 		words, starts := arguments[string(component)]
-		if _, enabled := m.target.Components[component]; !enabled {
+		if _, enabled := m.Target.Components[component]; !enabled {
 			continue
 		}
 		if !starts {

@@ -11,21 +11,21 @@ import (
 
 // pullImages runs the step Images on the machine that the status names, and then names the next one. So the status shows which machine
 // pulls, and a pause takes effect between two machines.
-func (s *subject) pullImages(ctx context.Context, name string) outcome {
-	index := slices.IndexFunc(s.members, func(m member) bool { return m.Name == name })
+func (s *subject) pullImages(ctx context.Context, name string) Outcome {
+	index := slices.IndexFunc(s.members, func(m Machine) bool { return m.Name == name })
 	if index >= 0 {
 		if result := s.pullOn(ctx, s.members[index]); !result.done() {
 			return result
 		}
 	}
 	if index+1 == len(s.members) {
-		return outcome{}
+		return Outcome{}
 	}
 	next := s.members[index+1].Name
 	return running(next, "TalosMachine %s pulls the images", next)
 }
 
-func (s *subject) pullOn(ctx context.Context, m member) outcome {
+func (s *subject) pullOn(ctx context.Context, m Machine) Outcome {
 	session, err := s.connect(ctx, m, machine.RoleOperator)
 	if err != nil {
 		return retrying(m.Name, err)
@@ -34,10 +34,10 @@ func (s *subject) pullOn(ctx context.Context, m member) outcome {
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
 	for _, component := range render.Components() {
-		image := m.target.Components[component]
+		image := m.Target.Components[component]
 		// Workers run kube-proxy too, but only control planes have it in their configuration.
 		if component == render.Proxy {
-			image = s.controlPlane().target.Components[component]
+			image = s.controlPlane().Target.Components[component]
 		}
 		if image == "" {
 			continue
@@ -51,5 +51,5 @@ func (s *subject) pullOn(ctx context.Context, m member) outcome {
 			return retrying(m.Name, s.machineError(m, err))
 		}
 	}
-	return outcome{}
+	return Outcome{}
 }

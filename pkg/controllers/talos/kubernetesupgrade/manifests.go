@@ -34,14 +34,14 @@ const (
 	maxNameLength = 200
 )
 
-// syncManifests runs the step Manifests. Applying is idempotent, so each reconcile does it again.
-func (s *subject) syncManifests(ctx context.Context, elapsed time.Duration) outcome {
+// syncManifests runs the step Manifests. Applying is idempotent, so each call does it again.
+func (s *subject) syncManifests(ctx context.Context, elapsed time.Duration) Outcome {
 	objects, api, err := s.openManifests(ctx)
 	if err != nil {
 		return retrying("", err)
 	}
 	limit := manifestTime + time.Duration(len(s.members))*timePerMachine
-	pending := func(what string) outcome {
+	pending := func(what string) Outcome {
 		if elapsed < limit {
 			return running("", "%s", what)
 		}
@@ -97,7 +97,7 @@ func (s *subject) openManifests(ctx context.Context) ([]*unstructured.Unstructur
 	return objects, api, err
 }
 
-func (s *subject) readManifests(ctx context.Context, m member) ([]*unstructured.Unstructured, error) {
+func (s *subject) readManifests(ctx context.Context, m Machine) ([]*unstructured.Unstructured, error) {
 	session, err := s.connect(ctx, m, machine.RoleAdmin)
 	if err != nil {
 		return nil, err

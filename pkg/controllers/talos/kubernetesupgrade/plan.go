@@ -33,7 +33,7 @@ func Plan(
 	for _, step := range steps() {
 		plan.Steps = append(plan.Steps, notice.Sentence(fmt.Sprintf(step.action, version))+".")
 	}
-	s, problem, err := options.withDefaults().gather(ctx, cluster, version)
+	s, problem, err := options.gather(ctx, cluster, version)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -44,9 +44,14 @@ func Plan(
 		return plan, []v1alpha1.Blocker{*problem.blocker(cluster)}, nil
 	}
 
-	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m member) bool { return !m.isControlPlane() })
+	controlPlanes := slices.DeleteFunc(slices.Clone(s.members), func(m Machine) bool { return !m.isControlPlane() })
 	if len(controlPlanes) == 1 && controlPlanes[0].Status.NodeName != "" {
-		plan.Steps[stepIndex(stepImages)+1] += " No HOLD can be sent meanwhile, so this waits until all Units are at rest, or for consent."
+		for i, step := range steps() {
+			// Talos restarts the API server with the scheduler.
+			if step.component == render.APIServer || step.component == render.Scheduler {
+				plan.Steps[i] += " No HOLD can be sent meanwhile, so this waits until all Units are at rest, or for consent."
+			}
+		}
 	}
 	plan.PinnedImages = s.pinnedImages()
 	blockers := s.planSteps(ctx, plan)
@@ -60,7 +65,7 @@ func Plan(
 
 // planSteps adds the manifests to a plan, and returns what would stop the steps.
 func (s *subject) planSteps(ctx context.Context, plan *v1alpha1.KubernetesPlan) []v1alpha1.Blocker {
-	outcomes := []outcome{s.drifted()}
+	outcomes := []Outcome{s.drifted()}
 	for _, m := range s.members {
 		outcomes = append(outcomes, m.unready())
 	}
@@ -73,7 +78,7 @@ func (s *subject) planSteps(ctx context.Context, plan *v1alpha1.KubernetesPlan) 
 		outcomes = append(outcomes, retrying("", err))
 	}
 	var blockers []v1alpha1.Blocker
-	for _, result := range slices.DeleteFunc(outcomes, outcome.done) {
+	for _, result := range slices.DeleteFunc(outcomes, Outcome.done) {
 		result.message = render.Redact(result.message, s.bundle)
 		blockers = append(blockers, *result.blocker(s.cluster))
 	}
@@ -81,7 +86,7 @@ func (s *subject) planSteps(ctx context.Context, plan *v1alpha1.KubernetesPlan) 
 }
 
 // checkVersion applies the rules of admission. nextTalos is the Talos version that the machines are to get, or "".
-func (s *subject) checkVersion(nextTalos string) outcome {
+func (s *subject) checkVersion(nextTalos string) Outcome {
 	spec := &s.cluster.Spec
 	for _, m := range s.members {
 		err := render.ValidateUpgrade(spec.KubernetesVersion, s.version, spec, m.TalosMachine)
@@ -99,7 +104,7 @@ func (s *subject) checkVersion(nextTalos string) outcome {
 	if err := render.ValidateRetarget(s.cluster, s.version, s.objects()); err != nil {
 		return waiting(v1alpha1.ReasonCannotUpgrade, "", "Kubernetes %s: %v", s.version, err)
 	}
-	return outcome{}
+	return Outcome{}
 }
 
 // planManifests adds the objects that a dry run changes, and returns why the cluster refuses others.

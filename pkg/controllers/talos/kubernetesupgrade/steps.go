@@ -47,8 +47,8 @@ func stepIndex(name string) int {
 	return slices.IndexFunc(steps(), func(s step) bool { return s.name == name })
 }
 
-// outcome is the result of working on a step.
-type outcome struct {
+// Outcome is the result of working on a step.
+type Outcome struct {
 	// phase is empty if the step is done, and Complete if no further step is needed.
 	phase            v1alpha1.UpgradePhase
 	machine, message string
@@ -56,31 +56,31 @@ type outcome struct {
 	reason string
 }
 
-func running(machine, format string, args ...any) outcome {
-	return outcome{phase: v1alpha1.UpgradeRunning, machine: machine, message: fmt.Sprintf(format, args...)}
+func running(machine, format string, args ...any) Outcome {
+	return Outcome{phase: v1alpha1.UpgradeRunning, machine: machine, message: fmt.Sprintf(format, args...)}
 }
 
-func waiting(reason, machine, format string, args ...any) outcome {
-	return outcome{phase: v1alpha1.UpgradeWaiting, reason: reason, machine: machine, message: fmt.Sprintf(format, args...)}
+func waiting(reason, machine, format string, args ...any) Outcome {
+	return Outcome{phase: v1alpha1.UpgradeWaiting, reason: reason, machine: machine, message: fmt.Sprintf(format, args...)}
 }
 
 // retrying returns the outcome for a request that the server repeats.
-func retrying(machine string, err error) outcome {
+func retrying(machine string, err error) Outcome {
 	return waiting(v1alpha1.ReasonRequestFailed, machine, "%v", err)
 }
 
 // failed stops the upgrade. The advice is the first thing to do.
-func failed(machine, problem, advice string) outcome {
+func failed(machine, problem, advice string) Outcome {
 	// The advice must not be cut off.
 	const maxProblem = notice.Max - 300
-	message := fmt.Sprintf("%s. %s. Then increase spec.upgrade.attempt", notice.Cut(problem, maxProblem), advice)
-	return outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
+	message := fmt.Sprintf("%s. %s. Then resume the upgrade", notice.Cut(problem, maxProblem), advice)
+	return Outcome{phase: v1alpha1.UpgradeFailed, machine: machine, message: message}
 }
 
-func (o outcome) done() bool { return o.phase == "" }
+func (o Outcome) done() bool { return o.phase == "" }
 
 // blocker returns what the outcome waits for, or nil.
-func (o outcome) blocker(cluster *v1alpha1.TalosCluster) *v1alpha1.Blocker {
+func (o Outcome) blocker(cluster *v1alpha1.TalosCluster) *v1alpha1.Blocker {
 	if o.reason == "" {
 		return nil
 	}
@@ -91,19 +91,19 @@ func (o outcome) blocker(cluster *v1alpha1.TalosCluster) *v1alpha1.Blocker {
 	return &v1alpha1.Blocker{Reason: o.reason, Object: object, Message: notice.Bounded(o.message)}
 }
 
-// blockedBy returns the outcome for a pause or a closed window. It is empty for nil.
-func blockedBy(blocker *v1alpha1.Blocker) outcome {
+// blockedBy returns the outcome for a blocker of the whole cluster. It is empty for nil.
+func blockedBy(blocker *v1alpha1.Blocker) Outcome {
 	switch {
 	case blocker == nil:
-		return outcome{}
-	case blocker.Reason == v1alpha1.ReasonWindowClosed:
-		return waiting(blocker.Reason, "", "%s", blocker.Message)
+		return Outcome{}
+	case blocker.Reason == v1alpha1.ReasonPaused || blocker.Reason == v1alpha1.ReasonUpgradePaused:
+		return Outcome{phase: v1alpha1.UpgradePaused, reason: blocker.Reason, message: blocker.Message}
 	}
-	return outcome{phase: v1alpha1.UpgradePaused, reason: blocker.Reason, message: blocker.Message}
+	return waiting(blocker.Reason, "", "%s", blocker.Message)
 }
 
-// isNew reports whether the progress in the status belongs to an earlier upgrade.
-func isNew(cluster *v1alpha1.TalosCluster) bool {
+// IsNew reports whether the progress in the status belongs to an earlier upgrade.
+func IsNew(cluster *v1alpha1.TalosCluster) bool {
 	p := cluster.Status.Upgrade.Kubernetes
 	if p == nil || p.Version != cluster.Spec.KubernetesVersion || p.Phase == v1alpha1.UpgradeComplete || stepIndex(p.Step) < 0 {
 		return true
@@ -119,7 +119,6 @@ func begin(cluster *v1alpha1.TalosCluster, now time.Time) *v1alpha1.ClusterUpgra
 	status.Kubernetes = &v1alpha1.UpgradeProgress{
 		Version:   cluster.Spec.KubernetesVersion,
 		Total:     int32(len(steps())),
-		Attempt:   cluster.Spec.Upgrade.Attempt,
 		StartedAt: new(metav1.NewTime(now)),
 	}
 	enter(status, 0, now)
@@ -143,10 +142,9 @@ func enter(status *v1alpha1.ClusterUpgradeStatus, index int, now time.Time) {
 }
 
 // advance returns the status after an outcome. It is pure.
-func advance(cluster *v1alpha1.TalosCluster, result outcome, now time.Time) *v1alpha1.ClusterUpgradeStatus {
+func advance(cluster *v1alpha1.TalosCluster, result Outcome, now time.Time) *v1alpha1.ClusterUpgradeStatus {
 	status := cluster.Status.Upgrade.DeepCopy()
 	p := status.Kubernetes
-	p.Attempt = cluster.Spec.Upgrade.Attempt
 	if result.done() {
 		result = blockedBy(cluster.UpgradeBlocker(now))
 	}

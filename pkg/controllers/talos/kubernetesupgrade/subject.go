@@ -29,23 +29,23 @@ type subject struct {
 	version string
 	bundle  *secrets.Bundle
 	// members are sorted by name. At least one is a control plane.
-	members []member
+	members []Machine
 }
 
-// member is an approved and configured machine.
-type member struct {
+// Machine is a machine of the cluster.
+type Machine struct {
 	*v1alpha1.TalosMachine
-	// target describes its configuration after the upgrade.
-	target render.Summary
+	// Target describes the configuration that it should get. It is empty if that cannot be rendered.
+	Target render.Summary
 }
 
-func (m member) isControlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }
+func (m Machine) isControlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }
 
 // gather reads a cluster's machines and renders their targets. The outcome is set if a user must act first.
-func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, version string) (*subject, outcome, error) {
+func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, version string) (*subject, Outcome, error) {
 	bundle, problem, err := o.Bundles.Load(ctx, cluster)
 	if err != nil {
-		return nil, outcome{}, err
+		return nil, Outcome{}, err
 	}
 	if problem != nil {
 		return nil, waiting(problem.Reason, "", "%s", problem.Message), nil
@@ -53,28 +53,23 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 	// An old status in the cache could end a step too early.
 	list, err := o.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, outcome{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
+		return nil, Outcome{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
 	}
-	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle}
+	var all []Machine
 	for i := range list.Items {
-		switch m := &list.Items[i]; {
-		case m.Spec.ClusterRef.Name != cluster.Name || !v1alpha1.IsConfigured(m):
-		case machines.Approved(m):
-			s.members = append(s.members, member{TalosMachine: m})
-		// Its API server keeps running, and no other component may be newer than an API server.
-		case m.Spec.Role == v1alpha1.RoleControlPlane && render.MinorOf(m.Status.KubernetesVersion) < render.MinorOf(version):
-			return nil, waiting(v1alpha1.ReasonAwaitingApproval, m.Name,
-				"TalosMachine %s is not approved, so its API server gets no upgrade. Approve it, or delete it if it is gone", m.Name), nil
+		if m := &list.Items[i]; m.Spec.ClusterRef.Name == cluster.Name {
+			all = append(all, Machine{TalosMachine: m})
 		}
 	}
-	slices.SortFunc(s.members, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
-	if !slices.ContainsFunc(s.members, member.isControlPlane) {
-		return nil, waiting(v1alpha1.ReasonNoControlPlane, "", "the cluster has no control plane that is approved and configured"), nil
+	members, missing := membersAmong(all, version)
+	if !missing.done() {
+		return nil, missing, nil
 	}
+	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle, members: members}
 
 	in := render.Input{Cluster: render.AfterUpgrade(cluster, version), Bundle: bundle}
 	if in.Secrets, err = o.Bundles.Patches(ctx, cluster, s.objects()...); err != nil {
-		return nil, outcome{}, err
+		return nil, Outcome{}, err
 	}
 	for i, m := range s.members {
 		in.Machine = m.TalosMachine
@@ -83,9 +78,30 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 			return nil, waiting(v1alpha1.ReasonRenderFailed, m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
 				m.Name, notice.Redacted(render.Explain(err), bundle)), nil
 		}
-		s.members[i].target = render.Summarize(config)
+		s.members[i].Target = render.Summarize(config)
 	}
-	return s, outcome{}, nil
+	return s, Outcome{}, nil
+}
+
+// membersAmong returns the machines that get a version, sorted by name. The outcome is set if a user must act first.
+func membersAmong(all []Machine, version string) ([]Machine, Outcome) {
+	var members []Machine
+	for _, m := range all {
+		switch {
+		case !v1alpha1.IsConfigured(m.TalosMachine):
+		case machines.Approved(m.TalosMachine):
+			members = append(members, m)
+		// Its API server keeps running, and no other component may be newer than an API server.
+		case m.isControlPlane() && render.MinorOf(m.Status.KubernetesVersion) < render.MinorOf(version):
+			return nil, waiting(v1alpha1.ReasonAwaitingApproval, m.Name,
+				"TalosMachine %s is not approved, so its API server gets no upgrade. Approve it, or delete it if it is gone", m.Name)
+		}
+	}
+	slices.SortFunc(members, func(a, b Machine) int { return strings.Compare(a.Name, b.Name) })
+	if !slices.ContainsFunc(members, Machine.isControlPlane) {
+		return nil, waiting(v1alpha1.ReasonNoControlPlane, "", "the cluster has no control plane that is approved and configured")
+	}
+	return members, Outcome{}
 }
 
 func (s *subject) objects() []*v1alpha1.TalosMachine {
@@ -97,15 +113,15 @@ func (s *subject) objects() []*v1alpha1.TalosMachine {
 }
 
 // controlPlane returns the first control plane.
-func (s *subject) controlPlane() member {
-	return s.members[slices.IndexFunc(s.members, member.isControlPlane)]
+func (s *subject) controlPlane() Machine {
+	return s.members[slices.IndexFunc(s.members, Machine.isControlPlane)]
 }
 
 // pinnedImages returns the images of components that patches set.
 func (s *subject) pinnedImages() []string {
 	var images []string
 	for _, m := range s.members {
-		for component, image := range m.target.Components {
+		for component, image := range m.Target.Components {
 			if image != component.Image(s.version) {
 				images = append(images, image)
 			}
@@ -116,16 +132,16 @@ func (s *subject) pinnedImages() []string {
 }
 
 // complete returns the outcome that ends the upgrade.
-func (s *subject) complete() outcome {
+func (s *subject) complete() Outcome {
 	message := "the cluster runs Kubernetes " + s.version
 	if pinned := s.pinnedImages(); len(pinned) > 0 {
 		message += ". Patches set these images: " + shortlist.Join(pinned, maxListed)
 	}
-	return outcome{phase: v1alpha1.UpgradeComplete, message: message}
+	return Outcome{phase: v1alpha1.UpgradeComplete, message: message}
 }
 
 // connect opens a session with a machine. The error has no secrets.
-func (s *subject) connect(ctx context.Context, m member, role machine.Role) (machine.Client, error) {
+func (s *subject) connect(ctx context.Context, m Machine, role machine.Role) (machine.Client, error) {
 	session, err := machines.Connect(ctx, s.Dial, m.TalosMachine, machine.Access{Bundle: s.bundle, Role: role})
 	if err != nil {
 		return nil, errors.New("TalosMachine " + m.Name + " does not answer. Repair it, or replace it")
@@ -134,7 +150,7 @@ func (s *subject) connect(ctx context.Context, m member, role machine.Role) (mac
 }
 
 // machineError returns the error of a session without secrets.
-func (s *subject) machineError(m member, err error) error {
+func (s *subject) machineError(m Machine, err error) error {
 	return fmt.Errorf("TalosMachine %s: %s", m.Name, machines.Explain(err, s.bundle))
 }
 

@@ -3,28 +3,25 @@ package kubernetesupgrade
 import (
 	"context"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	appsv1client "k8s.io/client-go/kubernetes/typed/apps/v1"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 // withdrawn reports whether all components have the target version before any step: a user has gone back to the former version.
-func (s *subject) withdrawn() bool {
-	return render.VersionsOf(s.cluster) == render.VersionsOf(render.AfterUpgrade(s.cluster, s.version))
+func withdrawn(cluster *v1alpha1.TalosCluster) bool {
+	return render.VersionsOf(cluster) == render.VersionsOf(render.AfterUpgrade(cluster, cluster.Spec.KubernetesVersion))
 }
 
-// confirmWithdrawal ends a withdrawn upgrade when all machines run the former version. It skips the manifests, which can restart the
+// confirmWithdrawal ends a withdrawn upgrade whose machines all run the former version. It skips the manifests, which can restart the
 // network plugin. But the former version may be that of an unfinished upgrade. Then kube-proxy is still old, and all steps run.
-func (s *subject) confirmWithdrawal(ctx context.Context, now time.Time, elapsed time.Duration) outcome {
-	if result := s.rollout(render.Kubelet, now, elapsed); !result.done() {
-		return result
-	}
-	wanted, enabled := s.controlPlane().target.Components[render.Proxy]
+func (s *subject) confirmWithdrawal(ctx context.Context) Outcome {
+	wanted, enabled := s.controlPlane().Target.Components[render.Proxy]
 	if !enabled {
 		return s.complete()
 	}
@@ -42,7 +39,7 @@ func (s *subject) confirmWithdrawal(ctx context.Context, now time.Time, elapsed 
 	case err != nil:
 		return retrying("", apiError("DaemonSet kube-system/kube-proxy", err))
 	case !slices.ContainsFunc(proxy.Spec.Template.Spec.Containers, func(c corev1.Container) bool { return c.Image == wanted }):
-		return outcome{}
+		return Outcome{}
 	}
 	return s.complete()
 }

@@ -1,6 +1,7 @@
 package machineconfiguration
 
 import (
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -34,8 +35,8 @@ func (r retry) work() work.Again {
 
 // attemptOutcome defines the status and the retry for a reason.
 type attemptOutcome struct {
-	// problem is the condition that exists while the reason applies, or "".
-	problem string
+	// event is the type of the Event for a new reason.
+	event string
 	// rendered and configured are the values of those conditions. An empty rendered does not change the condition.
 	rendered, configured metav1.ConditionStatus
 	// phase is the new phase. An empty phase does not change it.
@@ -47,6 +48,9 @@ const (
 	yes     = metav1.ConditionTrue
 	no      = metav1.ConditionFalse
 	unknown = metav1.ConditionUnknown
+
+	normal  = corev1.EventTypeNormal
+	warning = corev1.EventTypeWarning
 )
 
 // outcomes is the state machine after the approval. Approved: the server tries again. Failed: a user must act. Configuring: from the record
@@ -54,49 +58,38 @@ const (
 func outcomes() map[string]attemptOutcome {
 	return map[string]attemptOutcome{
 		// Before the cluster was checked.
-		v1alpha1.ReasonClusterNotFound: {"", "", no, v1alpha1.MachineApproved, retryNever},
-		v1alpha1.ReasonPaused:          {"", "", no, "", retryNever},
+		v1alpha1.ReasonClusterNotFound: {normal, "", no, v1alpha1.MachineApproved, retryNever},
+		v1alpha1.ReasonPaused:          {normal, "", no, "", retryNever},
 		// Before the rendering.
-		v1alpha1.ReasonSharedHardwareNotAccepted: {v1alpha1.ConditionSharedHardwareNotAccepted, "", no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonDuplicateValue:            {v1alpha1.ConditionDuplicateValue, "", no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonBundleNotFound:            {v1alpha1.ConditionBundleNotFound, no, no, v1alpha1.MachineFailed, retryBackoff},
-		v1alpha1.ReasonBundleInvalid:             {v1alpha1.ConditionBundleInvalid, no, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonBundleNotForThisCluster:   {v1alpha1.ConditionBundleNotForThisCluster, no, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonRenderFailed:              {v1alpha1.ConditionRenderFailed, no, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonSharedHardwareNotAccepted: {warning, "", no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonDuplicateValue:            {warning, "", no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonBundleNotFound:            {warning, no, no, v1alpha1.MachineFailed, retryBackoff},
+		v1alpha1.ReasonBundleInvalid:             {warning, no, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonBundleNotForThisCluster:   {warning, no, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonRenderFailed:              {warning, no, no, v1alpha1.MachineFailed, retryPoll},
 		// Rendered, nothing sent.
-		v1alpha1.ReasonEndpointNotSet:      {v1alpha1.ConditionUnreachable, yes, no, v1alpha1.MachineFailed, retryNever},
-		v1alpha1.ReasonFingerprintRequired: {v1alpha1.ConditionFingerprintRequired, yes, no, v1alpha1.MachineFailed, retryNever},
-		v1alpha1.ReasonUnreachable:         {v1alpha1.ConditionUnreachable, yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonNotTalos:            {v1alpha1.ConditionUnreachable, yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonNodeError:           {v1alpha1.ConditionUnreachable, yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonNotInMaintenance:    {v1alpha1.ConditionUnreachable, yes, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonIdentityAbsent:      {v1alpha1.ConditionIdentityMismatch, yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonIdentityMismatch:    {v1alpha1.ConditionIdentityMismatch, yes, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonFingerprintMismatch: {v1alpha1.ConditionFingerprintMismatch, yes, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonInstallDiskNotFound: {v1alpha1.ConditionInstallDiskNotFound, yes, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonInstallDiskChanged:  {v1alpha1.ConditionInstallDiskChanged, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonEndpointNotSet:      {warning, yes, no, v1alpha1.MachineFailed, retryNever},
+		v1alpha1.ReasonFingerprintRequired: {warning, yes, no, v1alpha1.MachineFailed, retryNever},
+		v1alpha1.ReasonUnreachable:         {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
+		v1alpha1.ReasonNotTalos:            {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
+		v1alpha1.ReasonNodeError:           {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
+		v1alpha1.ReasonNotInMaintenance:    {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonIdentityAbsent:      {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
+		v1alpha1.ReasonIdentityMismatch:    {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonFingerprintMismatch: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonInstallDiskNotFound: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonInstallDiskChanged:  {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		// Sent, and not taken.
-		v1alpha1.ReasonMachineBusy: {"", yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonRefused:     {v1alpha1.ConditionConfigurationRefused, yes, no, v1alpha1.MachineFailed, retryNever},
+		v1alpha1.ReasonMachineBusy: {normal, yes, no, v1alpha1.MachineApproved, retryBackoff},
+		v1alpha1.ReasonRefused:     {warning, yes, no, v1alpha1.MachineFailed, retryNever},
 		// Perhaps sent. The configuration may have been rendered differently since.
-		v1alpha1.ReasonOutcomeUnknown: {v1alpha1.ConditionOutcomeUnknown, "", unknown, v1alpha1.MachineConfiguring, retryBackoff},
+		v1alpha1.ReasonOutcomeUnknown: {warning, "", unknown, v1alpha1.MachineConfiguring, retryBackoff},
 		// Sent and taken.
-		v1alpha1.ReasonApplied:            {"", yes, yes, v1alpha1.MachineInstalling, retryNever},
-		v1alpha1.ReasonAppliedUnconfirmed: {"", "", yes, v1alpha1.MachineInstalling, retryNever},
+		v1alpha1.ReasonApplied:            {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},
+		v1alpha1.ReasonAppliedUnconfirmed: {normal, "", yes, v1alpha1.MachineInstalling, retryNever},
 		// Not sent: the machine already had one.
-		v1alpha1.ReasonAdopted: {"", yes, yes, v1alpha1.MachineInstalling, retryNever},
+		v1alpha1.ReasonAdopted: {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},
 	}
-}
-
-// problems returns all conditions that exist only while their problem does.
-func problems() map[string]bool {
-	out := make(map[string]bool)
-	for _, o := range outcomes() {
-		if o.problem != "" {
-			out[o.problem] = true
-		}
-	}
-	return out
 }
 
 // reportedByMachine reports whether the machine itself shows the problem. That outweighs the unknown result of an earlier attempt.

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -43,8 +42,6 @@ type attemptResult struct {
 	machine *v1alpha1.TalosMachine
 	// configuration replaces status.configuration, unless it is nil.
 	configuration *v1alpha1.MachineConfiguration
-	// isNew is true if the problem is new, even with the same reason as before.
-	isNew bool
 }
 
 // reconcile configures a machine if all conditions are met. Its errors come from API calls and have no secrets.
@@ -202,12 +199,12 @@ func (c *Controller) hasLeftMaintenance(ctx context.Context, endpoint string) bo
 
 // refusedBefore reports whether the machine refused the same configuration already. It is sent again only after a new approval.
 func refusedBefore(machine *v1alpha1.TalosMachine, intent v1alpha1.MachineConfiguration) (string, bool) {
-	refused := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionConfigurationRefused)
+	refused := v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonRefused)
 	last := machine.Status.Configuration
-	if refused == nil || last == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
+	if refused == nil || last == nil || last.RefusedAt == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
 		return "", false
 	}
-	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(refused.LastTransitionTime.Time) {
+	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(last.RefusedAt.Time) {
 		return "", false
 	}
 	return refused.Message, true

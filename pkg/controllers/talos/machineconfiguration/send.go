@@ -120,7 +120,7 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosMach
 	desired.Status.Configuration = a.intent.DeepCopy()
 	desired.Status.Configuration.IntendedAt = &now
 	desired.Status.Phase = v1alpha1.MachineConfiguring
-	// Package nodetaints may first see the Node when it has these taints already. After a wipe it follows the old Node and decides itself.
+	// Package taloscluster may first see the Node when it has these taints already. After a wipe it follows the old Node and decides itself.
 	followed := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
 	if desired.Spec.Role == v1alpha1.RoleWorker && !followed {
 		desired.Status.ManagedTaints = machines.TaintsOfNewNode(desired)
@@ -146,10 +146,11 @@ func (c *Controller) notApplied(a attempt, err error, uncertain bool) attemptRes
 		reason = v1alpha1.ReasonOutcomeUnknown
 	}
 	out := a.result(reason, machines.Explain(err, a.bundle))
-	// The time of the last refusal shows whether an approval is newer.
-	out.isNew = reason == v1alpha1.ReasonRefused
 	if reason != v1alpha1.ReasonOutcomeUnknown {
 		out.configuration = a.intent.DeepCopy()
+	}
+	if reason == v1alpha1.ReasonRefused {
+		out.configuration.RefusedAt = new(metav1.NewTime(c.Clock.Now()))
 	}
 	return out
 }

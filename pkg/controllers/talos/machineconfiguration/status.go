@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -64,13 +63,17 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 		})
 	}
 
-	for kind := range problems() {
-		if kind != meaning.problem || res.isNew {
+	status.Blockers = nil
+	if meaning.configured != metav1.ConditionTrue {
+		status.Blockers = []v1alpha1.Blocker{{Reason: res.reason, Message: notice.Bounded(res.message)}}
+	}
+	// These two problems also have a condition of their own name (T-11, T-16).
+	for _, kind := range []string{v1alpha1.ConditionRenderFailed, v1alpha1.ConditionBundleNotForThisCluster} {
+		if kind == res.reason {
+			set(kind, metav1.ConditionTrue)
+		} else {
 			meta.RemoveStatusCondition(&status.Conditions, kind)
 		}
-	}
-	if meaning.problem != "" {
-		set(meaning.problem, metav1.ConditionTrue)
 	}
 
 	set(v1alpha1.ConditionConfigured, meaning.configured)
@@ -79,7 +82,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 		// No controller acts on the machine, so clients have nothing to wait for.
 		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
 	case !v1alpha1.IsConfigured(machine):
-		// The machine does not run yet. From its configuration on, package machinestate sets this condition.
+		// The machine does not run yet. From its configuration on, package taloscluster sets this condition.
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse)
 	}
 
@@ -104,9 +107,5 @@ func (c *Controller) sendEvent(before *v1alpha1.TalosMachine, res attemptResult)
 	if previous != nil && previous.Reason == res.reason {
 		return
 	}
-	kind := corev1.EventTypeNormal
-	if outcomes()[res.reason].problem != "" {
-		kind = corev1.EventTypeWarning
-	}
-	c.Recorder.Event(machines.Reference("TalosMachine", before), kind, res.reason, notice.Bounded(res.message))
+	c.Recorder.Event(machines.Reference("TalosMachine", before), outcomes()[res.reason].event, res.reason, notice.Bounded(res.message))
 }

@@ -1,7 +1,5 @@
-// Package nodebinding finds the Node of each configured TalosMachine and reports in the status of each Controller whether its Node exists
-// and is ready (P-03, P-04). It never creates a Controller or a Node.
-//
-// It writes status.nodeName and the condition NodeAmbiguous of TalosMachines, and the status of Controllers except lastAlive.
+// Package nodebinding finds the Node of each Controller, and reports whether it exists and is ready (P-03, P-04). It never creates a
+// Controller or a Node. It writes the status of Controllers, except lastAlive.
 package nodebinding
 
 import (
@@ -44,7 +42,7 @@ const (
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	// Client writes the status of TalosMachines and Controllers.
+	// Client writes the status of Controllers.
 	Client versioned.Interface
 	// Machines and Controllers are informers for all namespaces, Nodes is that of the host cluster. The caller starts them.
 	Machines    caches.TalosMachines
@@ -55,7 +53,7 @@ type Options struct {
 	Clock    clock.WithTicker
 }
 
-// Controller binds machines and Controllers to Nodes.
+// Controller binds Controllers to Nodes.
 type Controller struct {
 	Options
 
@@ -77,7 +75,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, c.queue, c.sources,
-		work.Workers{Object: failure.TalosMachine.All, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+		work.Workers{Object: failure.Controller.All, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
 // everything is the only key: each binding depends on all Nodes and machines.

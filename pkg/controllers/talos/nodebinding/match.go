@@ -26,27 +26,16 @@ func bind(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) bindings {
 	for _, node := range nodes {
 		out.nodes[node.Name] = node
 	}
-	var candidates []*v1alpha1.TalosMachine
 	for _, machine := range all {
 		out.machines[work.Key(machine)] = machine
-		if mayHaveNode(machine) {
-			candidates = append(candidates, machine)
-		}
 	}
-	out.nodeNames = machines.NodeNames(candidates, nodes)
+	out.nodeNames = machines.HostNodeNames(all, nodes)
 	return out
 }
 
 // bindable reports whether a machine gets a Node: it is approved and configured.
 func bindable(machine *v1alpha1.TalosMachine) bool {
 	return machines.Approved(machine) && v1alpha1.IsConfigured(machine)
-}
-
-// mayHaveNode reports whether a machine may have a Node. After the approval is withdrawn, the Node still belongs to the machine, but its
-// status does not change.
-func mayHaveNode(machine *v1alpha1.TalosMachine) bool {
-	withdrawn := !machines.Approved(machine) && machine.Status.NodeName != ""
-	return bindable(machine) || withdrawn
 }
 
 // node returns the name of a machine's Node, or "" if it has none or several.

@@ -14,21 +14,9 @@ import (
 
 // reconcile updates every status. An error for one object does not stop the others.
 func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (work.Again, error) {
-	nodes := c.Nodes.All()
-	machines := c.Machines.All()
-	controllers := c.Controllers.All()
 	var failures []error
-	matches := bind(machines, nodes)
-	for _, machine := range machines {
-		if ctx.Err() != nil {
-			return work.Again{}, ctx.Err()
-		}
-		failures = append(failures, failure.Guard(ctx, "status", failure.Of(machine), func() error {
-			return c.writeMachine(ctx, machine, matches)
-		}))
-	}
-
-	for _, controller := range controllers {
+	matches := bind(c.Machines.All(), c.Nodes.All())
+	for _, controller := range c.Controllers.All() {
 		if ctx.Err() != nil {
 			return work.Again{}, ctx.Err()
 		}

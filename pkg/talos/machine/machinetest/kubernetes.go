@@ -16,6 +16,18 @@ func (n *Node) SetCrashingImages(names ...string) *Node {
 	return n.set(func() { n.crashing = slices.Clone(names) })
 }
 
+// SetPrograms sets the result of Programs. The caller must not change it afterwards.
+func (n *Node) SetPrograms(programs machine.Programs) *Node { return n.set(func() { n.programs = programs }) }
+
+func (s *session) Programs(ctx context.Context) (programs machine.Programs, err error) {
+	err = s.do(ctx, Call{Op: machine.OpPrograms}, func() error {
+		programs = s.node.programs
+		programs.Failures = slices.Clone(programs.Failures)
+		return nil
+	})
+	return programs, err
+}
+
 // KubeletImage returns the image of the kubelet that runs, or "".
 func (n *Node) KubeletImage() string {
 	n.mu.Lock()

@@ -121,6 +121,7 @@ type Node struct {
 	warnings []string
 	missing  []string
 	crashing []string
+	programs machine.Programs
 	// parsed is the last configuration that was parsed, and parsedText its text.
 	parsed     config.Provider
 	parsedText string

@@ -52,6 +52,17 @@ func NodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.Nam
 	return out
 }
 
+// HostNodeNames is NodeNames for the Nodes of the host cluster, and the machines of all clusters. After its approval is withdrawn, a
+// machine keeps its Node.
+func HostNodeNames(all []*v1alpha1.TalosMachine, nodes []*corev1.Node) map[types.NamespacedName][]string {
+	return NodeNames(slices.DeleteFunc(slices.Clone(all), func(machine *v1alpha1.TalosMachine) bool {
+		if Approved(machine) {
+			return !v1alpha1.IsConfigured(machine)
+		}
+		return machine.Status.NodeName == ""
+	}), nodes)
+}
+
 func uuidOf(machine *v1alpha1.TalosMachine) string {
 	return strings.ToLower(strings.TrimSpace(machine.Spec.Identity.UUID))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -18,9 +17,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// ClearanceTime is the time for which package machinestate may act on a check of the plant. Package operation then repeats the check.
-const ClearanceTime = time.Minute
-
 // Approved reports whether the controllers may act on a machine.
 func Approved(machine *v1alpha1.TalosMachine) bool {
 	return ptr.Deref(machine.Spec.Approved, false) && machine.Spec.Rejected == nil && machine.DeletionTimestamp.IsZero()
@@ -29,17 +25,6 @@ func Approved(machine *v1alpha1.TalosMachine) bool {
 // Bootstrapped reports whether a cluster has an etcd.
 func Bootstrapped(cluster *v1alpha1.TalosCluster) bool {
 	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
-}
-
-// HoldsLock reports whether a machine has the lock of its cluster: it has an operation underway, or it may have got a configuration and is
-// not healthy with it yet. The record survives a crash and a new leader.
-func HoldsLock(machine *v1alpha1.TalosMachine) bool {
-	return Approved(machine) && v1alpha1.IsConfigured(machine) && (SendsUpdate(machine) || machine.Status.Operation.Underway())
-}
-
-// SendsUpdate reports whether a machine gets a configuration, or is not healthy with it yet.
-func SendsUpdate(machine *v1alpha1.TalosMachine) bool {
-	return machine.Status.Update != nil && machine.Status.Update.IntendedAt != nil
 }
 
 // Of returns the machines of a cluster from the cache.

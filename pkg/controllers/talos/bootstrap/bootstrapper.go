@@ -1,0 +1,70 @@
+// Package bootstrap bootstraps the etcd of each TalosCluster exactly once, on a control plane that it records first, and only if no control
+// plane has an etcd.
+//
+// A second bootstrap would create a second cluster with the same keys, and the two could never be merged. So each step first asks
+// every machine that may have an etcd, also those that are not approved, and waits if in doubt. Package taloscluster runs the steps.
+package bootstrap
+
+import (
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+const (
+	// askTimeout bounds one required machine, sweepTimeout one that need not answer.
+	askTimeout   = 40 * time.Second
+	sweepTimeout = 3 * time.Second
+	// connectTimeout bounds one address of a machine.
+	connectTimeout = 7 * time.Second
+	// parallelAsks and sweeps are the numbers of machines that are asked at the same time.
+	parallelAsks   = 8
+	parallelSweeps = 32
+	// sendWindow is the time after the record in which Bootstrap may be sent. A process that was suspended longer sends nothing, because
+	// another one may lead.
+	sendWindow  = 20 * time.Second
+	sendTimeout = 15 * time.Second
+	// settleTime is the time after the record in which "no etcd" is not final: the request may be on its way, and etcd takes a moment to
+	// start. It is longer than sendWindow and sendTimeout together.
+	settleTime = 60 * time.Second
+	// maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
+	maintenanceGrace = 2 * time.Minute
+	// recordTimeout bounds the write of the result after the controller was stopped.
+	recordTimeout = 5 * time.Second
+
+	fieldManager = "fieldplane-bootstrap"
+)
+
+// Options configure a Bootstrapper. Every field is required.
+type Options struct {
+	fleet.Dependencies
+	// Bundles reads the clusters' secrets bundles.
+	Bundles *bundle.Store
+	// Dial opens sessions with configured machines.
+	Dial machine.Factory
+}
+
+// Bootstrapper bootstraps clusters.
+type Bootstrapper struct {
+	Options
+
+	failedIntents *failedIntents
+	// swept has the clusters whose machines were all asked since this process started.
+	swept sync.Map
+}
+
+// New returns a Bootstrapper.
+func New(o Options) *Bootstrapper {
+	return &Bootstrapper{Options: o, failedIntents: &failedIntents{byCluster: make(map[types.UID]time.Time)}}
+}
+
+// Forget removes the data of a deleted cluster.
+func (b *Bootstrapper) Forget(cluster types.UID) {
+	b.failedIntents.forget(cluster)
+	b.swept.Delete(cluster)
+}

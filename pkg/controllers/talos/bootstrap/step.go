@@ -1,0 +1,152 @@
+package bootstrap
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+)
+
+func completed(cluster *v1alpha1.TalosCluster) bool {
+	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
+}
+
+// Step bootstraps a cluster if all conditions are met, and stores the condition Bootstrapped. all are its machines. failure describes a
+// service that has failed on one, or is "". Step returns the time until the next step, or 0 to wait for a change. Its errors come from API
+// calls and have no secrets.
+func (b *Bootstrapper) Step(
+	ctx context.Context, key types.NamespacedName, all []*v1alpha1.TalosMachine, failure string,
+) (time.Duration, error) {
+	// Read the cluster live: a bootstrap cannot be undone.
+	cluster, err := b.LiveCluster(ctx, key.Namespace, key.Name)
+	if cluster == nil || !cluster.DeletionTimestamp.IsZero() {
+		return 0, err
+	}
+	if completed(cluster) && meta.IsStatusConditionTrue(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped) {
+		return 0, nil
+	}
+
+	result, err := b.advance(ctx, cluster, subjects(cluster, all))
+	if err != nil {
+		return 0, err
+	}
+	outcome := outcomes()[result.reason]
+	if failure != "" && outcome.status != metav1.ConditionTrue {
+		result.message += ". " + failure
+	}
+	return outcome.retryAfter, b.record(ctx, cluster, result)
+}
+
+// advance checks each step up to the bootstrap and stops at the first blocker.
+func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject) (progress, error) {
+	switch {
+	case completed(cluster) && cluster.Status.Bootstrap.IntendedAt != nil:
+		return progress{
+			reason: v1alpha1.ReasonBootstrapped, message: "etcd was bootstrapped on control plane " + cluster.Status.Bootstrap.MachineName,
+		}, nil
+	case completed(cluster):
+		return progress{
+			reason: v1alpha1.ReasonEtcdFound, message: "etcd was found on control plane " + cluster.Status.Bootstrap.MachineName,
+		}, nil
+	case cluster.Spec.Paused:
+		return wait(v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster").progress, nil
+	}
+
+	known, askedOnce := split(all)
+	if blocker, ok := noCandidate(all); ok {
+		return blocker, nil
+	}
+
+	secrets, bundleProblem, err := b.Bundles.Load(ctx, cluster)
+	if err != nil {
+		return progress{}, err
+	}
+	if bundleProblem != nil {
+		return progress{reason: bundleProblem.Reason, message: bundleProblem.Message}, nil
+	}
+	hash, err := bundle.HashOf(secrets)
+	if err != nil {
+		return progress{}, err
+	}
+
+	reports := b.ask(ctx, known, secrets, parallelAsks, askTimeout)
+	if ctx.Err() != nil {
+		return progress{}, ctx.Err() // Unfinished requests say nothing about the machines.
+	}
+	decided := b.decide(cluster, reports, hash)
+	if decided.target == nil {
+		return decided.progress, nil
+	}
+
+	// Ask all machines before the first selection, and once after each start of the process. The store may have been restored from a
+	// snapshot that is older than the etcd.
+	if _, swept := b.swept.Load(cluster.UID); !swept || !intended(cluster.Status.Bootstrap) {
+		reports = append(reports, b.ask(ctx, askedOnce, secrets, parallelSweeps, sweepTimeout)...)
+		if ctx.Err() != nil {
+			return progress{}, ctx.Err()
+		}
+		if decided = b.decide(cluster, reports, hash); decided.target == nil {
+			return decided.progress, nil
+		}
+		b.swept.Store(cluster.UID, true)
+	}
+
+	// Read the machines again: a control plane may have been approved or deleted.
+	current, err := b.Client.TalosV1alpha1().TalosMachines(cluster.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return progress{}, fmt.Errorf("TalosMachines of %s: %w", cluster.Namespace, err)
+	}
+	fresh := make([]*v1alpha1.TalosMachine, 0, len(current.Items))
+	for i := range current.Items {
+		fresh = append(fresh, &current.Items[i])
+	}
+
+	if asked, _ := split(subjects(cluster, fresh)); !reflect.DeepEqual(asked, known) {
+		return progress{}, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), cluster.Name,
+			fmt.Errorf("its control planes changed during the check"))
+	}
+	return b.send(ctx, attempt{cluster: cluster, target: *decided.target, secrets: secrets, hash: hash})
+}
+
+func (b *Bootstrapper) decide(cluster *v1alpha1.TalosCluster, reports []etcdReport, hash string) decision {
+	recorded := cluster.Status.Bootstrap
+	intentFailed := intended(recorded) && b.failedIntents.contains(cluster.UID, recorded.IntendedAt.Time)
+	return decide(recorded, reports, hash, b.Clock.Now(), intentFailed)
+}
+
+// split separates the machines that are asked each time from those that are asked once.
+func split(all []subject) (known, askedOnce []subject) {
+	for _, s := range all {
+		if s.askOnce {
+			askedOnce = append(askedOnce, s)
+		} else {
+			known = append(known, s)
+		}
+	}
+	return known, askedOnce
+}
+
+// noCandidate returns the progress of a cluster without a machine that could be bootstrapped.
+func noCandidate(all []subject) (progress, bool) {
+	var approved []etcdReport
+	for _, s := range all {
+		if s.required {
+			return progress{}, false
+		}
+		if s.approved {
+			approved = append(approved, etcdReport{subject: s})
+		}
+	}
+	if len(approved) == 0 {
+		return wait(v1alpha1.ReasonNoControlPlane, "no control plane of this cluster is approved").progress, true
+	}
+	return wait(v1alpha1.ReasonAwaitingControlPlane, "no control plane has its configuration yet: %s", names(approved)).progress, true
+}

@@ -1,0 +1,123 @@
+// Package kubernetesupgrade has the steps of an upgrade of Kubernetes, in the order of talosctl upgrade-k8s (L-01). Package taloscluster
+// runs them.
+//
+// It sends no configuration. A step releases a component by writing its new version into status.upgrade.components. The machines then get
+// that as an ordinary change. The status has all progress, so another process can continue.
+package kubernetesupgrade
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// runningPause and waitingPause are the times until the work on a step is repeated in these phases.
+	runningPause = 5 * time.Second
+	waitingPause = 15 * time.Second
+	// pullTimeout bounds the pulls on one machine.
+	pullTimeout = 10 * time.Minute
+)
+
+// Options configure Work and Plan. Every field is required.
+type Options struct {
+	fleet.Dependencies
+	// Bundles reads the clusters' secrets bundles.
+	Bundles *bundle.Store
+	// Dial opens sessions with configured machines.
+	Dial          machine.Factory
+	Render        func(render.Input) ([]byte, error)
+	KubernetesAPI machines.KubernetesDialer
+}
+
+// Input is what Next decides from.
+type Input struct {
+	// Cluster has an upgrade that is not complete.
+	Cluster *v1alpha1.TalosCluster
+	// Machines are all its machines, with their newest status.
+	Machines []Machine
+	// Standstill is why the server does not ask the machines, or nil.
+	Standstill *v1alpha1.Blocker
+	Now        time.Time
+	// Work requests a call of the function Work for the current step. It returns the last outcome, and whether there is one.
+	Work func() (Outcome, bool)
+}
+
+// Next returns the next status of an upgrade. It is pure.
+func Next(in Input) *v1alpha1.ClusterUpgradeStatus {
+	switch {
+	case IsNew(in.Cluster):
+		return begin(in.Cluster, in.Now)
+	case render.UpgradeFailed(in.Cluster):
+		return in.Cluster.Status.Upgrade
+	}
+	return advance(in.Cluster, in.outcome(), in.Now)
+}
+
+func (in Input) outcome() Outcome {
+	if in.Standstill != nil {
+		return blockedBy(in.Standstill)
+	}
+	progress := in.Cluster.Status.Upgrade.Kubernetes
+	current := steps()[stepIndex(progress.Step)]
+	before := blockedBy(in.Cluster.UpgradeBlocker(in.Now))
+	switch {
+	case current.component != "":
+		return in.rollout(current.component)
+	case current.name == stepChecks && withdrawn(in.Cluster):
+		before = in.rollout(render.Kubelet)
+	}
+	if !before.done() {
+		return before
+	}
+	if result, ok := in.Work(); ok {
+		return result
+	}
+	return running(progress.MachineName, "%s", fmt.Sprintf(current.action, progress.Version))
+}
+
+// Work works once on a step that asks the machines or Kubernetes. uptime is the time for which this process has run. Work also returns
+// the time until it should be repeated, or 0 for never.
+func Work(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, uptime time.Duration) (Outcome, time.Duration) {
+	result := o.work(ctx, cluster, uptime)
+	pauses := map[v1alpha1.UpgradePhase]time.Duration{v1alpha1.UpgradeRunning: runningPause, v1alpha1.UpgradeWaiting: waitingPause}
+	return result, pauses[result.phase]
+}
+
+func (o Options) work(ctx context.Context, cluster *v1alpha1.TalosCluster, uptime time.Duration) Outcome {
+	s, problem, err := o.gather(ctx, cluster, cluster.Spec.KubernetesVersion)
+	if err != nil {
+		return retrying("", err)
+	}
+	if !problem.done() {
+		return problem
+	}
+	var result Outcome
+	switch progress := cluster.Status.Upgrade.Kubernetes; {
+	case progress.Step == stepChecks && withdrawn(cluster):
+		result = s.confirmWithdrawal(ctx)
+	case progress.Step == stepChecks:
+		result = s.checks(ctx)
+	case progress.Step == stepImages:
+		result = s.pullImages(ctx, progress.MachineName)
+	case progress.Step == stepManifests:
+		result = s.syncManifests(ctx, min(uptime, runningFor(progress, o.Clock.Now())))
+	}
+	result.message = render.Redact(result.message, s.bundle)
+	return result
+}
+
+// runningFor returns how long a step has run without a pause.
+func runningFor(progress *v1alpha1.UpgradeProgress, now time.Time) time.Duration {
+	if progress.Phase != v1alpha1.UpgradeRunning || progress.StepStartedAt == nil {
+		return 0
+	}
+	return now.Sub(progress.StepStartedAt.Time)
+}

@@ -1,0 +1,130 @@
+package taloscluster
+
+import (
+	"cmp"
+	"slices"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+// maxInMessage is the number of blockers in the message of an operation.
+const maxInMessage = 5
+
+// requestFailed returns the blocker for a request that the server repeats.
+func requestFailed(message string) v1alpha1.Blocker {
+	return newBlocker(v1alpha1.ReasonRequestFailed, nil, message)
+}
+
+// assess returns whether an operation may disturb its machine now. It applies until the last check of the Units.
+func (s *observedState) assess(m *member, op *v1alpha1.MachineOperation) v1alpha1.Assessment {
+	assessment := s.effectsOf(m, op.Type)
+	assessment.Blockers = slices.Concat(s.clusterBlockers(m, op), assessment.Blockers)
+	assessment.Accept(op.Consent)
+	return assessment
+}
+
+// clusterBlockers returns the blockers that come from the state of the cluster, and not from the effects of an operation.
+func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation) []v1alpha1.Blocker {
+	var found []*v1alpha1.Blocker
+	switch op.Type {
+	case v1alpha1.OperationReset, v1alpha1.OperationReplace:
+		return s.removalBlockers(m, op.Type)
+	case v1alpha1.OperationConfigure:
+		found = append(found, cmp.Or(s.failedChangeBlocker(m), s.healthBlocker(m, op.Type), s.workerBlocker(m)))
+	default:
+		found = append(found, rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
+	}
+	var blockers []v1alpha1.Blocker
+	for _, blocker := range found {
+		if blocker != nil {
+			blockers = append(blockers, *blocker)
+		}
+	}
+	return blockers
+}
+
+// rebootBlocker returns why a machine cannot take the request to reboot, or nil.
+func rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
+	switch {
+	case !m.answers():
+		return new(newBlocker(v1alpha1.ReasonNotAnswering, m.BlockerObject(), "waits until the machine answers"))
+	case !m.isUp():
+		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
+	case op.Change != nil:
+		return m.change.blocker
+	}
+	return nil
+}
+
+// serverBlocker returns a blocker if the only server is on a Node with a cordon that it cannot undo.
+func (s *observedState) serverBlocker(m *member) *v1alpha1.Blocker {
+	cordoned := m.hostCordoned
+	if m.node != nil {
+		cordoned = hasForeignCordon(m.node)
+	}
+	if !cordoned || !s.hasOnlyServer(m) {
+		return nil
+	}
+	node := &v1alpha1.BlockerObject{Kind: "Node", Name: notice.Bounded(m.hostNode)}
+	return new(newBlocker(v1alpha1.ReasonServerNeedsMachine, node,
+		"the server would not start again on its cordoned Node: kubectl uncordon "+m.hostNode))
+}
+
+// removalBlockers returns why a machine must not be removed from its cluster now.
+func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) []v1alpha1.Blocker {
+	var blockers []v1alpha1.Blocker
+	add := func(reason, message string) {
+		blockers = append(blockers, newBlocker(reason, m.BlockerObject(), message))
+	}
+	switch {
+	case kind == v1alpha1.OperationReset && !m.answers():
+		add(v1alpha1.ReasonNotAnswering, "the machine does not answer. If it is gone for good: "+s.command("replace machine "+m.Name))
+	case kind == v1alpha1.OperationReset:
+	case m.answers():
+		add(v1alpha1.ReasonMachineMayRun, "the machine still answers. Erase it first: "+s.command("reset machine "+m.Name))
+	case m.nodeProblem != "":
+		add(v1alpha1.ReasonMachineMayRun, "the server cannot check that the machine is off: "+m.nodeProblem)
+	case m.nodeReady():
+		add(v1alpha1.ReasonMachineMayRun, "Node "+m.node.Name+" is still ready. Switch the machine off, and wait a minute")
+	}
+	if s.hasOnlyServer(m) {
+		add(v1alpha1.ReasonServerNeedsMachine,
+			"fieldplane's server and its store are on this machine. Restore a backup of the store on another one first")
+	}
+	if refusal := s.etcdRefusal(m); refusal != "" {
+		add(v1alpha1.ReasonEtcdNeedsMachine, refusal)
+	}
+	return blockers
+}
+
+// summarize returns the message of an operation that has blockers.
+func (s *observedState) summarize(m *member) string {
+	op := m.operation()
+	if final := op.FinalBlockers(); len(final) > 0 {
+		return shortlist.JoinWith(v1alpha1.Messages(final), maxInMessage, "; ")
+	}
+	advice := "Bring the Units to rest, or accept that: "
+	if op.BlockedBy(v1alpha1.ReasonQuorumLoss) || op.BlockedBy(v1alpha1.ReasonDrainImpossible) {
+		advice = "To accept that: "
+	}
+	effects := shortlist.JoinWith(v1alpha1.Messages(op.Blockers), maxInMessage, "; ")
+	return "waits for consent: " + effects + ". " + advice + s.command("consent machine "+m.Name)
+}
+
+// needsUser reports whether an operation may wait until a user acts. Other blockers end by themselves, or a user has set them.
+func needsUser(op *v1alpha1.MachineOperation) bool {
+	switch op.Blockers[0].Reason {
+	case v1alpha1.ReasonWaitingForLock, v1alpha1.ReasonWaitingForHealth, v1alpha1.ReasonRequestFailed, v1alpha1.ReasonUpdating,
+		v1alpha1.ReasonPaused, v1alpha1.ReasonUpgradePaused, v1alpha1.ReasonWindowClosed, v1alpha1.ReasonUpgradeFailed:
+		return false
+	}
+	return true
+}
+
+func sameCause(a, b v1alpha1.Blocker) bool {
+	return a.Reason == b.Reason && ptr.Equal(a.Object, b.Object)
+}

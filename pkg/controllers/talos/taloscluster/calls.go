@@ -1,0 +1,228 @@
+package taloscluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+const (
+	// callTimeout bounds one call, which may pull and run an installer.
+	callTimeout = 20 * time.Minute
+	// maxPreparations is the number of a cluster's machines that pull images for a change at the same time.
+	maxPreparations = 4
+)
+
+// callKind is what a call does. perform has the code of each.
+type callKind string
+
+const (
+	callPrepare      callKind = "prepare a change"
+	callApply        callKind = "apply a change"
+	callInstall      callKind = "install Talos"
+	callMark         callKind = "mark a Node"
+	callEvict        callKind = "evict pods"
+	callHold         callKind = "hold Units"
+	callReboot       callKind = "reboot"
+	callRemoveMember callKind = "remove a member of etcd"
+	callReset        callKind = "reset"
+	callDeleteNode   callKind = "delete a Node"
+	callUnapprove    callKind = "withdraw the approval"
+	callTaint        callKind = "change taints"
+	callBootstrap    callKind = "bootstrap etcd"
+	callKubernetes   callKind = "upgrade Kubernetes"
+)
+
+// callKey identifies a call across plans. Only one call with a key runs at a time. A call ends when a plan no longer asks for it.
+type callKey struct {
+	kind    callKind
+	machine string
+	// subject separates the results for other operations, steps or configurations.
+	subject string
+}
+
+// call is a request to a machine, to Kubernetes or to the plant.
+type call struct {
+	callKey
+	target *member
+	// disturbs is true if the call cannot be undone.
+	disturbs bool
+	// inputs identifies what the call depends on. If they change, it is repeated without a pause.
+	inputs string
+
+	// The arguments of some kinds.
+
+	mark     nodeMark
+	pods     []*corev1.Pod
+	units    []types.NamespacedName
+	peer     *member
+	memberID uint64
+	taints   []corev1.Taint
+	// formerKeys are the keys of taints that the server owned before the call.
+	formerKeys []string
+}
+
+// result is the state of a call. While it is repeated, the result is that of its last run.
+type result struct {
+	running bool
+	// endedAt is zero before the end of the first run.
+	endedAt time.Time
+	// pause is the time until the call may be repeated. Zero means never.
+	pause  time.Duration
+	inputs string
+
+	// failure is the text of the error, without secrets, or "". class is set if a machine has caused it.
+	failure string
+	class   nodeerror.Class
+
+	// The answers of some kinds.
+
+	effect      effect.Effect
+	needsReboot bool
+	// reason is that of the blocker of a change that cannot be prepared.
+	reason string
+	bootID string
+	// refusals has why Kubernetes has not evicted a pod.
+	refusals map[types.NamespacedName]string
+	// unchanged is true if Kubernetes has certainly not stored the taints. refused is true if it would refuse them again.
+	unchanged, refused bool
+	formerKeys         []string
+	outcome            kubernetesupgrade.Outcome
+}
+
+func (r result) ended() bool { return !r.endedAt.IsZero() }
+
+// memory is what the controller keeps of a cluster between reconciles. A new leader does without it.
+type memory struct {
+	// last is the former observation. Only reconciles use it.
+	last *observedState
+	// preparations has an item for each machine that prepares a change.
+	preparations chan struct{}
+
+	mu    sync.Mutex
+	calls map[callKey]*startedCall
+}
+
+type startedCall struct {
+	result
+	cancel context.CancelFunc
+}
+
+func (m *memory) results() map[callKey]result {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	results := make(map[callKey]result, len(m.calls))
+	for key, started := range m.calls {
+		results[key] = started.result
+	}
+	return results
+}
+
+// keepOnly ends and forgets all other calls.
+func (m *memory) keepOnly(wanted map[callKey]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for key, started := range m.calls {
+		if !wanted[key] {
+			started.cancel()
+			delete(m.calls, key)
+		}
+	}
+}
+
+// begin records the start of a call, and returns the function that records its end.
+func (m *memory) begin(key callKey, cancel context.CancelFunc) (end func(result)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	started := &startedCall{cancel: cancel}
+	if former := m.calls[key]; former != nil {
+		former.cancel()
+		started.result = former.result
+	}
+	started.running = true
+	m.calls[key] = started
+	return func(r result) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		started.result = r
+	}
+}
+
+// memories has the memory of each cluster.
+type memories struct {
+	mu        sync.Mutex
+	byCluster map[types.NamespacedName]*memory
+	// calls are the goroutines of all calls.
+	calls sync.WaitGroup
+}
+
+func (m *memories) of(cluster types.NamespacedName) *memory {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.byCluster == nil {
+		m.byCluster = map[types.NamespacedName]*memory{}
+	}
+	if m.byCluster[cluster] == nil {
+		m.byCluster[cluster] = &memory{preparations: make(chan struct{}, maxPreparations), calls: map[callKey]*startedCall{}}
+	}
+	return m.byCluster[cluster]
+}
+
+// forget removes the memory of a cluster that has no calls.
+func (m *memories) forget(cluster types.NamespacedName) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.byCluster, cluster)
+}
+
+// close ends all calls and waits for them. Call it after the last reconcile.
+func (m *memories) close() {
+	for _, cluster := range m.byCluster {
+		cluster.keepOnly(nil)
+	}
+	m.calls.Wait()
+}
+
+// startCalls ends the calls that a stored plan no longer needs, and starts its new ones. The end of a call causes the next reconcile.
+func (c *Controller) startCalls(ctx context.Context, memory *memory, d *decision) {
+	memory.keepOnly(d.wanted)
+	for _, planned := range d.calls {
+		callCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+		end := memory.begin(planned.callKey, cancel)
+		c.memories.calls.Go(func() {
+			defer cancel()
+			r := c.run(callCtx, memory, d.observedState, planned)
+			r.endedAt = c.Clock.Now()
+			r.inputs = planned.inputs
+			end(r)
+			c.queue.Add(work.Key(d.cluster))
+		})
+	}
+}
+
+// run performs a call. A panic is its failure.
+func (c *Controller) run(ctx context.Context, memory *memory, s *observedState, planned call) (r result) {
+	logger := klog.FromContext(ctx).WithValues("call", planned.kind, "machine", planned.machine)
+	if planned.kind == callPrepare {
+		memory.preparations <- struct{}{}
+		defer func() { <-memory.preparations }()
+	}
+	if err := panics.Try(func() { r = c.perform(ctx, s, planned) }); err != nil {
+		logger.Error(err, "Call failed", "stack", panics.Stack(err))
+		return result{failure: err.Error(), pause: waitingInterval}
+	}
+	if planned.disturbs {
+		logger.Info("Request sent", "failure", r.failure)
+	}
+	return r
+}

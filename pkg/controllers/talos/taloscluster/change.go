@@ -1,0 +1,196 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// change is the difference between the configuration that a machine should run and the one that it runs.
+type change struct {
+	needed bool
+	// blocker is why the machine cannot get the change now. needsUser is false if that can end by itself.
+	blocker   *v1alpha1.Blocker
+	needsUser bool
+	// prepared is true if the machine has accepted a dry run and has the new images. Only then is the effect known.
+	prepared    bool
+	effect      effect.Effect
+	needsReboot bool
+}
+
+// mayBeLive reports whether nothing blocks a change, and it is not known to need a reboot.
+func (c change) mayBeLive() bool { return c.needed && c.blocker == nil && !c.needsReboot }
+
+// isLive reports whether a change can be sent without a reboot.
+func (c change) isLive() bool { return c.mayBeLive() && c.prepared }
+
+// needsNoUser reports whether the machine will get a change by itself.
+func (c change) needsNoUser() bool { return c.needed && !c.needsUser && !c.needsReboot }
+
+// changeCheck is a condition for sending a configuration. It returns why that is not met, or "".
+type changeCheck struct {
+	reason    string
+	needsUser bool
+	check     func(*observedState, *member) string
+}
+
+// changeChecks returns the conditions in their order.
+func changeChecks() []changeCheck {
+	return []changeCheck{
+		{v1alpha1.ReasonRenderFailed, true, isRendered},
+		{v1alpha1.ReasonBundleRotated, true, hasCurrentBundle},
+		{v1alpha1.ReasonNotAnswering, false, isAnswering},
+		{v1alpha1.ReasonDriftNotAccepted, true, hasNoOpenDrift},
+		{v1alpha1.ReasonAnswersElsewhere, true, isAtEndpoint},
+		{v1alpha1.ReasonMachineBusy, false, showsConfiguration},
+		{v1alpha1.ReasonNoControlPlane, true, ownsItsKeys},
+		{v1alpha1.ReasonNetworkChanged, true, keepsNetworks},
+		{v1alpha1.ReasonWaitingForUpgrade, true, mayGetVersions},
+	}
+}
+
+func isRendered(_ *observedState, m *member) string { return m.desired.problem }
+
+func hasCurrentBundle(s *observedState, m *member) string {
+	return unless(m.Status.Configuration.BundleHash == s.bundleHash,
+		"the machine was configured with another bundle than that in Secret %s. Restore the former bundle", s.cluster.Spec.SecretsRef.Name)
+}
+
+func isAnswering(_ *observedState, m *member) string { return unless(m.answers(), "the change waits until the machine answers") }
+
+func hasNoOpenDrift(s *observedState, m *member) string {
+	return unless(m.Status.Drift == "" || m.Status.Drift == m.Spec.AcceptedDrift,
+		"the machine has drifted, so it gets nothing. Add the difference to configPatches, or overwrite it: %s",
+		s.command("accept-drift machine "+m.Name))
+}
+
+func isAtEndpoint(_ *observedState, m *member) string {
+	return unless(m.atEndpoint,
+		"the change waits: spec.endpoint is %q, but the machine answers at %s. Set spec.endpoint (talosmachines/endpoint)",
+		m.Spec.Endpoint, m.address)
+}
+
+func showsConfiguration(_ *observedState, m *member) string {
+	return unless(m.running.hash != "", "the change waits until the server can read the configuration. The machine's stage is %s", m.stage())
+}
+
+// ownsItsKeys is needed because any worker has a certificate of the cluster, and a compromised one can report any UUID.
+func ownsItsKeys(_ *observedState, m *member) string {
+	return unless(!m.controlPlane() || m.running.hasKeys,
+		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
+			"Another machine answers, or it was installed as a worker: reinstall it", m.address)
+}
+
+func keepsNetworks(s *observedState, m *member) string {
+	err := render.CheckNetwork(m.running.summary.Network, m.desired.summary.Network)
+	return unless(err == nil || !s.bootstrapped(), "the configuration is not sent: %v. Set it in a patch", err)
+}
+
+func mayGetVersions(s *observedState, m *member) string {
+	cause := s.whyNoOtherVersions(m)
+	return unless(cause == "", "the change of the Kubernetes version waits: %s", cause)
+}
+
+// unless returns a message if a condition is not met, and otherwise "".
+func unless(met bool, format string, args ...any) string {
+	if met {
+		return ""
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+// recordConfiguration stores what the running configuration shows.
+func (d *decision) recordConfiguration(m *member) {
+	status := &m.Status
+	d.recordComponents(m)
+	status.ClusterNetwork = cmp.Or(m.running.summary.Network, status.ClusterNetwork)
+	// A user may have applied the desired configuration, or its record was lost.
+	if m.running.hash != "" && (m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()) {
+		status.ConfigHash = m.running.hash
+	}
+	if m.running.hash != "" && m.running.hash == m.desired.hash {
+		status.Configuration.BundleHash = cmp.Or(status.Configuration.BundleHash, d.bundleHash)
+	}
+	// The sources of a configuration are known only if they give it now.
+	switch {
+	case m.desired.hash != "" && status.ConfigHash == m.desired.hash:
+		status.SourceHash = m.desired.sourceHash
+	case status.ConfigHash != m.stored.Status.ConfigHash:
+		status.SourceHash = ""
+	}
+}
+
+// targetHash returns the hash of the configuration that a machine should run. That is its last one if no user has changed its sources:
+// a new version of fieldplane must not change machines by itself.
+func (d *decision) targetHash(m *member) string {
+	sameSources := m.desired.sourceHash != "" && m.desired.sourceHash == m.Status.SourceHash
+	if sameSources && m.Status.Configuration.BundleHash == d.bundleHash {
+		return m.Status.ConfigHash
+	}
+	return m.desired.hash
+}
+
+// findChange decides whether a machine needs a change, and what blocks it.
+func (d *decision) findChange(m *member) {
+	status := &m.Status
+	m.change.needed = m.desired.problem != "" || status.Drift != "" || d.targetHash(m) != status.ConfigHash
+	if m.change.needed {
+		// The status keeps the result of the dry run while the machine or the server restarts.
+		m.change.needsReboot = status.PendingConfigHash != "" && status.PendingConfigHash == m.desired.hash
+		d.prepareChange(m)
+	}
+	status.Blockers = nil
+	status.PendingConfigHash = ""
+	if m.change.blocker != nil {
+		status.Blockers = append(status.Blockers, *m.change.blocker)
+	}
+	if m.change.needsReboot && !m.change.needsUser {
+		status.PendingConfigHash = m.desired.hash
+		status.Blockers = append(status.Blockers, newBlocker(v1alpha1.ReasonRebootRequired, nil, d.explainReboot(m)))
+	}
+}
+
+func (d *decision) prepareChange(m *member) {
+	for _, condition := range changeChecks() {
+		if message := condition.check(d.observedState, m); message != "" {
+			m.change.blocker = problem(condition.reason, message)
+			m.change.needsUser = condition.needsUser
+			return
+		}
+	}
+	last := d.repeat(call{callKey: callKey{callPrepare, m.Name, m.running.hash + m.desired.hash}, target: m})
+	switch {
+	case last.failure != "":
+		m.change.blocker = problem(cmp.Or(last.reason, v1alpha1.ReasonMachineBusy), last.failure)
+		m.change.needsUser = last.reason == v1alpha1.ReasonRefused || last.reason == v1alpha1.ReasonChangeRefused
+	case last.ended():
+		m.change.prepared = true
+		m.change.effect = last.effect
+		m.change.needsReboot = last.needsReboot
+	}
+}
+
+func (d *decision) explainReboot(m *member) string {
+	message := "the changed configuration needs a reboot: " + d.command("reboot machine "+m.Name)
+	if m.change.effect.Class == effect.NeedsReboot {
+		message += ". Why: " + d.describe(m.change.effect)
+	}
+	return message
+}
+
+// describe names the paths that give a change its class. It has no values.
+func (s *observedState) describe(found effect.Effect) string {
+	var texts []string
+	for _, part := range found.Changes {
+		if part.Class == found.Class {
+			texts = append(texts, part.String())
+		}
+	}
+	return notice.Redacted(shortlist.JoinWith(slices.Compact(texts), maxNamed, "; "), s.bundle)
+}

@@ -1,0 +1,132 @@
+package taloscluster
+
+import (
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+)
+
+// bootstrapEtcd repeats the step of the bootstrap until the cluster has an etcd. It runs again at once if a machine changes.
+func (d *decision) bootstrapEtcd() {
+	reported := meta.IsStatusConditionTrue(d.cluster.Status.Conditions, v1alpha1.ConditionBootstrapped)
+	if !d.exists || d.cluster.DeletionTimestamp != nil || (d.bootstrapped() && reported) {
+		return
+	}
+	inputs := []string{fmt.Sprint(d.cluster.UID, d.cluster.Spec.Paused, d.bundleHash, d.failureOfControlPlanes() != "")}
+	for _, m := range d.members {
+		inputs = append(inputs, fmt.Sprint(m.UID, m.Generation, m.Status.Phase, m.managed(), m.isUp(), len(m.etcdMembers)))
+	}
+	d.repeat(call{callKey: callKey{kind: callBootstrap}, inputs: strings.Join(inputs, " ")})
+}
+
+// failureOfControlPlanes describes the programs that have failed on the first such control plane, or returns "".
+func (s *observedState) failureOfControlPlanes() string {
+	failed := s.first(func(m *member) bool { return m.controlPlane() && m.failures() != "" })
+	if failed == nil {
+		return ""
+	}
+	return "On control plane " + failed.Name + ", " + failed.failures()
+}
+
+// setClusterStatus counts the machines, and reports a new rotation of the bundle.
+func (d *decision) setClusterStatus() {
+	status := &d.cluster.Status
+	status.Machines = v1alpha1.MachineCounts{Total: int32(len(d.members))}
+	for _, m := range d.members {
+		switch {
+		case v1alpha1.IsApproved(m.TalosMachine):
+			status.Machines.Approved++
+		case m.Spec.Rejected == nil:
+			status.Machines.Pending++
+		}
+		switch m.Status.Phase {
+		case v1alpha1.MachineRunning:
+			status.Machines.Running++
+		case v1alpha1.MachineFailed:
+			status.Machines.Failed++
+		}
+	}
+	if d.bundle == nil || d.bundleHash == status.BundleHash {
+		return
+	}
+	status.BundleHash = d.bundleHash
+	if rotation := d.rotation(); rotation != "" {
+		d.events = append(d.events, newEvent(corev1.EventTypeWarning, v1alpha1.ReasonBundleRotated, rotation))
+	}
+}
+
+// applyTo writes the fields that the plan owns into the latest version of the cluster.
+func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
+	status := &latest.Status
+	status.ObservedGeneration = d.cluster.Generation
+	status.Machines = d.cluster.Status.Machines
+	status.BundleHash = d.cluster.Status.BundleHash
+	status.Lock = d.cluster.Status.Lock
+	status.Upgrade = d.cluster.Status.Upgrade
+	d.writeCondition(&status.Conditions, latest.Generation, d.bundleCondition())
+	d.writeCondition(&status.Conditions, latest.Generation, d.readyCondition(status.Conditions))
+}
+
+// rotation describes the machines that were configured with another bundle, or returns "".
+func (s *observedState) rotation() string {
+	configured := s.where(func(m *member) bool { return v1alpha1.IsConfigured(m.TalosMachine) })
+	former := 0
+	for _, m := range configured {
+		if hash := m.Status.Configuration.BundleHash; hash != "" && hash != s.bundleHash {
+			former++
+		}
+	}
+	return unless(former == 0,
+		"the bundle in Secret %s changed. %d of %d machines have a former one and get no updates. "+
+			"Restore the bundle, or configure them again", s.cluster.Spec.SecretsRef.Name, former, len(configured))
+}
+
+func (s *observedState) bundleCondition() metav1.Condition {
+	condition := func(status metav1.ConditionStatus, reason, message string) metav1.Condition {
+		return metav1.Condition{Type: v1alpha1.ConditionBundleReady, Status: status, Reason: reason, Message: message}
+	}
+	switch found := s.bundleProblem; {
+	case found != nil && found.Reason == v1alpha1.ReasonBundleUnreadable:
+		return condition(unknown, found.Reason, found.Message)
+	case found != nil:
+		return condition(no, found.Reason, found.Message)
+	case s.rotation() != "":
+		return condition(yes, v1alpha1.ReasonBundleRotated, s.rotation())
+	}
+	return condition(yes, v1alpha1.ReasonBundleFound, "the bundle in Secret "+s.cluster.Spec.SecretsRef.Name+" is complete")
+}
+
+// readyCondition derives the condition Ready from the cluster's other conditions.
+func (s *observedState) readyCondition(others []metav1.Condition) metav1.Condition {
+	condition := func(status metav1.ConditionStatus, reason, message string) metav1.Condition {
+		return metav1.Condition{Type: v1alpha1.ConditionReady, Status: status, Reason: reason, Message: message}
+	}
+	spec := &s.cluster.Spec
+	if spec.Paused {
+		return condition(yes, v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster")
+	}
+	hasControlPlane := s.first(func(m *member) bool { return m.controlPlane() && machines.Approved(m.TalosMachine) }) != nil
+	awaitsApproval := !s.bootstrapped() && !hasControlPlane
+	optional := map[string]bool{
+		v1alpha1.ConditionDiscoveryReady: len(spec.Discovery.Addresses)+len(spec.Discovery.Cidrs) == 0,
+		v1alpha1.ConditionBootstrapped:   awaitsApproval,
+	}
+	for _, kind := range []string{v1alpha1.ConditionBundleReady, v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
+		switch other := meta.FindStatusCondition(others, kind); {
+		case other == nil:
+			return condition(unknown, v1alpha1.ReasonNotObserved, "the condition "+kind+" is unknown")
+		case other.Status != yes && !optional[kind]:
+			return condition(other.Status, other.Reason, other.Message)
+		}
+	}
+	if awaitsApproval {
+		return condition(yes, v1alpha1.ReasonAwaitingApproval, "approve a control plane to create the cluster")
+	}
+	return condition(yes, v1alpha1.ReasonReady, "the cluster's etcd runs")
+}

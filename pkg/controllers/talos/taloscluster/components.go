@@ -1,0 +1,107 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// lastComponents returns the versions that the machine was last seen to run.
+func (m *member) lastComponents() v1alpha1.KubernetesComponents {
+	return ptr.Deref(m.Status.Components, v1alpha1.KubernetesComponents{})
+}
+
+// runsKubelet reports whether the machine runs a version of the kubelet. Talos does not report that, and stays ready while the kubelet
+// changes. The first kubelet of a machine needs no proof: the machine is ready only if that kubelet runs.
+func (s *observedState) runsKubelet(m *member, version string) bool {
+	isFirst := m.lastComponents().Kubelet == "" && !render.Upgrading(s.cluster)
+	// The tag of the image may have a suffix, such as -fat.
+	reported := m.nodeReady() && strings.HasPrefix(version+"-", m.node.Status.NodeInfo.KubeletVersion+"-")
+	return m.reportsReady() && (isFirst || reported || !s.bootstrapped())
+}
+
+// runningVersion returns the version of a component that the machine is seen to run now, or "".
+func (s *observedState) runningVersion(m *member, component render.Component) string {
+	configured := m.running.summary.Version(component)
+	image := m.reported.ControlPlaneImages[string(component)]
+	switch {
+	// The configuration only decides the manifest of kube-proxy.
+	case component == render.Proxy:
+		return configured
+	case component == render.Kubelet && s.runsKubelet(m, configured):
+		return configured
+	// The name of a running image has no version if the configuration also has its digest.
+	case image != "" && strings.Contains(m.running.summary.Components[component], "@"):
+		return cmp.Or(render.ImageVersion(image), configured)
+	}
+	return render.ImageVersion(image)
+}
+
+// recordComponents stores the versions that the machine runs. A component that does not run now keeps its last version.
+func (d *decision) recordComponents(m *member) {
+	seen := m.lastComponents()
+	for _, component := range render.Components() {
+		field := component.In(&seen)
+		*field = cmp.Or(d.runningVersion(m, component), *field)
+		if configured := m.running.summary; configured.Components != nil && configured.Version(component) == "" {
+			*field = ""
+		}
+	}
+	m.Status.Components = nil
+	if seen != (v1alpha1.KubernetesComponents{}) {
+		m.Status.Components = &seen
+	}
+	main := seen.Kubelet
+	if m.controlPlane() {
+		main = seen.APIServer
+	}
+	m.Status.KubernetesVersion = cmp.Or(main, m.Status.KubernetesVersion)
+}
+
+// awaitedComponent explains which component of the running configuration has not replaced its former version yet, or returns "".
+func (s *observedState) awaitedComponent(m *member) string {
+	seen := m.lastComponents()
+	for _, component := range render.Components() {
+		configured := m.running.summary.Version(component)
+		last := *component.In(&seen)
+		notNeeded := last == "" && !render.Upgrading(s.cluster)
+		if configured == "" || last == configured || notNeeded {
+			continue
+		}
+		message := fmt.Sprintf("the machine has the configuration, but %s %s does not run yet", component, configured)
+		if component == render.Kubelet {
+			return withDetail(message, m.nodeProblem)
+		}
+		return message
+	}
+	return ""
+}
+
+// whyNoOtherVersions returns why the machine may not get other versions of Kubernetes now. It is "" if the change has none.
+func (s *observedState) whyNoOtherVersions(m *member) string {
+	changes := func(component render.Component) bool {
+		from := m.running.summary.Version(component)
+		to := m.desired.summary.Version(component)
+		return from != "" && to != "" && from != to
+	}
+	ran := m.lastComponents().APIServer
+	switch {
+	case !s.bootstrapped() || !slices.ContainsFunc(render.Components(), changes):
+		return ""
+	// After talosctl upgrade-k8s or a restore of the store, the machine is newer than the spec that admission has checked.
+	case changes(render.APIServer) && render.MinorOf(m.desired.summary.Version(render.APIServer)) < render.MinorOf(ran):
+		return "the machine has run kube-apiserver " + ran + ", and Kubernetes cannot be downgraded. Set spec.kubernetesVersion to it"
+	// A machine that is drained for this change finishes it.
+	case m.operation().Is(v1alpha1.OperationReboot) && m.operation().Underway():
+		return ""
+	case render.UpgradeFailed(s.cluster):
+		return "the upgrade has failed. See status.upgrade of TalosCluster " + s.cluster.Name
+	}
+	return ptr.Deref(s.cluster.UpgradeBlocker(s.now), v1alpha1.Blocker{}).Message
+}

@@ -1,0 +1,67 @@
+package taloscluster
+
+import (
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+)
+
+const (
+	yes     = metav1.ConditionTrue
+	no      = metav1.ConditionFalse
+	unknown = metav1.ConditionUnknown
+)
+
+// setCondition sets a condition of a machine. Call it once for each type. A new reason may cause an Event, and a sooner observation.
+func (d *decision) setCondition(m *member, kind string, status metav1.ConditionStatus, reason, message string) {
+	d.writeCondition(&m.Status.Conditions, m.Generation, metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message})
+	former := meta.FindStatusCondition(m.stored.Status.Conditions, kind)
+	if former != nil && former.Reason == reason {
+		return
+	}
+	d.busy = true
+	if eventType := eventTypeOf(m, kind, reason, former); eventType != "" {
+		m.report(eventType, reason, message)
+	}
+}
+
+func (d *decision) writeCondition(conditions *[]metav1.Condition, generation int64, condition metav1.Condition) {
+	condition.Message = notice.Bounded(condition.Message)
+	condition.ObservedGeneration = generation
+	condition.LastTransitionTime = d.stamp()
+	meta.SetStatusCondition(conditions, condition)
+}
+
+// eventTypeOf returns the type of the Event for a new reason, or "" for none. former may be nil.
+func eventTypeOf(m *member, kind, reason string, former *metav1.Condition) string {
+	if kind != v1alpha1.ConditionReady && kind != v1alpha1.ConditionUpToDate && kind != v1alpha1.ConditionDrifted {
+		return ""
+	}
+	switch reason {
+	case v1alpha1.ReasonUpToDate:
+		if former == nil || former.Status == unknown {
+			return "" // Nothing was changed.
+		}
+		return corev1.EventTypeNormal
+	case v1alpha1.ReasonUnreachable, v1alpha1.ReasonNotTalos, v1alpha1.ReasonNotReady:
+		if m.stored.Status.Phase != v1alpha1.MachineRunning {
+			return "" // That is expected during an installation.
+		}
+		return corev1.EventTypeWarning
+	case v1alpha1.ReasonReady, v1alpha1.ReasonUpdating, v1alpha1.ReasonRebooting, v1alpha1.ReasonRebootRequired,
+		v1alpha1.ReasonRenderingChanged:
+		return corev1.EventTypeNormal
+	case v1alpha1.ReasonInstallTimedOut, v1alpha1.ReasonInstallationFailed, v1alpha1.ReasonBackInMaintenance,
+		v1alpha1.ReasonAnotherMachine, v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonUntrusted, v1alpha1.ReasonClockWrong,
+		v1alpha1.ReasonDenied, v1alpha1.ReasonEndpointNotSet, v1alpha1.ReasonClusterNotFound,
+		v1alpha1.ReasonBundleNotFound, v1alpha1.ReasonBundleInvalid, v1alpha1.ReasonBundleNotForThisCluster, v1alpha1.ReasonBundleRotated,
+		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonNoControlPlane, v1alpha1.ReasonNetworkChanged,
+		v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonTalosDiffers,
+		v1alpha1.ReasonChangedOnTheMachine:
+		return corev1.EventTypeWarning
+	}
+	return ""
+}

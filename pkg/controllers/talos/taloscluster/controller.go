@@ -1,0 +1,224 @@
+// Package taloscluster is the one reconciler of each TalosCluster. It reports the state of the configured machines, changes their
+// configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (L-01 to L-11).
+//
+// A reconcile observes all machines once (observe.go), computes a plan with a pure function (plan.go), stores it (reconcile.go), and only
+// then starts the calls of the plan (calls.go). Calls run beside the reconciles, so a slow machine never stops the observation.
+//
+// Everything that can disturb a machine is an operation. One operation has the lock of the cluster (queue.go), and all pass the same
+// health gate (gate.go). A step is stored before it begins, and ends when an observation shows its result. So a new leader needs only the
+// stored status to continue.
+package taloscluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// Name identifies the controller in flags, logs and metrics.
+const Name = "taloscluster"
+
+const (
+	// workers is the number of clusters that are reconciled at the same time.
+	workers = 8
+	// reconcileTimeout bounds one reconcile. Its calls may last longer.
+	reconcileTimeout = 5 * time.Minute
+	// activeInterval, waitingInterval and restInterval are the times until the next reconcile: while something happens, at most while
+	// something waits, and otherwise. The server may get its Secrets, but not watch them.
+	activeInterval  = 2 * time.Second
+	waitingInterval = 15 * time.Second
+	restInterval    = 30 * time.Second
+	// firstRetry is the first delay after an error. The delay grows to waitingInterval.
+	firstRetry = 500 * time.Millisecond
+	// batchWindow collects events that only change counts: a sweep may register hundreds of machines.
+	batchWindow = time.Second
+
+	fieldManager = "fieldplane-taloscluster"
+)
+
+// Connect returns an administrator's client of a managed cluster. Its error has no secrets.
+type Connect func(
+	ctx context.Context, cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine, bundle *secrets.Bundle, now time.Time,
+) (kubernetes.Interface, error)
+
+// Options configure the controller. Every field is required, except those for tests.
+type Options struct {
+	fleet.Dependencies
+	// Bundles reads the clusters' secrets bundles.
+	Bundles *bundle.Store
+	// Dial opens sessions with configured machines.
+	Dial machine.Factory
+	// Host is the client of the host cluster, HostNodes are its Nodes, and Namespace is the server's namespace in it.
+	Host      kubernetes.Interface
+	HostNodes caches.Nodes
+	Namespace string
+	Plant     evacuation.Plant
+	// OutageChanged is called when Clusters shows another outage of a cluster.
+	OutageChanged func(cluster types.NamespacedName)
+	// NewID returns a unique ID for an operation.
+	NewID func() string
+
+	// Render replaces render.Render in tests.
+	Render func(render.Input) ([]byte, error)
+	// KubernetesAPI replaces machines.KubernetesAPI in tests, and Connect the client that uses it.
+	KubernetesAPI machines.KubernetesDialer
+	Connect       Connect
+}
+
+func (o Options) withDefaults() Options {
+	if o.Render == nil {
+		o.Render = render.Render
+	}
+	if o.KubernetesAPI == nil {
+		o.KubernetesAPI = machines.KubernetesAPI
+	}
+	if o.Connect == nil {
+		o.Connect = connectTo(o.KubernetesAPI)
+	}
+	return o
+}
+
+func connectTo(api machines.KubernetesDialer) Connect {
+	return func(
+		ctx context.Context, cluster *v1alpha1.TalosCluster, members []*v1alpha1.TalosMachine, bundle *secrets.Bundle, now time.Time,
+	) (kubernetes.Interface, error) {
+		config, err := api(ctx, cluster, members, bundle, now)
+		if err != nil {
+			return nil, err
+		}
+		return kubernetes.NewForConfig(config)
+	}
+}
+
+func (o Options) forKubernetesUpgrade() kubernetesupgrade.Options {
+	return kubernetesupgrade.Options{
+		Dependencies: o.Dependencies, Bundles: o.Bundles, Dial: o.Dial, Render: o.Render, KubernetesAPI: o.KubernetesAPI,
+	}
+}
+
+// Controller reconciles TalosClusters with their configured machines.
+type Controller struct {
+	Options
+
+	// started is the start of the controller. Time limits do not count the time in which no server could observe a machine.
+	started   time.Time
+	bootstrap *bootstrap.Bootstrapper
+	memories  memories
+	sources   []watch.Source
+	queue     work.Queue
+}
+
+// New returns a controller. The caller starts the informers.
+func New(o Options) *Controller {
+	c := &Controller{
+		Options:   o.withDefaults(),
+		started:   o.Clock.Now(),
+		bootstrap: bootstrap.New(bootstrap.Options{Dependencies: o.Dependencies, Bundles: o.Bundles, Dial: o.Dial}),
+		queue:     work.NewQueue(Name, firstRetry, waitingInterval, o.Clock),
+	}
+	c.sources = []watch.Source{
+		watch.OnChange(o.Clusters, c.clusterChanged),
+		watch.OnChange(o.Machines, c.machineChanged),
+		watch.OnChange(o.HostNodes, c.nodeChanged),
+	}
+	return c
+}
+
+// Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
+func (c *Controller) Run(ctx context.Context) error {
+	defer c.memories.close()
+	return work.Run(ctx, c.queue, c.sources,
+		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+}
+
+func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
+	key := work.Key(cmp.Or(after, before))
+	if !equality.Semantic.DeepEqual(before.Outage(), after.Outage()) {
+		c.OutageChanged(key)
+	}
+	if after == nil {
+		c.bootstrap.Forget(before.UID)
+	}
+	if !watch.SameSpec(before, after) || !equality.Semantic.DeepEqual(clusterInputs(before), clusterInputs(after)) {
+		c.queue.Add(key)
+	}
+}
+
+// clusterInputs returns the parts of a cluster after whose change there is new work. A new message must not end a delay.
+func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
+	inputs := []any{cluster.DeletionTimestamp, cluster.Status.Lock, machines.Bootstrapped(cluster)}
+	for _, kind := range []string{v1alpha1.ConditionDiscoveryReady, v1alpha1.ConditionBootstrapped} {
+		if condition := meta.FindStatusCondition(cluster.Status.Conditions, kind); condition != nil {
+			inputs = append(inputs, condition.Status, condition.Reason)
+		}
+	}
+	if upgrade := cluster.Status.Upgrade; upgrade != nil && upgrade.Kubernetes != nil {
+		inputs = append(inputs, upgrade.Kubernetes.Version, upgrade.Kubernetes.Step, upgrade.Kubernetes.Phase)
+	}
+	return inputs
+}
+
+func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
+	m := cmp.Or(after, before)
+	unchanged := watch.SameSpec(before, after) && maps.Equal(before.Labels, after.Labels) &&
+		equality.Semantic.DeepEqual(machineInputs(before), machineInputs(after))
+	switch {
+	case unchanged:
+	case machines.Approved(m) || v1alpha1.IsConfigured(m):
+		c.queue.Add(clusterOf(m))
+	default:
+		c.queue.AddAfter(clusterOf(m), batchWindow)
+	}
+}
+
+// machineInputs returns the parts of a machine after whose change there is new work.
+func machineInputs(m *v1alpha1.TalosMachine) []any {
+	inputs := []any{m.DeletionTimestamp, m.Status.Phase, m.Status.Approval, m.Status.Configuration, isBackInMaintenance(m)}
+	if op := m.Status.Operation; op != nil {
+		inputs = append(inputs, op.ID, op.Step, op.Consent)
+	}
+	return inputs
+}
+
+// nodeChanged queues the clusters of the machines that may get or lose a Node of the host cluster.
+func (c *Controller) nodeChanged(before, after *corev1.Node) {
+	if before != nil && after != nil && before.Status.NodeInfo.SystemUUID == after.Status.NodeInfo.SystemUUID {
+		return
+	}
+	for _, node := range []*corev1.Node{before, after} {
+		if node == nil {
+			continue
+		}
+		for key := range machines.HostNodeNames(c.Machines.All(), []*corev1.Node{node}) {
+			if m := c.Machines.ByKey(key); m != nil {
+				c.queue.Add(clusterOf(m))
+			}
+		}
+	}
+}
+
+func clusterOf(m *v1alpha1.TalosMachine) types.NamespacedName {
+	return types.NamespacedName{Namespace: m.Namespace, Name: m.Spec.ClusterRef.Name}
+}

@@ -1,0 +1,176 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+const (
+	// drainTime is the usual time of a drain. A longer drain counts as waiting, and does not outlast its maintenance window.
+	drainTime = 5 * time.Minute
+	// moveTime is the time for which Units may move before those that cannot move are held.
+	moveTime = time.Minute
+
+	draining = "the server drains the Node"
+)
+
+// remainder is what a drain waits for. The zero value means that the Node is empty.
+type remainder struct {
+	message string
+	// advice is what a user can do if the drain takes too long.
+	advice string
+}
+
+// drain empties the Node of a machine, and then stops the machine. It has no time limit, because it never overrides a Unit or a
+// PodDisruptionBudget.
+func (d *decision) drain(m *member) {
+	op := m.operation()
+	if m.hasStartedUpgrade() {
+		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
+		return
+	}
+	op.Assessment = d.assess(m, op)
+	switch closed := d.closedMark(m); {
+	case d.isSuspended(m):
+		d.step(m, v1alpha1.StepWaiting, "the drain is undone for now")
+	case len(op.Blockers) > 0:
+		d.showBlockers(m)
+	case m.node != nil && !hasMark(m.node, closed):
+		d.request(markCall(m, closed), draining)
+	case m.podsProblem != "":
+		d.wait(m, requestFailed(m.podsProblem))
+	default:
+		d.finishDrain(m, d.empty(m))
+	}
+}
+
+// isSuspended reports whether a drain is undone and frees the lock.
+func (d *decision) isSuspended(m *member) bool {
+	op := m.operation()
+	lasts := d.stepAge(m) >= drainTime
+	if blocker := d.cluster.UpgradeBlocker(d.now); blocker != nil && op.Type == v1alpha1.OperationUpgrade {
+		if lasts || blocker.Reason == v1alpha1.ReasonUpgradePaused {
+			return true
+		}
+	}
+	return len(op.Blockers) > 0 && (lasts || d.first(d.awaitsRepair) != nil)
+}
+
+// awaitsRepair reports whether a machine is not healthy, and its correction, reboot or removal waits.
+func (d *decision) awaitsRepair(m *member) bool {
+	requested := m.operation().Requested() && m.operation().In(v1alpha1.StepWaiting)
+	return (requested || m.change.isLive()) && d.unhealthy(m) != ""
+}
+
+func (d *decision) finishDrain(m *member, pending remainder) {
+	switch {
+	case pending.message != "" && !d.stepLasts(m, drainTime):
+		d.show(m, pending.message)
+	case pending.message != "":
+		stop := "unapprove machine " + m.Name
+		if m.operation().Type == v1alpha1.OperationUpgrade {
+			stop = "upgrade pause cluster " + d.cluster.Name
+		}
+		message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(stop))
+		d.wait(m, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))
+	case m.bootID == "":
+		d.wait(m, requestFailed("waits for the boot id of the machine"))
+	case !d.passesLastCheck(m):
+		d.show(m, checking)
+	case m.operation().Removes():
+		m.operation().BootID = m.bootID
+		d.step(m, v1alpha1.StepRemoving, removing)
+	default:
+		m.operation().BootID = m.bootID
+		d.step(m, v1alpha1.StepRebooting, rebooting(m.operation()))
+		d.start(disturbing(callReboot, m))
+	}
+}
+
+// empty does the next part of a drain. Units move first. Those that cannot move are held last, so that the process stops only when nothing
+// else delays the reboot.
+func (d *decision) empty(m *member) remainder {
+	var moving remainder
+	movable, pinned := splitUnits(m.usage)
+	if len(movable) > 0 {
+		moving = remainder{"Units move to other nodes: " + nameUnits(movable), "Check these Units, or bring them to rest"}
+		// A shared probe may move only after a Unit that needs it is held.
+		if len(pinned) == 0 || !d.stepLasts(m, moveTime) {
+			return moving
+		}
+	}
+	if pods := d.evictPods(m); len(pods) > 0 {
+		return remainder{"pods leave the Node: " + shortlist.Join(pods, maxNamed), "Delete these pods, or change their budgets"}
+	}
+	unsafe := slices.DeleteFunc(pinned, func(unit evacuation.Unit) bool { return unit.Safe })
+	if len(unsafe) == 0 {
+		return moving
+	}
+	// The operation has no blocker, so its consent covers these Units.
+	planned := disturbing(callHold, m)
+	for _, unit := range unsafe {
+		planned.units = append(planned.units, unit.NamespacedName)
+	}
+	message := withDetail("Units get their hold values: "+nameUnits(unsafe), d.repeat(planned).failure)
+	return remainder{message, "Check their devices, or bring them to rest"}
+}
+
+func nameUnits(units []evacuation.Unit) string {
+	var names []string
+	for _, unit := range units {
+		names = append(names, unit.String())
+	}
+	return shortlist.Join(names, maxNamed)
+}
+
+// evictPods evicts the pods of a machine's Node, and returns those that have not left yet, each with the reason.
+func (d *decision) evictPods(m *member) []string {
+	planned := callOfStep(callEvict, m)
+	refusals := d.resultOf(planned.callKey).refusals
+	var remaining []string
+	for i := range m.pods {
+		pod := &m.pods[i]
+		if d.staysInDrain(m, pod) {
+			continue
+		}
+		if pod.DeletionTimestamp == nil {
+			planned.pods = append(planned.pods, pod)
+		}
+		remaining = append(remaining, fmt.Sprintf("%s (%s)", work.Key(pod), cmp.Or(refusals[work.Key(pod)], "terminating")))
+	}
+	if len(planned.pods) > 0 {
+		d.repeat(planned)
+	}
+	return remaining
+}
+
+// staysInDrain reports whether a drain neither evicts a pod nor waits for it.
+func (d *decision) staysInDrain(m *member, pod *corev1.Pod) bool {
+	_, static := pod.Annotations[corev1.MirrorPodAnnotationKey]
+	owner := metav1.GetControllerOf(pod)
+	belongsToNode := static || (owner != nil && owner.Kind == "DaemonSet")
+	// No kubelet confirms the end of such a pod.
+	overdue := pod.DeletionTimestamp != nil && !m.nodeReady() && d.now.After(pod.DeletionTimestamp.Time)
+	// Without the server, no program would reboot the machine.
+	isServer := slices.ContainsFunc(d.servers, func(server corev1.Pod) bool { return work.Key(&server) == work.Key(pod) })
+	needed := slices.Contains(m.usage.Pods, work.Key(pod)) || (isServer && d.hasOnlyServer(m))
+	return belongsToNode || hasEnded(pod) || overdue || needed || hasReturned(pod, stepStart(m.operation()))
+}
+
+// hasReturned reports whether a pod has come to the Node in spite of the cordon. If it were evicted, its successor would come too.
+func hasReturned(pod *corev1.Pod, began metav1.Time) bool {
+	toleratesCordon := func(t corev1.Toleration) bool {
+		return (t.Key == "" || t.Key == corev1.TaintNodeUnschedulable) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)
+	}
+	return !pod.CreationTimestamp.Before(&began) && slices.ContainsFunc(pod.Spec.Tolerations, toleratesCordon)
+}

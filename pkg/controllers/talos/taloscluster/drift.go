@@ -1,0 +1,77 @@
+package taloscluster
+
+import (
+	"bytes"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+)
+
+const (
+	// maxPaths is the number of paths that a message names.
+	maxPaths = 8
+
+	cannotRead = "the server cannot read the machine's configuration"
+)
+
+// setDrift reports whether the machine runs the configuration that the server sent. The difference may have been a necessary repair, so
+// only an approver can decide to overwrite it.
+func (d *decision) setDrift(m *member) {
+	switch {
+	case m.running.hash == "":
+		d.setUnknownDrift(m, withDetail(cannotRead, m.configProblem))
+	case m.running.hash != m.Status.ConfigHash:
+		d.setDrifted(m, "the machine runs a configuration that the server did not send", m.running.config)
+	case m.foreignStagedHash() != "":
+		d.setDrifted(m, "the machine has another configuration for its next boot", m.running.staged)
+	default:
+		m.Status.Drift = ""
+		d.setCondition(m, v1alpha1.ConditionDrifted, no, v1alpha1.ReasonAsSent, "the machine runs the configuration that the server sent")
+	}
+}
+
+func (d *decision) setUnknownDrift(m *member, message string) {
+	m.Status.Drift = ""
+	d.setCondition(m, v1alpha1.ConditionDrifted, unknown, v1alpha1.ReasonUnreadable, message)
+}
+
+// setDrifted also identifies the difference. That includes the time at which the drift began. Otherwise an old acceptance would undo a
+// repair that a user repeats.
+func (d *decision) setDrifted(m *member, message string, seen []byte) {
+	const length = 16
+	d.setCondition(m, v1alpha1.ConditionDrifted, yes, v1alpha1.ReasonChangedOnTheMachine, message+d.differences(m.desired.config, seen))
+	since := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDrifted).LastTransitionTime
+	difference := fmt.Appendf(nil, "%s %s %s %d", m.running.hash, m.foreignStagedHash(), m.desired.hash, since.Unix())
+	m.Status.Drift = render.HashOf(difference)[:length]
+}
+
+// foreignStagedHash returns the hash of a staged configuration that the server does not want, or "". A change would replace it.
+func (m *member) foreignStagedHash() string {
+	if m.running.staged == nil {
+		return ""
+	}
+	hash := render.HashOf(m.running.staged)
+	if hash == m.running.hash || hash == m.desired.hash || hash == m.operation().ConfigHash() {
+		return ""
+	}
+	return hash
+}
+
+// differences returns the end of a message with the paths at which two configurations differ. It has no values, because all viewers read
+// the message.
+func (s *observedState) differences(want, seen []byte) string {
+	if want == nil || bytes.Equal(want, seen) {
+		return ""
+	}
+	paths, err := setting.ChangedPaths(want, seen)
+	if err != nil || len(paths) == 0 {
+		return ""
+	}
+	return notice.Redacted(". It differs from the rendered one in "+shortlist.Join(paths, maxPaths), s.bundle)
+}

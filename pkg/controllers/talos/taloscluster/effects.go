@@ -1,0 +1,186 @@
+package taloscluster
+
+import (
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// maxListed is the number of Units in a list of the status, maxNamed the number of objects in a message.
+	maxListed = 64
+	maxNamed  = 3
+	// redundantMembers is the smallest etcd that keeps its quorum without one member.
+	redundantMembers = 3
+)
+
+// hasOnlyServer reports whether fieldplane's server runs on a machine, and no other replica can take over.
+func (s *observedState) hasOnlyServer(m *member) bool {
+	here := false
+	for _, pod := range s.servers {
+		switch {
+		case m.hostNode != "" && pod.Spec.NodeName == m.hostNode:
+			here = here || !hasEnded(&pod)
+		case isReady(&pod):
+			return false
+		}
+	}
+	return here
+}
+
+func hasEnded(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+}
+
+func isReady(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+}
+
+// effectsOf returns what happens while a machine is away, before any consent.
+func (s *observedState) effectsOf(m *member, kind v1alpha1.OperationType) v1alpha1.Assessment {
+	usage := m.usage
+	var effects v1alpha1.Assessment
+	var required v1alpha1.Consent
+	add := func(effect v1alpha1.Blocker) {
+		switch {
+		case kind == v1alpha1.OperationReplace:
+			// The machine is already gone.
+			effects.Warnings = append(effects.Warnings, effect)
+		case kind == v1alpha1.OperationReset && effect.Reason != v1alpha1.ReasonDrainImpossible:
+			// No consent removes a machine that Units need.
+			effect.Message += ". Bring the Units to rest"
+			effects.Blockers = append(effects.Blockers, effect)
+		default:
+			effect.Overridable = true
+			effects.Blockers = append(effects.Blockers, effect)
+		}
+	}
+	if kind == v1alpha1.OperationConfigure {
+		// No pod stops.
+		usage.Units = nil
+	} else if m.nodeProblem != "" {
+		required.SkipDrain = true
+		add(newBlocker(v1alpha1.ReasonDrainImpossible, nil, "the Node cannot be drained: "+m.nodeProblem))
+	}
+	if s.losesQuorum(m, kind) {
+		required.AcceptQuorumLoss = true
+		add(newBlocker(v1alpha1.ReasonQuorumLoss, s.cluster.BlockerObject(),
+			"the cluster's etcd would lose its quorum, and the Kubernetes API would be down"))
+	}
+
+	namespaces := sets.New[string]()
+	if cause := s.whyNoHold(m, kind); cause != "" {
+		for _, unit := range s.activeUnits {
+			namespaces.Insert(unit.Namespace)
+		}
+		if namespaces.Len() > 0 {
+			add(newBlocker(v1alpha1.ReasonHoldUnavailable, nil, "active Units could get no HOLD, because "+cause))
+		}
+	}
+	moving, pinned := splitUnits(usage)
+	for _, unit := range pinned {
+		namespaces.Insert(unit.Namespace)
+	}
+	for _, effect := range blockersOfUnits(m, pinned) {
+		add(effect)
+	}
+	effects.Warnings = append(effects.Warnings, listUnits(v1alpha1.ReasonUnitMoves, moving, "move to other nodes without a hold",
+		func(evacuation.Unit) string { return "moves to another node without a hold" })...)
+
+	if kind != v1alpha1.OperationReset && namespaces.Len() > 0 {
+		required.Namespaces = sets.List(namespaces)
+	}
+	if len(effects.OverridableBlockers()) > 0 {
+		effects.RequiredConsent = &required
+	}
+	return effects
+}
+
+// splitUnits returns the Units that can leave a Node without a hold, and those that cannot.
+func splitUnits(usage evacuation.Usage) (moving, pinned []evacuation.Unit) {
+	for _, unit := range usage.Units {
+		if unit.Blocker == "" {
+			moving = append(moving, unit)
+		} else {
+			pinned = append(pinned, unit)
+		}
+	}
+	return moving, pinned
+}
+
+// blockersOfUnits returns the blockers for the Units that cannot leave a machine.
+func blockersOfUnits(m *member, pinned []evacuation.Unit) []v1alpha1.Blocker {
+	if m.node == nil && len(pinned) > 0 {
+		// Without the Node, it is not proven that the machine is in the host cluster. So its viewers do not get the names of Units.
+		return []v1alpha1.Blocker{newBlocker(v1alpha1.ReasonUnitNeedsMachine, nil, "active Units need the machine")}
+	}
+	return listUnits(v1alpha1.ReasonUnitNeedsMachine, pinned, "need the machine",
+		func(unit evacuation.Unit) string { return "needs the machine: " + unit.Blocker })
+}
+
+// listUnits returns an entry for each of the first Units, and one that counts the others. ofOthers and ofOne complete their sentences.
+func listUnits(reason string, units []evacuation.Unit, ofOthers string, ofOne func(evacuation.Unit) string) []v1alpha1.Blocker {
+	var entries []v1alpha1.Blocker
+	for _, unit := range units[:min(len(units), maxListed)] {
+		object := &v1alpha1.BlockerObject{Kind: "Unit", Namespace: unit.Namespace, Name: unit.Name}
+		entries = append(entries, newBlocker(reason, object, "Unit "+unit.String()+" "+ofOne(unit)))
+	}
+	if others := len(units) - maxListed; others > 0 {
+		entries = append(entries, newBlocker(reason, nil, fmt.Sprintf("%d more Units %s", others, ofOthers)))
+	}
+	return entries
+}
+
+// losesQuorum reports whether etcd has no quorum while a machine reboots.
+func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool {
+	reboots := kind == v1alpha1.OperationUpgrade || kind == v1alpha1.OperationReboot
+	return reboots && m.controlPlane() && s.bootstrapped() && len(s.controlPlanes()) < redundantMembers
+}
+
+// restartsOnlyAPIServer reports whether a change restarts an API server that no other one replaces. One that has crashed serves no user.
+func (s *observedState) restartsOnlyAPIServer(m *member) bool {
+	const program = string(render.APIServer)
+	crashed := slices.ContainsFunc(m.programs.Failures, func(failure machine.Failure) bool { return failure.Program == program })
+	replaced := slices.ContainsFunc(s.controlPlanes(), func(other *member) bool {
+		return other != m && other.reported.ControlPlaneImages[program] != ""
+	})
+	return m.change.effect.RestartsAPIServer && !crashed && !replaced
+}
+
+// whyNoHold returns why no user can send HOLD during an operation, or "".
+func (s *observedState) whyNoHold(m *member, kind v1alpha1.OperationType) string {
+	isHostCluster := s.first(func(other *member) bool { return other.hostNode != "" }) != nil
+	changes := kind == v1alpha1.OperationConfigure
+	switch {
+	case !isHostCluster:
+		return ""
+	case changes && s.restartsOnlyAPIServer(m):
+		return "the change restarts the only server of the Kubernetes API that fieldplane needs"
+	case !changes && s.hasOnlyServer(m):
+		return "fieldplane's server runs on this machine"
+	case s.losesQuorum(m, kind):
+		return "the Kubernetes API that fieldplane needs is down"
+	}
+	return ""
+}
+
+// outageOf returns what an operation takes from the plant, or nil.
+func (s *observedState) outageOf(m *member, kind v1alpha1.OperationType) *v1alpha1.Outage {
+	outage := v1alpha1.Outage{HoldUnavailable: s.whyNoHold(m, kind) != ""}
+	if kind != v1alpha1.OperationConfigure {
+		outage.NodeName = m.hostNode
+	}
+	if outage == (v1alpha1.Outage{}) {
+		return nil
+	}
+	return &outage
+}

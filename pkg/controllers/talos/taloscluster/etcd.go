@@ -1,0 +1,86 @@
+package taloscluster
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+// etcdPeer returns another control plane whose etcd answers and votes, or nil.
+func (s *observedState) etcdPeer(m *member) *member {
+	for _, other := range s.controlPlanes() {
+		if other != m && s.votes(other, other.etcdMembers) {
+			return other
+		}
+	}
+	return nil
+}
+
+// votes reports whether the etcd of a machine answers, and is a member that has a vote. A learner has none.
+func (s *observedState) votes(m *member, members []machine.EtcdMember) bool {
+	own, found := s.etcdMemberOf(m, members)
+	return found && !own.Learner && len(m.etcdMembers) > 0
+}
+
+// etcdMemberOf finds the member of a machine by its host name or address. Addresses move, so a member with the host name of another
+// running machine belongs to that machine.
+func (s *observedState) etcdMemberOf(m *member, members []machine.EtcdMember) (machine.EtcdMember, bool) {
+	names := []string{m.reported.Hostname, m.Status.NodeName}
+	if m.node != nil {
+		names = append(names, m.node.Name)
+	}
+	if m.Spec.Network != nil {
+		names = append(names, m.Spec.Network.Hostname)
+	}
+	isOwn := func(address netip.Addr) bool { return slices.Contains(addresses.Of(m.TalosMachine), address) }
+	for _, candidate := range members {
+		named := candidate.Hostname != ""
+		belongsToOther := named && slices.ContainsFunc(s.members, func(other *member) bool {
+			return other != m && other.reported.Hostname == candidate.Hostname
+		})
+		sameName := named && slices.Contains(names, candidate.Hostname)
+		if !belongsToOther && (sameName || slices.ContainsFunc(candidate.Addresses, isOwn)) {
+			return candidate, true
+		}
+	}
+	return machine.EtcdMember{}, false
+}
+
+// etcdRefusal returns why etcd needs a machine, or "". etcd must have a quorum before and after the removal.
+func (s *observedState) etcdRefusal(m *member) string {
+	noEtcd := !s.bootstrapped() && len(m.etcdMembers) == 0
+	if !m.controlPlane() || noEtcd {
+		return ""
+	}
+	const restore = "If etcd is lost, restore a backup"
+	peer := s.etcdPeer(m)
+	if peer == nil {
+		return "no other control plane has a working etcd. Add one first. " + restore
+	}
+	members := peer.etcdMembers
+	own, found := s.etcdMemberOf(m, members)
+	others := slices.DeleteFunc(s.controlPlanes(), func(other *member) bool { return other == m })
+	switch {
+	case !found && len(members) > len(others):
+		return "no member of etcd has the machine's host name or address. Remove its member with talosctl etcd remove-member"
+	case !found || own.Learner:
+		return ""
+	}
+	voters := len(slices.DeleteFunc(slices.Clone(members), func(candidate machine.EtcdMember) bool { return candidate.Learner }))
+	working := len(slices.DeleteFunc(s.controlPlanes(), func(other *member) bool { return !s.votes(other, members) }))
+	remaining := working
+	if s.votes(m, members) {
+		remaining--
+	}
+	if working < quorumOf(voters) || remaining < quorumOf(voters-1) {
+		return fmt.Sprintf("etcd would have no quorum: %d of its other %d voting members work. Repair them first. %s",
+			remaining, voters-1, restore)
+	}
+	return ""
+}
+
+func quorumOf(voters int) int { return voters/2 + 1 }
+

@@ -1,0 +1,166 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+)
+
+// unhealthy returns why a machine is not healthy, or "". Without etcd no machine becomes ready, so it only has to be up.
+func (s *observedState) unhealthy(m *member) string {
+	subject := "TalosMachine " + m.Name
+	switch {
+	case !m.answers() || m.statusProblem != nil:
+		return subject + " does not answer"
+	case !s.bootstrapped() && m.isUp():
+		return ""
+	case !m.reportsReady():
+		return withDetail(subject+" is not ready", m.whyNotReady())
+	case m.node != nil && !m.nodeReady():
+		return "Node " + m.node.Name + " is not ready"
+	}
+	if awaited := cmp.Or(m.outdatedPod(), s.awaitedComponent(m)); awaited != "" {
+		return subject + ": " + awaited
+	}
+	return ""
+}
+
+func withDetail(text, detail string) string {
+	if detail == "" {
+		return text
+	}
+	return text + ": " + detail
+}
+
+// whyNotReady returns the programs that have failed, or else the conditions that Talos misses.
+func (m *member) whyNotReady() string {
+	return cmp.Or(m.failures(), strings.Join(slices.Sorted(slices.Values(m.reported.Unmet)), "; "))
+}
+
+// failures returns the programs that have failed on a machine that is not ready, or "".
+func (m *member) failures() string {
+	if m.reportsReady() {
+		return ""
+	}
+	var texts []string
+	for _, failure := range m.programs.Failures {
+		texts = append(texts, failure.String())
+	}
+	return strings.Join(texts, "; ")
+}
+
+// outdatedPod describes the first static pod that is not ready in the version that Talos has rendered, or returns "". Talos itself reports
+// the former pod as ready until the kubelet replaces it.
+func (m *member) outdatedPod() string {
+	for _, program := range slices.Sorted(maps.Keys(m.mirrorPods)) {
+		switch pod := m.mirrorPods[program]; {
+		case machine.PodVersion(pod.Annotations) != m.programs.PodVersions[program]:
+			return program + " has not restarted with its new configuration yet"
+		case !isReady(pod):
+			return program + " is not ready"
+		}
+	}
+	return ""
+}
+
+// unseenPod describes the first static pod that the Kubernetes API does not show, or returns "".
+func (m *member) unseenPod() string {
+	for _, program := range slices.Sorted(maps.Keys(m.programs.PodVersions)) {
+		if m.mirrorPods[program] == nil {
+			return withDetail("the server does not see the new pod of "+program, m.nodeProblem)
+		}
+	}
+	return ""
+}
+
+// healthBlocker is the health gate. It returns why the cluster is not healthy enough to disturb a machine, or nil. It ignores that
+// machine, because the operation may repair it.
+func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
+	const waits = "waits until the cluster is healthy: "
+	etcdRuns := s.bootstrapped() || s.first(func(m *member) bool { return len(m.etcdMembers) > 0 }) != nil
+	if !etcdRuns {
+		return nil // There is no service to protect.
+	}
+	repair := kind != v1alpha1.OperationUpgrade && s.unhealthy(target) != ""
+	for _, other := range s.managed() {
+		// One mistake may have broken several machines, and workers cannot recover before the control planes.
+		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
+		if other == target || !other.hasRun() || mayNeedTarget {
+			continue
+		}
+		if cause := s.unhealthy(other); cause != "" {
+			return new(newBlocker(v1alpha1.ReasonWaitingForHealth, other.BlockerObject(), waits+cause))
+		}
+	}
+	if cause := s.etcdProblem(target); cause != "" {
+		return new(newBlocker(v1alpha1.ReasonWaitingForHealth, s.cluster.BlockerObject(), waits+cause))
+	}
+	return nil
+}
+
+// etcdProblem returns why etcd may not do without a machine, or "". All other control planes must answer, vote, and report the same
+// members.
+func (s *observedState) etcdProblem(target *member) string {
+	all := s.controlPlanes()
+	others := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == target })
+	for _, m := range others {
+		members := m.etcdMembers
+		own, _ := s.etcdMemberOf(target, members)
+		isLearner := func(candidate machine.EtcdMember) bool { return candidate.Learner && candidate.ID != own.ID }
+		switch {
+		case len(members) == 0:
+			return "etcd of TalosMachine " + m.Name + " does not answer"
+		case slices.ContainsFunc(members, isLearner):
+			return "an etcd member cannot vote yet, reports TalosMachine " + m.Name
+		case len(members) < len(others) || len(members) > len(all):
+			return fmt.Sprintf("etcd has %d members, reports TalosMachine %s, but %d control planes run", len(members), m.Name, len(all))
+		case !slices.Equal(sortedIDs(members), sortedIDs(others[0].etcdMembers)):
+			return "TalosMachines " + others[0].Name + " and " + m.Name + " report different etcd members"
+		}
+	}
+	return ""
+}
+
+func sortedIDs(members []machine.EtcdMember) []uint64 {
+	var ids []uint64
+	for _, candidate := range members {
+		ids = append(ids, candidate.ID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// failedChangeBlocker stops the rollout after a change has broken a machine. Only the repair of a control plane may pass a worker.
+func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
+	repairsControlPlane := target.controlPlane() && s.unhealthy(target) != ""
+	broken := s.first(func(m *member) bool {
+		op := m.operation()
+		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange() && !op.Change.Repair
+		return failed && (m.controlPlane() || !repairsControlPlane)
+	})
+	if broken == nil {
+		return nil
+	}
+	return new(newBlocker(v1alpha1.ReasonWaitingForHealth, broken.BlockerObject(),
+		"the rollout has stopped, because a change has failed: "+broken.operation().Message))
+}
+
+// workerBlocker makes a healthy control plane wait for each worker whose change needs no user.
+func (s *observedState) workerBlocker(target *member) *v1alpha1.Blocker {
+	if !target.controlPlane() || s.unhealthy(target) != "" {
+		return nil
+	}
+	worker := s.first(func(m *member) bool {
+		return !m.controlPlane() && m.hasRun() && m.change.needsNoUser() && !m.operation().Requested()
+	})
+	if worker == nil {
+		return nil
+	}
+	return new(newBlocker(v1alpha1.ReasonWaitingForLock, worker.BlockerObject(),
+		"control planes are changed last: TalosMachine "+worker.Name+" comes first"))
+}

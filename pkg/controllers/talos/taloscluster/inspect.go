@@ -1,0 +1,134 @@
+package taloscluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+)
+
+// Inspector answers what the controller would do with a cluster or a machine. It changes nothing, and works on every replica. Its errors
+// have no secrets.
+type Inspector struct{ options Options }
+
+// NewInspector returns an Inspector. The caller starts the informers.
+func NewInspector(o Options) *Inspector { return &Inspector{options: o.withDefaults()} }
+
+// PlanUpgrade returns the plan of an upgrade.
+func (i *Inspector) PlanUpgrade(
+	ctx context.Context, namespace, name string, spec v1alpha1.UpgradePlanSpec,
+) (planned v1alpha1.UpgradePlanStatus, err error) {
+	o := i.options
+	cluster, err := o.Client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return planned, err
+	}
+	if spec.TalosVersion != "" {
+		if planned, err = o.planTalos(ctx, types.NamespacedName{Namespace: namespace, Name: name}, spec.TalosVersion); err != nil {
+			return planned, err
+		}
+	}
+	if spec.KubernetesVersion != "" {
+		var blockers []v1alpha1.Blocker
+		if planned.Kubernetes, blockers, err = kubernetesupgrade.Plan(ctx, o.forKubernetesUpgrade(), cluster, spec); err != nil {
+			return planned, err
+		}
+		planned.Blockers = append(planned.Blockers, blockers...)
+	}
+	if delay := cmp.Or(cluster.PauseBlocker(), cluster.UpgradeBlocker(o.Clock.Now())); delay != nil {
+		planned.Warnings = []v1alpha1.Blocker{*delay}
+	}
+	return planned, nil
+}
+
+// planTalos returns the machines that an upgrade to a Talos version would reboot, in their order, and what would stop it.
+func (o Options) planTalos(ctx context.Context, key types.NamespacedName, target string) (v1alpha1.UpgradePlanStatus, error) {
+	var planned v1alpha1.UpgradePlanStatus
+	s, err := o.inspect(ctx, key)
+	if err != nil {
+		return planned, err
+	}
+	outdated := s.where(func(m *member) bool { return m.needs(target) })
+	for _, m := range outdated {
+		// The upgrade follows the machine's present operation.
+		m.Status.Operation = nil
+		o.observeUsage(m)
+	}
+	for _, m := range s.inOrder(outdated) {
+		next := v1alpha1.PlannedMachine{
+			Name: m.Name, Role: m.Spec.Role, TalosVersion: m.version(), Assessment: s.effectsOf(m, v1alpha1.OperationUpgrade),
+		}
+		if next.Image, err = s.imageFor(m, target); err != nil {
+			message := "TalosMachine " + m.Name + " cannot be upgraded: " + s.explain(err)
+			planned.Blockers = append(planned.Blockers, newBlocker(v1alpha1.ReasonCannotUpgrade, m.BlockerObject(), message))
+		}
+		planned.Machines = append(planned.Machines, next)
+	}
+	return planned, nil
+}
+
+// inspectMachine observes the cluster of a managed machine, and returns that machine.
+func (o Options) inspectMachine(ctx context.Context, namespace, name string) (*observedState, *member, error) {
+	stored, err := o.Client.TalosV1alpha1().TalosMachines(namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := o.inspect(ctx, clusterOf(stored))
+	if err != nil {
+		return nil, nil, err
+	}
+	m := s.first(func(m *member) bool { return m.Name == name && m.managed() })
+	if m == nil {
+		return nil, nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), name,
+			errors.New("the machine is not approved, or has no configuration"))
+	}
+	o.observeUsage(m)
+	return s, m, nil
+}
+
+// CheckReboot returns what a reboot of a machine would wait for without consent, and its effects.
+func (i *Inspector) CheckReboot(ctx context.Context, namespace, name string) (v1alpha1.Assessment, error) {
+	s, m, err := i.options.inspectMachine(ctx, namespace, name)
+	if err != nil {
+		return v1alpha1.Assessment{}, err
+	}
+	return s.assessStart(m, &v1alpha1.MachineOperation{Type: v1alpha1.OperationReboot}, s.locked() && s.holder() != m), nil
+}
+
+// CheckRemoval returns what a reset or a replacement of a machine would erase, and what blocks it.
+func (i *Inspector) CheckRemoval(
+	ctx context.Context, namespace, name string, kind v1alpha1.OperationType,
+) (v1alpha1.RemovalRequestStatus, error) {
+	s, m, err := i.options.inspectMachine(ctx, namespace, name)
+	if err != nil {
+		return v1alpha1.RemovalRequestStatus{}, err
+	}
+	out := v1alpha1.RemovalRequestStatus{Assessment: s.assess(m, &v1alpha1.MachineOperation{Type: kind})}
+	// A removal may wait for the lock, but not for the end of a pause.
+	if paused := s.cluster.PauseBlocker(); paused != nil {
+		out.Blockers = append(out.Blockers, *paused)
+	}
+	if kind == v1alpha1.OperationReset {
+		out.Erased = []string{
+			"the configuration and the keys (partition STATE)",
+			"all of /var, with images, logs and the local data of pods (partition EPHEMERAL)",
+		}
+		out.Kept = []string{"Talos, its boot loader and the firmware", "user volumes and all other disks"}
+	} else {
+		out.Kept = []string{"all data on the machine's disks, with the cluster's keys"}
+	}
+	if m.controlPlane() {
+		out.Erased = append(out.Erased, "the machine's member of etcd")
+	}
+	if m.node != nil {
+		out.Erased = append(out.Erased, "Node "+m.node.Name+" and its pods")
+	}
+	out.Erased = append(out.Erased, "the approval")
+	return out, nil
+}

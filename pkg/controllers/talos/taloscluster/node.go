@@ -1,0 +1,170 @@
+package taloscluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+)
+
+// evictionTimeout bounds one request for an eviction. Without it, the client may repeat a refused one for more than a minute.
+const evictionTimeout = 3 * time.Second
+
+// nodeMark is the value of v1alpha1.MaintenanceLabel. It shows what the server must undo.
+type nodeMark string
+
+const (
+	unmarked nodeMark = ""
+	// markOnly keeps only runtimes and probes away.
+	markOnly nodeMark = "marked"
+	// markCordoned comes with a cordon.
+	markCordoned nodeMark = "cordoned"
+	// markTainted comes with a taint that only fieldplane's server tolerates.
+	markTainted nodeMark = "tainted"
+)
+
+// mark returns the mark of a machine's Node. A Node that the server does not see has none.
+func (m *member) mark() nodeMark {
+	if m.node == nil {
+		return unmarked
+	}
+	return nodeMark(m.node.Labels[v1alpha1.MaintenanceLabel])
+}
+
+// closedMark returns the mark that keeps new pods away from a machine's Node. The server never cordons its own Node: if it lost its pod
+// meanwhile, the next one would stay Pending, and no program would undo the cordon.
+func (s *observedState) closedMark(m *member) nodeMark {
+	switch {
+	case s.hasOnlyServer(m):
+		return markTainted
+	case m.node != nil && hasForeignCordon(m.node):
+		return markOnly
+	}
+	return markCordoned
+}
+
+func hasForeignCordon(node *corev1.Node) bool {
+	return node.Spec.Unschedulable && nodeMark(node.Labels[v1alpha1.MaintenanceLabel]) != markCordoned
+}
+
+func isMaintenanceTaint(taint corev1.Taint) bool { return taint.Key == v1alpha1.MaintenanceLabel }
+
+// hasMark reports whether a Node has a mark, with its cordon or its taint.
+func hasMark(node *corev1.Node, mark nodeMark) bool {
+	switch {
+	case nodeMark(node.Labels[v1alpha1.MaintenanceLabel]) != mark:
+		return false
+	case mark == markCordoned:
+		return node.Spec.Unschedulable
+	}
+	return slices.ContainsFunc(node.Spec.Taints, isMaintenanceTaint) == (mark == markTainted)
+}
+
+func markCall(m *member, mark nodeMark) call {
+	return call{callKey: callKey{callMark, m.Name, string(mark)}, target: m, mark: mark}
+}
+
+// releaseNode undoes a mark that has outlasted its operation. A machine that has failed gets no pods until it is healthy again.
+func (d *decision) releaseNode(m *member) {
+	op := m.operation()
+	inUse := op.Underway() && op.Type != v1alpha1.OperationConfigure
+	broken := op.In(v1alpha1.StepFailed) && d.unhealthy(m) != ""
+	if m.mark() != unmarked && !inUse && !broken {
+		d.repeat(markCall(m, unmarked))
+	}
+}
+
+// bindNode sets status.nodeName to the Node of the host cluster that has the machine's UUID.
+func (d *decision) bindNode(m *member) {
+	m.Status.NodeName = ""
+	m.Status.Warnings = nil
+	switch names := m.hostNodeNames; {
+	case len(names) == 1:
+		m.Status.NodeName = names[0]
+	case len(names) > 1:
+		warning := newBlocker(v1alpha1.ReasonSeveralNodes, nil, machines.ExplainSeveralNodes(names))
+		m.Status.Warnings = append(m.Status.Warnings, warning)
+		if v1alpha1.FindBlocker(m.stored.Status.Warnings, warning.Reason) == nil {
+			m.report(corev1.EventTypeWarning, warning.Reason, warning.Message)
+		}
+	}
+}
+
+// markNode sets the label of a machine's Node, and its cordon or taint with it. It undoes only the server's own cordon.
+func (s *observedState) markNode(ctx context.Context, m *member, mark nodeMark) error {
+	labels := map[string]any{v1alpha1.MaintenanceLabel: mark}
+	if mark == unmarked {
+		labels[v1alpha1.MaintenanceLabel] = nil
+	}
+	metadata := map[string]any{"labels": labels}
+	spec := map[string]any{"unschedulable": mark == markCordoned || hasForeignCordon(m.node)}
+	taints := slices.DeleteFunc(slices.Clone(m.node.Spec.Taints), isMaintenanceTaint)
+	if mark == markTainted {
+		taints = append(taints, corev1.Taint{Key: v1alpha1.MaintenanceLabel, Effect: corev1.TaintEffectNoSchedule})
+	}
+	if len(taints) != len(m.node.Spec.Taints) {
+		// The patch replaces the whole list.
+		metadata["resourceVersion"] = m.node.ResourceVersion
+		spec["taints"] = taints
+	}
+	if err := s.patchNode(ctx, m.node, metadata, spec); err != nil {
+		return fmt.Errorf("cannot change Node %s: %w", m.node.Name, err)
+	}
+	return nil
+}
+
+// patchNode changes a Node. An update would drop the fields of newer versions of Kubernetes.
+func (s *observedState) patchNode(ctx context.Context, node *corev1.Node, metadata, spec map[string]any) error {
+	patch, err := json.Marshal(map[string]any{"metadata": metadata, "spec": spec})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	_, err = s.kubernetes.CoreV1().Nodes().Patch(ctx, node.Name, types.MergePatchType, patch,
+		metav1.PatchOptions{FieldManager: fieldManager})
+	return err
+}
+
+// evict evicts pods, and returns why Kubernetes has refused some. It never overrides a PodDisruptionBudget.
+func (s *observedState) evict(ctx context.Context, pods []*corev1.Pod) map[types.NamespacedName]string {
+	refusals := map[types.NamespacedName]string{}
+	for _, pod := range pods {
+		podCtx, cancel := context.WithTimeout(ctx, evictionTimeout)
+		err := s.kubernetes.PolicyV1().Evictions(pod.Namespace).Evict(podCtx, &policyv1.Eviction{
+			ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
+			DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.UID}},
+		})
+		cancel()
+		switch {
+		case err == nil, apierrors.IsNotFound(err), apierrors.IsConflict(err):
+		case apierrors.IsTooManyRequests(err):
+			refusals[work.Key(pod)] = "its PodDisruptionBudget forbids the eviction"
+		default:
+			refusals[work.Key(pod)] = s.explain(err)
+		}
+	}
+	return refusals
+}
+
+// deleteNode deletes the Node of a machine that has left its cluster.
+func (s *observedState) deleteNode(ctx context.Context, m *member) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	options := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &m.node.UID}}
+	if err := s.kubernetes.CoreV1().Nodes().Delete(ctx, m.node.Name, options); !apierrors.IsNotFound(err) {
+		return err
+	}
+	return nil
+}

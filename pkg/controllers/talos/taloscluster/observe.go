@@ -1,0 +1,233 @@
+package taloscluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// observers is the number of machines that an observation asks at the same time.
+	observers = 32
+	// bundleAttempts is the number of failed reads in a row after which a bundle counts as unreadable.
+	bundleAttempts = 2
+	// serverSelector selects the pods of fieldplane's server.
+	serverSelector = "app.kubernetes.io/name=fieldplane-apiserver"
+)
+
+// observe reads a cluster and asks its machines, unless it stands still. last is the former observation, or nil.
+func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
+	s, err := o.readObjects(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	if s.standstill = standstillOf(s); s.standstill == nil {
+		err = o.ask(ctx, s, last)
+	}
+	s.now = o.Clock.Now()
+	// Unfinished requests say nothing about the machines.
+	return s, cmp.Or(ctx.Err(), err)
+}
+
+// readObjects reads the cluster before its machines. The plan writes them in the other order, so the operation of a lock is visible.
+func (o Options) readObjects(ctx context.Context, key types.NamespacedName) (*observedState, error) {
+	cluster, err := o.LiveCluster(ctx, key.Namespace, key.Name)
+	if err != nil {
+		return nil, err
+	}
+	s := &observedState{cluster: cluster, exists: cluster != nil, newID: o.NewID(), newcomers: map[string]string{}}
+	if s.exists {
+		o.readBundle(ctx, s)
+	} else {
+		s.cluster = &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}}
+	}
+
+	list, err := o.Client.TalosV1alpha1().TalosMachines(key.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("machines of TalosCluster %s: %w", key, err)
+	}
+	for i := range list.Items {
+		stored := &list.Items[i]
+		if stored.Status.Configuration == nil {
+			s.newcomers[stored.Status.ObservedEndpoint] = stored.Name
+		}
+		if clusterOf(stored) == key {
+			s.members = append(s.members, &member{TalosMachine: stored, stored: stored, observation: notAsked()})
+		}
+	}
+	slices.SortFunc(s.members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
+
+	others := slices.DeleteFunc(o.Machines.All(), func(m *v1alpha1.TalosMachine) bool { return clusterOf(m) == key })
+	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), o.HostNodes.All())
+	for _, m := range s.members {
+		m.hostNodeNames = names[work.Key(m)]
+	}
+	return s, nil
+}
+
+func (o Options) readBundle(ctx context.Context, s *observedState) {
+	var err error
+	for range bundleAttempts {
+		if err = o.loadBundle(ctx, s); err == nil {
+			return
+		}
+	}
+	klog.FromContext(ctx).Error(err, "Cannot read the secrets bundle")
+	// The text of the error differs each time, so only its kind is stored.
+	kind := cmp.Or(string(apierrors.ReasonForError(err)), "the host cluster does not answer")
+	s.bundleProblem = problem(v1alpha1.ReasonBundleUnreadable,
+		fmt.Sprintf("the server cannot read Secret %s in its namespace: %s", s.cluster.Spec.SecretsRef.Name, kind))
+}
+
+func (o Options) loadBundle(ctx context.Context, s *observedState) error {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	loaded, found, err := o.Bundles.Load(ctx, s.cluster)
+	if err != nil {
+		return err
+	}
+	if found != nil {
+		s.bundleProblem = problem(found.Reason, found.Message)
+		return nil
+	}
+	if s.bundleHash, err = bundle.HashOf(loaded); err == nil {
+		s.bundle = loaded
+	}
+	return err
+}
+
+// standstillOf returns the problem that stops all work on a cluster's machines, or nil.
+func standstillOf(s *observedState) *v1alpha1.Blocker {
+	switch {
+	case !s.exists:
+		return problem(v1alpha1.ReasonClusterNotFound, "TalosCluster "+s.cluster.Name+" does not exist in this namespace")
+	case s.cluster.DeletionTimestamp != nil:
+		return problem(v1alpha1.ReasonClusterNotFound, "TalosCluster "+s.cluster.Name+" is being deleted")
+	}
+	return cmp.Or(s.cluster.PauseBlocker(), s.bundleProblem)
+}
+
+// ask asks the machines, their Kubernetes API and the plant. The plant comes last, because its state is the most urgent one.
+func (o Options) ask(ctx context.Context, s, last *observedState) error {
+	patches, err := o.Bundles.Patches(ctx, s.cluster, objectsOf(s.managed())...)
+	if err != nil {
+		return err
+	}
+	var asking panics.Group
+	slots := make(chan struct{}, observers)
+	for _, m := range s.where(func(m *member) bool { return m.managed() || m.operation() != nil }) {
+		former := last.formerOf(s, m)
+		asking.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			m.observation = former.observation
+			if !s.mayReuse(m, o.Clock.Since(former.observedAt)) {
+				m.observation = o.observeMachine(ctx, s, m, former.observation)
+			}
+			m.desired = o.render(render.Input{Cluster: s.cluster, Machine: m.TalosMachine, Bundle: s.bundle, Secrets: patches}, former)
+		})
+	}
+	asking.Wait()
+	o.observeNodes(ctx, s)
+	return o.observePlant(ctx, s)
+}
+
+// formerOf returns a machine of the former observation s, which may be nil. The result is empty if its installation or its bundle differs.
+func (s *observedState) formerOf(current *observedState, m *member) *member {
+	if s == nil || s.bundleHash != current.bundleHash || !v1alpha1.IsConfigured(m.TalosMachine) {
+		return &member{}
+	}
+	return cmp.Or(s.first(func(former *member) bool {
+		return former.UID == m.UID && v1alpha1.IsConfigured(former.TalosMachine) &&
+			former.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
+	}), &member{})
+}
+
+// render renders the configuration of a machine, unless its sources are those of the former observation.
+func (o Options) render(in render.Input, former *member) desiredConfig {
+	sourceHash := render.SourceHash(in)
+	if sourceHash != "" && sourceHash == former.desired.sourceHash {
+		return former.desired
+	}
+	config, err := o.Render(in)
+	if err != nil {
+		return desiredConfig{problem: notice.Redacted(err.Error(), in.Bundle)}
+	}
+	return desiredConfig{config: config, hash: render.HashOf(config), summary: render.Summarize(config), sourceHash: sourceHash}
+}
+
+// observePlant reads what the machines do for the plant. It skips those that need no drain.
+func (o Options) observePlant(ctx context.Context, s *observedState) error {
+	if s.first(func(m *member) bool { return m.hostNode != "" }) == nil {
+		return nil
+	}
+	servers, err := o.Host.CoreV1().Pods(o.Namespace).List(ctx, metav1.ListOptions{LabelSelector: serverSelector})
+	if err != nil {
+		return fmt.Errorf("pods of the server: %w", err)
+	}
+	s.servers = servers.Items
+	if holder := s.holder(); holder != nil && s.cluster.Outage() != nil && !stopsMachine(holder.operation()) {
+		settled, err := o.Plant.Settled(ctx)
+		if err != nil {
+			return err
+		}
+		if settled {
+			s.settledOutage = s.cluster.Outage()
+		}
+	}
+	s.activeUnits = o.Plant.Active()
+	for _, m := range s.members {
+		drains := m.operation() != nil && !m.operation().Is(v1alpha1.OperationConfigure)
+		if drains || m.needs(s.cluster.Spec.Upgrade.TalosVersion) {
+			o.observeUsage(m)
+		}
+	}
+	return nil
+}
+
+func (o Options) observeUsage(m *member) {
+	if m.hostNode == "" {
+		return
+	}
+	m.usage = o.Plant.On(m.hostNode)
+	if m.node == nil {
+		for i := range m.usage.Units {
+			m.usage.Units[i].Blocker = "the Node cannot be drained"
+		}
+	}
+}
+
+// inspect observes a cluster for a request of a user, also while it is paused. It works on every replica.
+func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observedState, error) {
+	if !o.Plant.Synced() || !o.HostNodes.HasSynced() {
+		return nil, errors.New("the server has not read all Units and Nodes yet")
+	}
+	s, err := o.readObjects(ctx, key)
+	switch {
+	case err != nil:
+		return nil, err
+	case !s.exists:
+		return nil, apierrors.NewNotFound(v1alpha1.Resource("talosclusters"), key.Name)
+	case s.bundleProblem != nil:
+		return nil, errors.New(s.bundleProblem.Message)
+	}
+	err = o.ask(ctx, s, nil)
+	s.now = o.Clock.Now()
+	return s, cmp.Or(ctx.Err(), err)
+}

@@ -1,0 +1,231 @@
+package taloscluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// connectTimeout bounds the connection to one address, and readTimeout the questions on it.
+	connectTimeout = 10 * time.Second
+	readTimeout    = 20 * time.Second
+)
+
+// observation is what a machine has answered. Its texts have no secrets.
+type observation struct {
+	observedAt time.Time
+	// address is the address of the answer or the problem. atEndpoint is true if that is spec.endpoint.
+	address    netip.Addr
+	atEndpoint bool
+	// contactProblem is set if the machine has not proved its identity.
+	contactProblem *v1alpha1.Blocker
+	// maintenanceMode is true if a machine in maintenance mode has answered. fingerprint is that of its certificate.
+	maintenanceMode bool
+	fingerprint     string
+	// leftMaintenance is true if this server has seen the address without a machine in maintenance mode since the first configuration.
+	leftMaintenance bool
+
+	// reported is empty if there is a contactProblem or a statusProblem.
+	reported      machine.Status
+	statusProblem *v1alpha1.Blocker
+
+	// The following fields are empty unless the machine is up.
+
+	programs machine.Programs
+	// running is empty if there is a configProblem.
+	running       configurations
+	configProblem string
+	// bootID is read only for an operation.
+	bootID string
+	// etcdMembers is empty unless the etcd on the machine answers.
+	etcdMembers []machine.EtcdMember
+}
+
+// configurations are the configurations of a machine.
+type configurations struct {
+	// active and next are the answers of the machine, for now and for its next boot.
+	active, next []byte
+	// config is the normalized form of active. unknownDocuments has its documents of a newer Talos version, which changes keep.
+	config, unknownDocuments []byte
+	hash                     string
+	summary                  render.Summary
+	// hasKeys is true if the machine has the keys of a control plane of the cluster.
+	hasKeys bool
+	// staged is the normalized form of next, or nil if that is the running configuration.
+	staged []byte
+}
+
+func notAsked() observation {
+	return observation{contactProblem: problem(v1alpha1.ReasonNotObserved, "the server does not ask the machine")}
+}
+
+// inMaintenance reports whether a machine in maintenance mode answers at spec.endpoint. It cannot prove its identity.
+func (o *observation) inMaintenance() bool { return o.maintenanceMode && o.atEndpoint }
+
+// mayReuse reports whether the former observation of a machine is good enough. While an operation only waits for its own machine, the plan
+// sends nothing to the others.
+func (s *observedState) mayReuse(m *member, age time.Duration) bool {
+	holder := s.holder()
+	if holder == nil || holder == m || age >= waitingInterval {
+		return false
+	}
+	return holder.operation().In(v1alpha1.StepApplying, v1alpha1.StepInstalling, v1alpha1.StepRebooting)
+}
+
+// observeMachine tries the addresses of a machine until it answers.
+func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, former observation) observation {
+	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointNotSet,
+		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
+	for i, address := range addresses.Of(m.TalosMachine) {
+		seen := o.observeAt(ctx, s, m, address, former)
+		// An answer matters more than no answer at another address.
+		if i == 0 || seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable {
+			best = seen
+		}
+		if best.contactProblem == nil {
+			break
+		}
+	}
+	best.observedAt = o.Clock.Now()
+	best.leftMaintenance = former.leftMaintenance || !best.maintenanceMode
+	return best
+}
+
+func (o Options) observeAt(ctx context.Context, s *observedState, m *member, address netip.Addr, former observation) observation {
+	seen := observation{address: address, atEndpoint: address.String() == m.Spec.Endpoint}
+	session, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
+	if err != nil {
+		seen.contactProblem = explainContact(address, err, s.bundle)
+		if failure, ok := errors.AsType[*nodeerror.Error](err); ok && failure.Class == nodeerror.InMaintenance {
+			seen.maintenanceMode = true
+			seen.fingerprint = failure.Fingerprint
+		}
+		return seen
+	}
+	defer session.Close()
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+
+	if seen.reported, seen.programs, err = readStatus(ctx, session, s.bundle); err != nil {
+		seen.statusProblem = explainContact(address, err, s.bundle)
+	}
+	if !seen.reported.IsUp() {
+		return seen
+	}
+	if seen.running, err = readConfigurations(ctx, session, s.bundle, former.running); err != nil {
+		seen.configProblem = err.Error()
+	}
+	// The plan waits if one of these answers is missing.
+	if m.operation() != nil {
+		seen.bootID, _ = session.BootID(ctx)
+	}
+	if m.controlPlane() {
+		seen.etcdMembers, _ = session.EtcdMembers(ctx)
+	}
+	return seen
+}
+
+// connect opens a session with a machine that has proved its identity.
+func (o Options) connect(ctx context.Context, s *observedState, m *member, address netip.Addr, role machine.Role) (machine.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	return machine.Connect(ctx, o.Dial, machines.Target(address), m.Spec.Identity.UUID, machine.Access{Bundle: s.bundle, Role: role})
+}
+
+func readStatus(ctx context.Context, session machine.Client, bundle *secrets.Bundle) (machine.Status, machine.Programs, error) {
+	var programs machine.Programs
+	status, err := session.Status(ctx)
+	if err == nil && status.IsUp() {
+		programs, err = session.Programs(ctx)
+	}
+	if err != nil {
+		return machine.Status{}, machine.Programs{}, err
+	}
+	texts := []*string{&status.Stage, &status.TalosVersion}
+	for i := range status.Unmet {
+		texts = append(texts, &status.Unmet[i])
+	}
+	for i := range programs.Failures {
+		texts = append(texts, &programs.Failures[i].Program, &programs.Failures[i].Cause)
+	}
+	for _, text := range texts {
+		*text = notice.Redacted(*text, bundle)
+	}
+	return status, programs, nil
+}
+
+// readConfigurations returns former if the machine gives the same answers. Its error has no secrets.
+func readConfigurations(
+	ctx context.Context, session machine.Client, bundle *secrets.Bundle, former configurations,
+) (configurations, error) {
+	var read configurations
+	var err error
+	if read.active, err = session.Configuration(ctx); err == nil {
+		read.next, err = session.NextConfiguration(ctx)
+	}
+	if err != nil {
+		return configurations{}, errors.New(machines.Explain(err, bundle))
+	}
+	if bytes.Equal(read.active, former.active) && bytes.Equal(read.next, former.next) {
+		return former, nil
+	}
+
+	read.config, read.unknownDocuments, err = render.Normalise(read.active)
+	if err == nil && read.next != nil && !bytes.Equal(read.next, read.active) {
+		read.staged, _, err = render.Normalise(read.next)
+	}
+	if err != nil {
+		return configurations{}, err
+	}
+	read.hash = render.HashOf(read.config)
+	read.summary = render.Summarize(read.config)
+	read.hasKeys = render.HasKeys(read.config, bundle)
+	return read, nil
+}
+
+// explainContact returns the problem for an error of a session. It leaves out details that change with every attempt, and the text of
+// unknown errors, which may have secrets.
+func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1alpha1.Blocker {
+	if other, ok := errors.AsType[*machine.OtherMachineError](err); ok {
+		return problem(v1alpha1.ReasonIdentityMismatch,
+			fmt.Sprintf("another machine of the cluster answers at %s, with UUID %q", address, other.UUID))
+	}
+	switch nodeerror.ClassOf(err) {
+	case nodeerror.Unreachable, nodeerror.OutcomeUnknown:
+		return problem(v1alpha1.ReasonUnreachable, fmt.Sprintf("no machine answers at %s", address))
+	case nodeerror.NotTalos:
+		return problem(v1alpha1.ReasonNotTalos, fmt.Sprintf("the response from %s is not from a Talos machine", address))
+	case nodeerror.InMaintenance:
+		return problem(v1alpha1.ReasonBackInMaintenance, fmt.Sprintf(
+			"%s is in maintenance mode again: the machine was wiped or reinstalled. Approve it again to configure it", address))
+	case nodeerror.Untrusted:
+		return problem(v1alpha1.ReasonUntrusted, fmt.Sprintf(
+			"the machine at %s has no certificate of the cluster's bundle. It belongs to another cluster, or the bundle was replaced",
+			address))
+	case nodeerror.IdentityAbsent:
+		return problem(v1alpha1.ReasonIdentityAbsent, fmt.Sprintf("the machine at %s does not report its UUID yet", address))
+	case nodeerror.ClockWrong:
+		failure, _ := errors.AsType[*nodeerror.Error](err)
+		return problem(v1alpha1.ReasonClockWrong, notice.Redacted(fmt.Sprintf("the machine at %s: %s", address, failure.Detail), bundle))
+	case nodeerror.Denied:
+		return problem(v1alpha1.ReasonDenied, machines.Explain(err, bundle))
+	case nodeerror.InvalidAccess:
+		return problem(v1alpha1.ReasonBundleInvalid, machines.Explain(err, bundle))
+	default:
+		return problem(v1alpha1.ReasonNodeError, machines.Explain(err, bundle))
+	}
+}

@@ -1,0 +1,132 @@
+package taloscluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+)
+
+// controlPlaneSelector selects the mirror pods of Talos's control plane.
+const controlPlaneSelector = "tier=control-plane"
+
+// nodeState is what Kubernetes shows of a machine.
+type nodeState struct {
+	// nodeNames are the Nodes of the managed cluster with the machine's UUID, and node is the only one, or nil.
+	nodeNames []string
+	node      *corev1.Node
+	// nodeProblem is set if it is unknown whether the machine runs pods.
+	nodeProblem string
+	// hostNode is the name of its Node if that is in the host cluster, and hostCordoned is true if that Node is cordoned.
+	hostNode     string
+	hostCordoned bool
+	// mirrorPods has the static pods of a control plane that the Kubernetes API shows, by their program.
+	mirrorPods map[string]*corev1.Pod
+	// pods are the pods of a Node that is being drained. podsProblem is set if they are unknown.
+	pods        []corev1.Pod
+	podsProblem string
+}
+
+// observeNodes finds the Node of each configured machine, and its pods.
+func (o Options) observeNodes(ctx context.Context, s *observedState) {
+	configured := s.where(func(m *member) bool { return v1alpha1.IsConfigured(m.TalosMachine) })
+	hasKubernetes := slices.ContainsFunc(configured, func(m *member) bool { return s.bootstrapped() || m.Status.NodeName != "" })
+	if !hasKubernetes {
+		s.nodesProblem = "the cluster has no Kubernetes API yet"
+		return
+	}
+	nodes, err := o.listNodes(ctx, s, objectsOf(configured))
+	if err != nil {
+		s.nodesProblem = s.explain(err)
+	}
+	names := machines.NodeNames(objectsOf(configured), nodes)
+	for _, m := range configured {
+		m.nodeNames = names[work.Key(m)]
+		o.findNode(s, m, nodes)
+	}
+	if err == nil {
+		s.observeMirrorPods(ctx)
+	}
+	if holder := s.holder(); holder != nil && holder.node != nil && holder.operation().In(v1alpha1.StepDraining) {
+		s.observePods(ctx, holder)
+	}
+}
+
+func (o Options) listNodes(ctx context.Context, s *observedState, members []*v1alpha1.TalosMachine) ([]*corev1.Node, error) {
+	client, err := o.Connect(ctx, s.cluster, members, s.bundle, o.Clock.Now())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	list, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("the Kubernetes API does not list the Nodes: %w", err)
+	}
+	s.kubernetes = client
+	nodes := make([]*corev1.Node, len(list.Items))
+	for i := range nodes {
+		nodes[i] = &list.Items[i]
+	}
+	return nodes, nil
+}
+
+func (o Options) findNode(s *observedState, m *member, nodes []*corev1.Node) {
+	switch {
+	case s.nodesProblem != "":
+		m.nodeProblem = s.nodesProblem
+		m.hostNode = m.Status.NodeName
+	case len(m.nodeNames) > 1:
+		m.nodeProblem = machines.ExplainSeveralNodes(m.nodeNames)
+		m.hostNode = m.Status.NodeName
+	case len(m.nodeNames) == 1:
+		m.node = nodes[slices.IndexFunc(nodes, func(node *corev1.Node) bool { return node.Name == m.nodeNames[0] })]
+		// Any machine can claim the name and the UUID of a host's Node, but only the host cluster knows its UID.
+		if host := o.HostNodes.Get("", m.node.Name); host != nil && host.UID == m.node.UID {
+			m.hostNode = host.Name
+		}
+	case m.reported.Ready:
+		// Talos is ready only if its Node is. That Node has another UUID, and may run pods.
+		m.nodeProblem = "the machine is ready, but no Node has its UUID"
+	}
+	if host := o.HostNodes.Get("", m.hostNode); host != nil {
+		m.hostCordoned = host.Spec.Unschedulable
+	}
+}
+
+// observeMirrorPods leaves mirrorPods empty after an error. A change that restarts these pods then waits.
+func (s *observedState) observeMirrorPods(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	list, err := s.kubernetes.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: controlPlaneSelector})
+	if err != nil {
+		return
+	}
+	for _, m := range s.where(func(m *member) bool { return m.node != nil }) {
+		m.mirrorPods = map[string]*corev1.Pod{}
+		for program := range m.programs.PodVersions {
+			if i := slices.IndexFunc(list.Items, func(pod corev1.Pod) bool { return pod.Name == program+"-"+m.node.Name }); i >= 0 {
+				m.mirrorPods[program] = &list.Items[i]
+			}
+		}
+	}
+}
+
+func (s *observedState) observePods(ctx context.Context, m *member) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	onNode := fields.OneTermEqualSelector("spec.nodeName", m.node.Name).String()
+	list, err := s.kubernetes.CoreV1().Pods(metav1.NamespaceAll).List(ctx, metav1.ListOptions{FieldSelector: onNode})
+	if err != nil {
+		m.podsProblem = fmt.Sprintf("cannot list the pods of Node %s: %s", m.node.Name, s.explain(err))
+		return
+	}
+	m.pods = slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return pod.Spec.NodeName != m.node.Name })
+}

@@ -1,0 +1,259 @@
+package taloscluster
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+)
+
+// The steps of each operation. The last check of the Units ends the step before the mark *.
+//
+//	Configure  Waiting → Checking * → Applying
+//	Reboot     Waiting → Draining * → Rebooting
+//	Upgrade    Waiting → Installing → Draining * → Rebooting
+//	Reset      Waiting → Draining * → Removing → Erasing
+//	Replace    Waiting → Removing
+
+// stopsMachine reports whether an operation has passed its last check of the Units.
+func stopsMachine(op *v1alpha1.MachineOperation) bool {
+	return op.In(v1alpha1.StepApplying, v1alpha1.StepRebooting) || leavesCluster(op)
+}
+
+// advance continues the operation that has the lock.
+func (d *decision) advance(m *member) {
+	op := m.operation()
+	if !stopsMachine(op) {
+		d.cluster.Status.Lock.Outage = nil // Only a check that passes sets it again.
+	}
+	switch {
+	case op.Step == v1alpha1.StepChecking && op.Change != nil:
+		d.check(m)
+	case op.Step == v1alpha1.StepApplying && op.Change != nil:
+		d.verifyChange(m)
+	case op.Step == v1alpha1.StepInstalling && op.Upgrade != nil:
+		d.install(m)
+	case op.Step == v1alpha1.StepDraining:
+		d.drain(m)
+	case op.Step == v1alpha1.StepRebooting:
+		d.verifyReboot(m)
+	case leavesCluster(op) && op.Removes():
+		d.remove(m)
+	default:
+		d.fail(m, fmt.Sprintf("an operation %s has no step %s", op.Type, op.Step))
+	}
+	d.busy = d.busy || len(op.Blockers) == 0
+}
+
+// tidy ends an operation that is no longer needed, and plans one that no user requests. A change comes before an upgrade.
+func (d *decision) tidy(m *member) {
+	if op := m.operation(); op != nil && (d.isObsolete(m, op) || d.yieldsToChange(m, op)) {
+		d.cancel(m)
+	}
+	planned := &v1alpha1.MachineOperation{ID: d.newID, Step: v1alpha1.StepWaiting, CreatedAt: d.stamp()}
+	switch target := d.cluster.Spec.Upgrade.TalosVersion; {
+	case m.operation() != nil:
+		return
+	case m.change.mayBeLive():
+		planned.Type = v1alpha1.OperationConfigure
+		planned.Change = &v1alpha1.MachineChange{ConfigHash: m.desired.hash}
+	case m.needs(target):
+		planned.Type = v1alpha1.OperationUpgrade
+		planned.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target}
+	default:
+		return
+	}
+	m.Status.Operation = planned
+}
+
+func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
+	switch {
+	case !v1alpha1.IsConfigured(m.TalosMachine) || (op.Removes() && op.CreatedAt.Before(m.Status.Configuration.AppliedAt)):
+		return true // The machine was installed again.
+	case leavesCluster(op):
+		// The server withdraws the approval last. Before that, a user does it to stop the removal.
+		return !m.managed() && !d.hasLeft(m)
+	case !m.managed():
+		return true
+	case stopsMachine(op):
+		return false
+	}
+	switch op.Type {
+	case v1alpha1.OperationConfigure:
+		return d.isObsoleteChange(m, op)
+	case v1alpha1.OperationReboot:
+		return d.isObsoleteReboot(m, op)
+	case v1alpha1.OperationUpgrade:
+		return d.isObsoleteUpgrade(m, op)
+	case v1alpha1.OperationReplace:
+		// Otherwise the next power cut would remove the machine.
+		return op.Step == v1alpha1.StepWaiting && m.answers()
+	default:
+		return false
+	}
+}
+
+func (d *decision) isObsoleteChange(m *member, op *v1alpha1.MachineOperation) bool {
+	corrected := m.desired.hash != "" && m.desired.hash != op.ConfigHash()
+	switch {
+	case op.Change == nil:
+		return true
+	case op.Step != v1alpha1.StepFailed:
+		return corrected || !m.change.mayBeLive()
+	case m.running.hash == "":
+		return false // Without the operation, its configuration would be drift when the machine returns.
+	case corrected:
+		return true
+	case m.runsOtherConfig():
+		// The machine has refused the change, or a user has repaired it with talosctl.
+		return d.stepLasts(m, refusalPause)
+	}
+	return d.staysHealthy(m)
+}
+
+func (d *decision) isObsoleteReboot(m *member, op *v1alpha1.MachineOperation) bool {
+	if op.Step == v1alpha1.StepFailed {
+		// Users get the time to see the failure.
+		return d.unhealthy(m) == "" && d.stepLasts(m, refusalPause)
+	}
+	approvedSince := m.Status.Approval != nil && op.CreatedAt.Before(&m.Status.Approval.ApprovedAt)
+	otherChange := op.Change != nil && op.ConfigHash() != m.Status.PendingConfigHash
+	return approvedSince || otherChange
+}
+
+func (d *decision) isObsoleteUpgrade(m *member, op *v1alpha1.MachineOperation) bool {
+	target := d.cluster.Spec.Upgrade.TalosVersion
+	switch {
+	case op.Upgrade == nil || op.Upgrade.TalosVersion != target:
+		return true
+	case op.Step == v1alpha1.StepFailed:
+		return isResumed(d.cluster)
+	}
+	return op.Step == v1alpha1.StepWaiting && !m.needs(target)
+}
+
+// yieldsToChange reports whether an operation that has not stopped its machine makes room for a change, which may be a repair.
+func (d *decision) yieldsToChange(m *member, op *v1alpha1.MachineOperation) bool {
+	switch {
+	case op.Is(v1alpha1.OperationUpgrade) && op.Step == v1alpha1.StepWaiting:
+		return m.change.mayBeLive()
+	case op.Is(v1alpha1.OperationUpgrade) && op.Step == v1alpha1.StepFailed:
+		// The cluster keeps the failure.
+		return m.change.isLive() && failedUpgrade(d.cluster) != nil
+	case op.Is(v1alpha1.OperationReboot) && op.Step == v1alpha1.StepFailed:
+		return m.change.isLive()
+	case op.Is(v1alpha1.OperationReboot) && op.Step == v1alpha1.StepWaiting:
+		return m.change.isLive() && d.unhealthy(m) != ""
+	}
+	return false
+}
+
+// cancel removes an operation that has not reached its goal, and reports that if it matters to users.
+func (d *decision) cancel(m *member) {
+	op := m.operation()
+	m.Status.Operation = nil
+	switch {
+	case op.Step == v1alpha1.StepFailed:
+	case op.Is(v1alpha1.OperationReplace) && m.answers():
+		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
+			"The replacement was cancelled, because the machine answers again")
+	case op.Is(v1alpha1.OperationReboot):
+		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
+			"The reboot was cancelled, because the configuration or the approval has changed. Request it again")
+	case op.Upgrade != nil && op.BootID != "" && m.version() != op.Upgrade.TalosVersion:
+		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
+			"The upgrade was cancelled, but the machine may start Talos "+op.Upgrade.TalosVersion+" at its next boot")
+	}
+}
+
+// step moves an operation to a step.
+func (d *decision) step(m *member, step v1alpha1.OperationStep, message string) {
+	op := m.operation()
+	op.Step = step
+	op.StepStartedAt = new(d.stamp())
+	d.show(m, message)
+	switch {
+	case step == v1alpha1.StepFailed:
+		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed, fmt.Sprintf("%s: %s", op.Type, op.Message))
+	// The condition UpToDate has the Events of a change.
+	case op.Type != v1alpha1.OperationConfigure:
+		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationStep, fmt.Sprintf("%s: %s", op.Type, op.Message))
+	}
+}
+
+// fail stops an operation, which frees the lock, and adds how to continue.
+func (d *decision) fail(m *member, cause string) {
+	// The advice must not be cut off.
+	const maxCause = notice.Max - 300
+	advice := map[v1alpha1.OperationType]string{
+		v1alpha1.OperationConfigure: ". Correct the configuration",
+		v1alpha1.OperationUpgrade:   ". To try again: " + d.command("upgrade resume cluster "+d.cluster.Name),
+		v1alpha1.OperationReset:     ". To try again: " + d.command("reset machine "+m.Name),
+	}
+	d.step(m, v1alpha1.StepFailed, notice.Cut(cause, maxCause)+advice[m.operation().Type])
+}
+
+// show sets the message of an operation that nothing blocks.
+func (d *decision) show(m *member, message string) {
+	m.operation().Blockers = nil
+	m.operation().Message = notice.Bounded(message)
+}
+
+// wait sets what an operation waits for. Its overridable blockers stay, so that a user can give consent early.
+func (d *decision) wait(m *member, blockers ...v1alpha1.Blocker) {
+	m.operation().Blockers = slices.Concat(blockers, m.operation().OverridableBlockers())
+	d.showBlockers(m)
+}
+
+// showBlockers sets the message of an operation that has blockers.
+func (d *decision) showBlockers(m *member) {
+	op := m.operation()
+	op.Message = notice.Bounded(d.summarize(m))
+	former := ptr.Deref(m.stored.Status.Operation, v1alpha1.MachineOperation{}).Blockers
+	if needsUser(op) && !slices.EqualFunc(former, op.Blockers, sameCause) {
+		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationWaiting, fmt.Sprintf("%s: %s", op.Type, op.Message))
+	}
+}
+
+// request repeats a call of an operation until an observation shows its effect. Meanwhile it shows the message, or the last failure.
+func (d *decision) request(planned call, message string) result {
+	last := d.repeat(planned)
+	if last.failure != "" {
+		d.wait(planned.target, requestFailed(message+": "+last.failure))
+	} else {
+		d.show(planned.target, message)
+	}
+	return last
+}
+
+// callOfStep returns a call whose result counts only in the current step of a machine's operation.
+func callOfStep(kind callKind, m *member) call {
+	op := m.operation()
+	subject := fmt.Sprint(op.ID, op.Step, stepStart(op).Unix())
+	return call{callKey: callKey{kind, m.Name, subject}, target: m}
+}
+
+// disturbing returns callOfStep for a call that cannot be undone.
+func disturbing(kind callKind, m *member) call {
+	planned := callOfStep(kind, m)
+	planned.disturbs = true
+	return planned
+}
+
+func stepStart(op *v1alpha1.MachineOperation) metav1.Time { return ptr.Deref(op.StepStartedAt, op.CreatedAt) }
+
+func (d *decision) stepAge(m *member) time.Duration { return d.now.Sub(stepStart(m.operation()).Time) }
+
+// stepLasts reports whether this server has observed the current step of an operation for some time.
+func (d *decision) stepLasts(m *member, limit time.Duration) bool { return d.observedFor(limit, stepStart(m.operation())) }
+
+func skipsDrain(op *v1alpha1.MachineOperation) bool { return op.Consent != nil && op.Consent.SkipDrain }
+
+// report adds an Event about the machine.
+func (m *member) report(kind, reason, message string) { m.events = append(m.events, newEvent(kind, reason, message)) }

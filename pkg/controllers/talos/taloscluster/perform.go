@@ -1,0 +1,256 @@
+package taloscluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// pullTimeout bounds the pull of the new images of a change.
+	pullTimeout = 3 * time.Minute
+	// refusalPause is the time until the server tries again what a machine has refused.
+	refusalPause = time.Minute
+)
+
+// errChangedOnMachine means that the plan has judged another configuration than the machine has.
+var errChangedOnMachine = errors.New("the configuration has just changed on the machine, or cannot be read")
+
+// perform makes one call. It decides nothing: the next observation shows its effect.
+func (c *Controller) perform(ctx context.Context, s *observedState, planned call) result {
+	m := planned.target
+	switch planned.kind {
+	case callPrepare:
+		return c.prepare(ctx, s, m)
+	case callApply:
+		return s.answerOfMachine(c.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+			_, err := s.send(ctx, session, m, machine.ModeNoReboot)
+			return err
+		}))
+	case callInstall:
+		return c.install(ctx, s, m)
+	case callMark:
+		return s.answerOfKubernetes(s.markNode(ctx, m, planned.mark))
+	case callEvict:
+		return result{refusals: s.evict(ctx, planned.pods), pause: activeInterval}
+	case callHold:
+		return s.answerOfKubernetes(c.hold(ctx, planned))
+	case callReboot:
+		return c.reboot(ctx, s, m)
+	case callRemoveMember:
+		c.handOverLeadership(ctx, s, m)
+		return s.answerOfMachine(c.withSession(ctx, s, planned.peer, machine.RoleAdmin, func(session machine.Client) error {
+			return session.RemoveEtcdMember(ctx, planned.memberID)
+		}))
+	case callReset:
+		return s.answerOfMachine(c.inSameBoot(ctx, s, m, func(session machine.Client) error { return session.Reset(ctx) }))
+	case callDeleteNode:
+		return s.answerOfKubernetes(s.deleteNode(ctx, m))
+	case callUnapprove:
+		return s.answerOfKubernetes(c.unapprove(ctx, m))
+	case callTaint:
+		return s.patchTaints(ctx, planned)
+	case callBootstrap:
+		return c.stepOfBootstrap(ctx, s)
+	case callKubernetes:
+		outcome, pause := kubernetesupgrade.Work(ctx, c.forKubernetesUpgrade(), s.cluster, s.uptime)
+		return result{outcome: outcome, pause: pause}
+	}
+	panic("no call " + string(planned.kind))
+}
+
+func (s *observedState) answerOfMachine(err error) result {
+	switch {
+	case err == nil:
+		return result{pause: waitingInterval}
+	case errors.Is(err, errChangedOnMachine):
+		return result{failure: errChangedOnMachine.Error(), pause: waitingInterval}
+	}
+	return result{failure: machines.Explain(err, s.bundle), class: nodeerror.ClassOf(err), pause: waitingInterval}
+}
+
+func (s *observedState) answerOfKubernetes(err error) result {
+	if err != nil {
+		return result{failure: s.explain(err), pause: activeInterval}
+	}
+	return result{pause: activeInterval}
+}
+
+// withSession runs do in a session with a machine, at the address at which it was observed.
+func (o Options) withSession(ctx context.Context, s *observedState, m *member, role machine.Role, do func(machine.Client) error) error {
+	session, err := o.connect(ctx, s, m, m.address, role)
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	return do(session)
+}
+
+// inSameBoot runs do, unless the machine has rebooted since its drain.
+func (o Options) inSameBoot(ctx context.Context, s *observedState, m *member, do func(machine.Client) error) error {
+	return o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+		if boot, err := session.BootID(ctx); err != nil || boot != m.operation().BootID {
+			return err
+		}
+		return do(session)
+	})
+}
+
+// send sends the desired configuration. ModeAuto is a dry run. It first reads the running configuration again on the same connection,
+// because the plan has checked only that one for drift, for its effect, and for the keys of a control plane.
+func (s *observedState) send(ctx context.Context, session machine.Client, m *member, mode machine.Mode) (machine.Mode, error) {
+	now, err := readConfigurations(ctx, session, s.bundle, m.running)
+	unchanged := err == nil && slices.Equal(now.active, m.running.active) && slices.Equal(now.next, m.running.next)
+	if !unchanged || m.address.String() != m.Spec.Endpoint {
+		return "", errChangedOnMachine
+	}
+	answer, err := session.Apply(ctx, render.WithUnknown(m.desired.config, m.running.unknownDocuments), mode, mode == machine.ModeAuto)
+	return machine.Mode(answer.Mode), err
+}
+
+// prepare finds the effect of a change, tries it as a dry run, and pulls its new images. Without them, Talos would stop a component and
+// could not start it again.
+func (o Options) prepare(ctx context.Context, s *observedState, m *member) result {
+	found, err := effect.Of(m.running.config, m.desired.config, m.controlPlane())
+	if err != nil {
+		return result{reason: v1alpha1.ReasonChangeRefused, failure: "the effect of the change is unknown: " + s.explain(err)}
+	}
+	if found.Class == effect.Refused {
+		return result{reason: v1alpha1.ReasonChangeRefused, failure: "the configuration is not sent: " + s.describe(found)}
+	}
+
+	var mode machine.Mode
+	tried := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) (err error) {
+		mode, err = s.send(ctx, session, m, machine.ModeAuto)
+		return err
+	}))
+	switch {
+	case tried.class == nodeerror.Rejected:
+		const refuses = "the machine refuses the new configuration and keeps the old one: "
+		return result{reason: v1alpha1.ReasonRefused, failure: refuses + tried.failure, pause: refusalPause}
+	case tried.failure != "":
+		return result{failure: "the dry run of the configuration failed: " + tried.failure, pause: waitingInterval}
+	}
+
+	if pulled := s.answerOfMachine(o.pullNewImages(ctx, s, m)); pulled.failure != "" {
+		const cannot = "the configuration is not sent, because the machine cannot pull a new image. Check the version and the registry: "
+		return result{reason: v1alpha1.ReasonImagePullFailed, failure: cannot + pulled.failure, pause: refusalPause}
+	}
+	// Without a mode, the machine refuses later if it needs a reboot.
+	talosReboots := cmp.Or(mode, machine.ModeNoReboot) != machine.ModeNoReboot
+	return result{effect: found, needsReboot: talosReboots || found.Class == effect.NeedsReboot}
+}
+
+func (o Options) pullNewImages(ctx context.Context, s *observedState, m *member) error {
+	images := slices.DeleteFunc(slices.Clone(m.desired.summary.Images), func(image render.Image) bool {
+		return slices.Contains(m.running.summary.Images, image)
+	})
+	if len(images) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	return o.withSession(ctx, s, m, machine.RoleOperator, func(session machine.Client) error {
+		for _, image := range images {
+			if err := session.PullImage(ctx, machine.Image(image)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// install does the part of an upgrade that needs no drain, and returns the boot in which it did that.
+func (o Options) install(ctx context.Context, s *observedState, m *member) result {
+	upgrade := m.operation().Upgrade
+	r := s.answerOfMachine(o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error {
+		if installsAtReboot(upgrade.FormerVersion) {
+			return session.PullImage(ctx, machine.Image{Name: upgrade.Image, System: true})
+		}
+		return session.Install(ctx, upgrade.Image)
+	}))
+	if r.failure == "" {
+		return result{bootID: m.bootID}
+	}
+	return r
+}
+
+func (o Options) hold(ctx context.Context, planned call) error {
+	reason := fmt.Sprintf("node %s reboots, with the consent of %s", planned.target.hostNode, planned.target.operation().Consent.User)
+	var failures []error
+	for _, unit := range planned.units {
+		failures = append(failures, o.Plant.Hold(ctx, unit, reason))
+	}
+	return errors.Join(failures...)
+}
+
+// reboot stops a drained machine. An upgrade always reboots through the firmware: a Talos that starts only with kexec would otherwise fail
+// at the next power cut, on all machines at once.
+func (o Options) reboot(ctx context.Context, s *observedState, m *member) result {
+	// The server may need other pods of its Node to start again. The label still keeps runtimes and probes away.
+	if m.node != nil && s.hasOnlyServer(m) {
+		if err := s.markNode(ctx, m, markOnly); err != nil {
+			return s.answerOfKubernetes(err)
+		}
+	}
+	o.handOverLeadership(ctx, s, m)
+	op := m.operation()
+	return s.answerOfMachine(o.inSameBoot(ctx, s, m, func(session machine.Client) error {
+		switch {
+		case op.Upgrade != nil && installsAtReboot(op.Upgrade.FormerVersion):
+			return session.Upgrade(ctx, op.Upgrade.Image, s.losesQuorum(m, op.Type))
+		case op.Upgrade != nil:
+			return session.PowerCycle(ctx)
+		case op.Change != nil:
+			if _, err := s.send(ctx, session, m, machine.ModeStaged); err != nil {
+				return err
+			}
+		}
+		return session.Reboot(ctx)
+	}))
+}
+
+// handOverLeadership avoids an election in etcd when a control plane leaves. If that fails, etcd elects a leader within seconds.
+func (o Options) handOverLeadership(ctx context.Context, s *observedState, m *member) {
+	if len(m.etcdMembers) > 1 {
+		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+		defer cancel()
+		_ = o.withSession(ctx, s, m, machine.RoleAdmin, func(session machine.Client) error { return session.ForfeitLeadership(ctx) })
+	}
+}
+
+// unapprove fails if the machine has changed since the plan was stored.
+func (o Options) unapprove(ctx context.Context, m *member) error {
+	desired := m.DeepCopy()
+	desired.Spec.Approved = new(false)
+	client := o.Client.TalosV1alpha1().TalosMachines(m.Namespace)
+	_, err := client.UpdateApproval(ctx, m.Name, desired, metav1.UpdateOptions{FieldManager: fieldManager})
+	return err
+}
+
+func (c *Controller) stepOfBootstrap(ctx context.Context, s *observedState) result {
+	pause, err := c.bootstrap.Step(ctx, work.Key(s.cluster), objectsOf(s.members), s.failureOfControlPlanes())
+	if err == nil {
+		return result{pause: pause}
+	}
+	if !apierrors.IsConflict(err) && ctx.Err() == nil {
+		klog.FromContext(ctx).Error(err, "Bootstrap failed")
+	}
+	return result{pause: activeInterval}
+}

@@ -1,0 +1,151 @@
+package taloscluster
+
+import (
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+)
+
+// decision is the plan for one observation: the new status of the cluster and its machines, and the calls that follow when it is stored.
+type decision struct {
+	// observedState has copies of the cluster and of the machines.
+	*observedState
+	// events are those of the cluster.
+	events []event
+	// calls are the calls to start. wanted has all calls whose run or result the plan still needs.
+	calls  []call
+	wanted map[callKey]bool
+	// nextCall is the time until the first call may be repeated, or zero.
+	nextCall time.Duration
+	// busy is true if the state of a machine is about to change.
+	busy bool
+}
+
+// event is an Event that follows the write of its object.
+type event struct{ kind, reason, message string }
+
+func newEvent(kind, reason, message string) event { return event{kind, reason, notice.Bounded(message)} }
+
+// plan decides what to store and what to do. It is pure.
+func plan(observed *observedState) *decision {
+	d := newDecision(observed)
+	for _, m := range d.managed() {
+		d.bindNode(m)
+		d.setReadiness(m)
+	}
+	if d.standstill != nil {
+		d.standStill()
+	} else {
+		d.operate()
+	}
+	d.settleLock()
+	d.upgradeKubernetes()
+	d.bootstrapEtcd()
+	d.setClusterStatus()
+	return d
+}
+
+// operate plans the work on the machines. Each part uses what the parts before it have found for all machines.
+func (d *decision) operate() {
+	for _, m := range d.managed() {
+		d.recordConfiguration(m)
+		d.setDrift(m)
+		d.findChange(m)
+		d.keepTaints(m)
+	}
+	for _, m := range d.members {
+		d.tidy(m)
+	}
+	if holder := d.holder(); holder != nil {
+		d.advance(holder)
+	}
+	d.beginNext()
+	for _, m := range d.members {
+		d.releaseNode(m)
+	}
+	for _, m := range d.managed() {
+		d.setUpToDate(m)
+	}
+	d.setTalosProgress()
+}
+
+// standStill reports why the server does not ask the machines. Operations that have begun keep their step.
+func (d *decision) standStill() {
+	for _, m := range d.managed() {
+		d.withdrawObservations(m)
+		if m.operation().In(v1alpha1.StepWaiting) {
+			d.wait(m, *d.standstill)
+		}
+	}
+	// Units must be able to start again, although no observation ends the operation.
+	if holder := d.holder(); holder != nil && (!stopsMachine(holder.operation()) || d.stepAge(holder) >= returnTime) {
+		d.cluster.Status.Lock.Outage = nil
+	}
+	d.suspendTalosProgress()
+}
+
+func newDecision(observed *observedState) *decision {
+	s := *observed
+	s.cluster = observed.cluster.DeepCopy()
+	s.members = make([]*member, len(observed.members))
+	for i, m := range observed.members {
+		s.members[i] = new(*m)
+		s.members[i].TalosMachine = m.DeepCopy()
+	}
+	return &decision{observedState: &s, wanted: map[callKey]bool{}}
+}
+
+// again returns when to observe the cluster again.
+func (d *decision) again() work.Again {
+	switch {
+	case d.busy:
+		return work.After(activeInterval)
+	case slices.ContainsFunc(d.managed(), isUnsettled):
+		return work.Backoff()
+	}
+	return work.After(restInterval)
+}
+
+func isUnsettled(m *member) bool { return !m.reportsReady() || m.operation() != nil }
+
+// resultOf returns the state of a call of an earlier plan, and lets it go on.
+func (d *decision) resultOf(key callKey) result {
+	d.wanted[key] = true
+	return d.results[key]
+}
+
+// start starts a call.
+func (d *decision) start(planned call) {
+	d.wanted[planned.callKey] = true
+	d.calls = append(d.calls, planned)
+}
+
+// repeat starts a call unless it runs or pauses, and returns its last result.
+func (d *decision) repeat(planned call) result {
+	last := d.resultOf(planned.callKey)
+	remaining := last.endedAt.Add(last.pause).Sub(d.now)
+	switch {
+	case last.running:
+	case !last.ended() || last.inputs != planned.inputs:
+		d.start(planned)
+	case last.pause == 0:
+	case remaining <= 0:
+		d.start(planned)
+	case d.nextCall == 0 || remaining < d.nextCall:
+		d.nextCall = remaining
+	}
+	return last
+}
+
+// stamp returns the time as the API stores it.
+func (d *decision) stamp() metav1.Time { return metav1.NewTime(d.now).Rfc3339Copy() }
+
+// observedFor reports whether this server has observed the cluster for some time since a moment.
+func (d *decision) observedFor(limit time.Duration, since metav1.Time) bool {
+	return min(d.uptime, d.now.Sub(since.Time)) >= limit
+}

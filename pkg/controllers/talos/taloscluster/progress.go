@@ -1,0 +1,193 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// talosProgress returns the stored progress of the upgrade to the Talos version of the spec, or nil.
+func talosProgress(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
+	progress := ptr.Deref(cluster.Status.Upgrade, v1alpha1.ClusterUpgradeStatus{}).Talos
+	if progress == nil || progress.Version != cluster.Spec.Upgrade.TalosVersion {
+		return nil
+	}
+	return progress
+}
+
+// failedUpgrade returns the stored progress if the upgrade of Talos has failed, or nil. It outlasts the operation that has failed.
+func failedUpgrade(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
+	if progress := talosProgress(cluster); progress != nil && progress.Phase == v1alpha1.UpgradeFailed {
+		return progress
+	}
+	return nil
+}
+
+// isResumed reports whether a user has just resumed a failed upgrade of Talos. That changes its phase, and keeps its step.
+func isResumed(cluster *v1alpha1.TalosCluster) bool {
+	progress := talosProgress(cluster)
+	return progress != nil && progress.Step == string(v1alpha1.StepFailed) && progress.Phase != v1alpha1.UpgradeFailed
+}
+
+func hasFailedUpgrade(m *member) bool {
+	return m.operation().Is(v1alpha1.OperationUpgrade) && m.operation().In(v1alpha1.StepFailed)
+}
+
+// failedUpgradeBlocker stops an upgrade of Talos after a machine has failed, until a user resumes it.
+func (s *observedState) failedUpgradeBlocker() *v1alpha1.Blocker {
+	name := ptr.Deref(failedUpgrade(s.cluster), v1alpha1.UpgradeProgress{}).MachineName
+	if failed := s.first(hasFailedUpgrade); failed != nil {
+		name = failed.Name
+	}
+	if name == "" {
+		return nil
+	}
+	object := &v1alpha1.BlockerObject{Kind: "TalosMachine", Namespace: s.cluster.Namespace, Name: name}
+	return new(newBlocker(v1alpha1.ReasonUpgradeFailed, object, "the upgrade has stopped, because TalosMachine "+name+" has failed"))
+}
+
+// setTalosProgress derives the progress of the upgrade of Talos from the operations.
+func (d *decision) setTalosProgress() {
+	progress := v1alpha1.UpgradeProgress{Version: d.cluster.Spec.Upgrade.TalosVersion}
+	for _, m := range d.managed() {
+		progress.Total++
+		if m.version() == progress.Version && !m.operation().Is(v1alpha1.OperationUpgrade) {
+			progress.Done++
+		}
+	}
+	failed := d.first(hasFailedUpgrade)
+	former := failedUpgrade(d.cluster)
+	next := d.nextUpgrade()
+	switch {
+	case failed != nil:
+		showOperation(&progress, v1alpha1.UpgradeFailed, failed)
+		// The machine may start the new version later, although its installer has failed.
+		if running := failed.reported.TalosVersion; running != "" {
+			progress.Message = notice.Bounded(
+				fmt.Sprintf("the machine runs Talos %s now, and its upgrade has failed: %s", running, progress.Message))
+		}
+	case former != nil && progress.Done < progress.Total:
+		progress.Phase = v1alpha1.UpgradeFailed
+		progress.MachineName = former.MachineName
+		progress.Step = former.Step
+		progress.StepStartedAt = former.StepStartedAt
+		progress.Message = former.Message
+	case next != nil:
+		showOperation(&progress, d.phaseOf(next.operation()), next)
+	case progress.Done < progress.Total:
+		progress.Phase = v1alpha1.UpgradeWaiting
+		progress.Message = "the remaining machines are being installed, changed, rebooted or removed"
+		progress.Blocker = problem(v1alpha1.ReasonWaitingForLock, progress.Message)
+	default:
+		progress.Phase = v1alpha1.UpgradeComplete
+		progress.Message = "all machines run Talos " + progress.Version
+	}
+	d.storeTalosProgress(progress)
+}
+
+// nextUpgrade returns the machine whose upgrade is underway or comes next, or nil.
+func (d *decision) nextUpgrade() *member {
+	upgrades := d.inOrder(d.where(func(m *member) bool { return m.operation().Is(v1alpha1.OperationUpgrade) }))
+	if len(upgrades) == 0 {
+		return nil
+	}
+	return cmp.Or(d.first(func(m *member) bool { return isUnderway(m) && m.operation().Is(v1alpha1.OperationUpgrade) }), upgrades[0])
+}
+
+func (d *decision) phaseOf(op *v1alpha1.MachineOperation) v1alpha1.UpgradePhase {
+	switch {
+	case op.Underway() && len(op.Blockers) == 0:
+		return v1alpha1.UpgradeRunning
+	case !op.Underway() && d.cluster.Spec.Upgrade.PauseBeforeNextMachine:
+		return v1alpha1.UpgradePaused
+	}
+	return v1alpha1.UpgradeWaiting
+}
+
+func showOperation(progress *v1alpha1.UpgradeProgress, phase v1alpha1.UpgradePhase, m *member) {
+	op := m.operation()
+	progress.Phase = phase
+	progress.MachineName = m.Name
+	progress.Step = string(op.Step)
+	progress.StepStartedAt = op.StepStartedAt
+	progress.Message = op.Message
+	if len(op.Blockers) > 0 {
+		progress.Blocker = op.Blockers[0].DeepCopy()
+	}
+}
+
+// suspendTalosProgress shows why the server does not ask the machines.
+func (d *decision) suspendTalosProgress() {
+	progress := ptr.Deref(talosProgress(d.cluster), v1alpha1.UpgradeProgress{Version: d.cluster.Spec.Upgrade.TalosVersion})
+	if progress.Phase == v1alpha1.UpgradeComplete || progress.Phase == v1alpha1.UpgradeFailed {
+		return
+	}
+	progress.Phase = v1alpha1.UpgradeWaiting
+	if d.cluster.Spec.Paused {
+		progress.Phase = v1alpha1.UpgradePaused
+	}
+	progress.Message = d.standstill.Message
+	progress.Blocker = d.standstill
+	d.storeTalosProgress(progress)
+}
+
+// storeTalosProgress adds the times of start and end. Without a version it removes the progress.
+func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
+	status := &d.cluster.Status
+	if progress.Version == "" {
+		if status.Upgrade != nil {
+			status.Upgrade.Talos = nil
+		}
+		return
+	}
+	former := ptr.Deref(talosProgress(d.cluster), v1alpha1.UpgradeProgress{})
+	progress.StartedAt = cmp.Or(former.StartedAt, new(d.stamp()))
+	switch {
+	case progress.Phase == v1alpha1.UpgradeComplete:
+		progress.CompletedAt = cmp.Or(former.CompletedAt, new(d.stamp()))
+	case former.CompletedAt != nil:
+		progress.StartedAt = new(d.stamp())
+	}
+	status.Upgrade = cmp.Or(status.Upgrade, &v1alpha1.ClusterUpgradeStatus{})
+	status.Upgrade.Talos = &progress
+}
+
+// upgradeKubernetes moves an upgrade of Kubernetes on. It only releases versions, which the machines then get as ordinary changes.
+func (d *decision) upgradeKubernetes() {
+	if !render.Upgrading(d.cluster) {
+		return
+	}
+	in := kubernetesupgrade.Input{Cluster: d.cluster, Standstill: d.standstill, Now: d.stamp().Time, Work: d.workOnKubernetes}
+	for _, m := range d.members {
+		in.Machines = append(in.Machines, kubernetesupgrade.Machine{TalosMachine: m.TalosMachine, Target: m.desired.summary})
+	}
+	before := ptr.Deref(d.cluster.Status.Upgrade.Kubernetes, v1alpha1.UpgradeProgress{})
+	isNew := kubernetesupgrade.IsNew(d.cluster)
+	d.cluster.Status.Upgrade = kubernetesupgrade.Next(in)
+	switch after := d.cluster.Status.Upgrade.Kubernetes; {
+	case isNew:
+		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonKubernetesUpgradeStarted,
+			"the upgrade to Kubernetes "+after.Version+" has started"))
+	case after.Phase == before.Phase:
+	case after.Phase == v1alpha1.UpgradeFailed:
+		d.events = append(d.events, newEvent(corev1.EventTypeWarning, v1alpha1.ReasonKubernetesUpgradeFailed,
+			fmt.Sprintf("step %s has failed: %s", after.Step, after.Message)))
+	case after.Phase == v1alpha1.UpgradeComplete:
+		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonKubernetesUpgradeComplete, after.Message))
+	}
+}
+
+// workOnKubernetes repeats the call for a step that asks machines or Kubernetes, and returns its last outcome, if it has one.
+func (d *decision) workOnKubernetes() (kubernetesupgrade.Outcome, bool) {
+	progress := d.cluster.Status.Upgrade.Kubernetes
+	subject := fmt.Sprint(d.cluster.Generation, progress.Version, progress.Step)
+	last := d.repeat(call{callKey: callKey{callKubernetes, progress.MachineName, subject}})
+	return last.outcome, last.ended() && last.failure == ""
+}

@@ -1,0 +1,146 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+)
+
+const (
+	// installTime is the time in which a machine must run for the first time.
+	installTime = 20 * time.Minute
+	// maintenanceGrace is the time after its first configuration in which a machine may still be in maintenance mode.
+	maintenanceGrace = time.Minute
+)
+
+// setReadiness sets the phase and the conditions Ready, Paused and BackInMaintenance.
+func (d *decision) setReadiness(m *member) {
+	status := &m.Status
+	status.ObservedGeneration = m.Generation
+	status.TalosVersion = m.version()
+	if d.cluster.Spec.Paused {
+		// No controller acts on the machine, so clients have nothing to wait for.
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionReady)
+		d.setCondition(m, v1alpha1.ConditionPaused, yes, v1alpha1.ReasonPaused,
+			"spec.paused is true in TalosCluster "+d.cluster.Name+", so the server does not check the machine")
+		return
+	}
+	meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionPaused)
+	if m.answers() {
+		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionBackInMaintenance)
+	}
+
+	switch {
+	case d.standstill != nil:
+		d.setCondition(m, v1alpha1.ConditionReady, unknown, d.standstill.Reason, d.standstill.Message)
+	case m.maintenanceMode:
+		d.setInMaintenance(m)
+	case !m.answers() || m.statusProblem != nil:
+		d.setNotRunning(m, unknown, cmp.Or(m.contactProblem, m.statusProblem))
+	default:
+		d.setReported(m)
+	}
+}
+
+// setReported handles a machine that reports its stage.
+func (d *decision) setReported(m *member) {
+	const kind = v1alpha1.ConditionReady
+	// A control plane stays in stage booting until etcd runs.
+	awaitsEtcd := m.reported.Stage == machine.StageBooting && m.controlPlane() && !d.bootstrapped()
+	switch {
+	case m.reportsReady():
+		d.setCondition(m, kind, yes, v1alpha1.ReasonReady, "the machine is ready")
+	case m.reported.Stage == machine.StageRunning || (awaitsEtcd && m.failures() != ""):
+		d.setCondition(m, kind, no, v1alpha1.ReasonNotReady,
+			"the machine runs, but is not ready: "+cmp.Or(m.whyNotReady(), "it does not report why"))
+	case awaitsEtcd:
+		d.setCondition(m, kind, no, v1alpha1.ReasonAwaitingBootstrap, "the machine waits for the bootstrap of etcd")
+	case m.reported.Stage == machine.StageInstalling:
+		d.setNotRunning(m, no, problem(v1alpha1.ReasonNotRunning, "the machine installs Talos"))
+		return
+	default:
+		d.setNotRunning(m, no, problem(v1alpha1.ReasonNotRunning, withDetail("the machine's stage is "+m.stage(), m.whyNotReady())))
+		return
+	}
+	m.Status.Phase = v1alpha1.MachineRunning
+}
+
+// setNotRunning handles a machine that does not run, or not yet.
+func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause *v1alpha1.Blocker) {
+	switch {
+	case isBackInMaintenance(m.TalosMachine):
+		m.Status.Phase = v1alpha1.MachineFailed
+	case m.hasRun():
+		m.Status.Phase = v1alpha1.MachineRunning
+	case d.sinceConfiguration(m) <= installTime:
+		m.Status.Phase = v1alpha1.MachineInstalling
+	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
+		m.Status.Phase = v1alpha1.MachineFailed
+	default:
+		m.Status.Phase = v1alpha1.MachineFailed
+		ready = no
+		cause = problem(v1alpha1.ReasonInstallTimedOut,
+			fmt.Sprintf("the machine did not start within %s after its configuration: %s. Read its console", installTime, cause.Message))
+	}
+	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
+}
+
+// setInMaintenance handles an answer in maintenance mode, which cannot prove an identity.
+func (d *decision) setInMaintenance(m *member) {
+	if doubt := d.doubtAboutMaintenance(m); doubt != nil {
+		d.setNotRunning(m, unknown, doubt)
+		return
+	}
+	cause := m.contactProblem
+	if !m.hasRun() && m.Status.Components == nil {
+		image := ""
+		if d.cluster.Spec.InstallImage != "" {
+			image = " " + d.cluster.Spec.InstallImage
+		}
+		cause = problem(v1alpha1.ReasonInstallationFailed, fmt.Sprintf(
+			"the installation failed: %s is in maintenance mode again. Read its console. "+
+				"Often the machine cannot pull the installer image%s "+
+				"(name, registry, proxy, DNS) or write the install disk. Fix it, then approve the machine again", m.address, image))
+	}
+	m.Status.Phase = v1alpha1.MachineFailed
+	d.setCondition(m, v1alpha1.ConditionReady, no, cause.Reason, cause.Message)
+	// Discovery sets this condition too. Keep its message.
+	if !isBackInMaintenance(m.TalosMachine) {
+		d.setCondition(m, v1alpha1.ConditionBackInMaintenance, yes, v1alpha1.ReasonAnswersInMaintenance, cause.Message)
+	}
+}
+
+// doubtAboutMaintenance returns why an answer in maintenance mode does not show that the machine has lost its configuration, or nil.
+func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
+	leaving := problem(v1alpha1.ReasonLeavingMaintenance,
+		"the machine has its configuration and pulls the installer image. It is still in maintenance mode")
+	since := d.sinceConfiguration(m)
+	// A machine has a new certificate after each start. Without this, a short loss of the network would look like a restart.
+	sameStart := maintenance.SameFingerprint(m.fingerprint, m.Status.Configuration.Fingerprint)
+	identified := isBackInMaintenance(m.TalosMachine)
+	neverLeft := !m.hasRun() && !m.leftMaintenance && !identified
+	newcomer := d.newcomers[m.address.String()]
+	switch {
+	case since <= maintenanceGrace, since <= installTime && sameStart:
+		return leaving
+	case newcomer != "" && !identified:
+		return problem(v1alpha1.ReasonAnotherMachine, fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
+	case !m.atEndpoint:
+		return problem(v1alpha1.ReasonAnotherMachine,
+			fmt.Sprintf("another machine answers at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
+	case since <= installTime && neverLeft:
+		return leaving
+	}
+	return nil
+}
+
+func (d *decision) sinceConfiguration(m *member) time.Duration { return d.now.Sub(m.Status.Configuration.AppliedAt.Time) }
+
+func (m *member) stage() string { return cmp.Or(m.reported.Stage, "unknown") }

@@ -1,0 +1,127 @@
+package taloscluster
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+)
+
+const (
+	removing = "the machine leaves the cluster"
+	erasing  = "the machine erases its data and reboots into maintenance mode"
+)
+
+// leavesCluster reports whether an operation has begun to take its machine out of the cluster.
+func leavesCluster(op *v1alpha1.MachineOperation) bool { return op.In(v1alpha1.StepRemoving, v1alpha1.StepErasing) }
+
+// remove takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
+func (d *decision) remove(m *member) {
+	op := m.operation()
+	effects := d.effectsOf(m, op.Type)
+	erased := m.inMaintenance() || (!m.answers() && isBackInMaintenance(m.TalosMachine))
+	switch {
+	case op.Type == v1alpha1.OperationReplace && (m.answers() || m.nodeReady()):
+		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("reset machine "+m.Name))
+	case m.isUp() && len(effects.FinalBlockers()) > 0:
+		// HOLD and STOP make a Unit active too, and no outage refuses them.
+		d.waitToErase(m, effects.FinalBlockers()...)
+	case d.mayBeInEtcd(m):
+		d.leaveEtcd(m)
+	case op.Type == v1alpha1.OperationReset && !erased:
+		d.erase(m)
+	case m.nodeProblem != "" && !skipsDrain(op):
+		d.wait(m, requestFailed("waits to delete the Node: "+m.nodeProblem))
+	case m.hasNode():
+		d.request(disturbing(callDeleteNode, m), "the server deletes the Node")
+	case machines.Approved(m.TalosMachine):
+		// Otherwise the server would install the machine again.
+		d.request(disturbing(callUnapprove, m), "the server withdraws the approval")
+	default:
+		d.forget(m)
+	}
+}
+
+func (m *member) hasNode() bool { return m.node != nil && m.node.DeletionTimestamp == nil }
+
+// waitToErase keeps a running machine in the step Removing, because the time limit of Erasing does not include the wait for etcd and Units.
+func (d *decision) waitToErase(m *member, blockers ...v1alpha1.Blocker) {
+	if m.isUp() {
+		m.operation().Step = v1alpha1.StepRemoving
+	}
+	d.wait(m, blockers...)
+}
+
+// mayBeInEtcd reports whether no other control plane confirms that a machine has no member of etcd.
+func (s *observedState) mayBeInEtcd(m *member) bool {
+	return m.controlPlane() && s.bootstrapped() && (s.etcdPeer(m) == nil || s.isInEtcd(m))
+}
+
+// isInEtcd reports whether another control plane lists the member of a machine.
+func (s *observedState) isInEtcd(m *member) bool {
+	peer := s.etcdPeer(m)
+	if peer == nil || !m.controlPlane() {
+		return false
+	}
+	_, found := s.etcdMemberOf(m, peer.etcdMembers)
+	return found
+}
+
+// hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
+func (s *observedState) hasLeft(m *member) bool { return !m.answers() && !m.hasNode() && !s.isInEtcd(m) }
+
+// leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.
+func (d *decision) leaveEtcd(m *member) {
+	refusal := d.etcdRefusal(m)
+	switch {
+	case refusal != "" && d.isInEtcd(m):
+		// Nothing is removed yet, and the repair of etcd may need the lock.
+		d.step(m, v1alpha1.StepWaiting, refusal)
+	case refusal != "":
+		d.waitToErase(m, newBlocker(v1alpha1.ReasonEtcdNeedsMachine, m.BlockerObject(), refusal))
+	default:
+		planned := disturbing(callRemoveMember, m)
+		planned.peer = d.etcdPeer(m)
+		own, _ := d.etcdMemberOf(m, planned.peer.etcdMembers)
+		planned.memberID = own.ID
+		d.request(planned, "etcd has not removed the machine's member yet")
+	}
+}
+
+// erase requests the reset until the machine shows that it got the request.
+func (d *decision) erase(m *member) {
+	op := m.operation()
+	if op.Step != v1alpha1.StepErasing && m.isUp() {
+		d.step(m, v1alpha1.StepErasing, erasing)
+	}
+	planned := disturbing(callReset, m)
+	switch last := d.resultOf(planned.callKey); {
+	case d.stepLasts(m, returnTime):
+		d.fail(m, fmt.Sprintf("the machine is not in maintenance mode after %s. Read its console. If it is gone for good: %s",
+			returnTime, d.command("replace machine "+m.Name)))
+	case m.bootID == "":
+		d.show(m, "waits until the machine is in maintenance mode")
+	case m.bootID != op.BootID:
+		d.fail(m, "the machine has rebooted, but still has its configuration. Read its console")
+	case isRefusal(last.class):
+		d.fail(m, "the machine refuses the reset: "+last.failure)
+	default:
+		d.request(planned, erasing)
+	}
+}
+
+// forget makes a machine like one that was just discovered.
+func (d *decision) forget(m *member) {
+	op := m.operation()
+	m.Status = v1alpha1.TalosMachineStatus{
+		ObservedGeneration: m.Generation, Phase: v1alpha1.MachinePending,
+		ObservedEndpoint: m.Status.ObservedEndpoint, Hardware: m.Status.Hardware,
+	}
+	outcome := "The machine was erased, and waits for a new approval"
+	if op.Type == v1alpha1.OperationReplace {
+		outcome = "The machine was removed from its cluster. Erase its disk before you switch it on again"
+	}
+	m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, fmt.Sprintf("%s. %s requested that", outcome, op.RequestedBy))
+}

@@ -1,0 +1,182 @@
+package taloscluster
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// observedState is all that a reconcile has read. It is the input of plan.
+type observedState struct {
+	now time.Time
+	// uptime is the time since the start of the controller.
+	uptime time.Duration
+	// newID is the id of the operations that this plan creates.
+	newID string
+
+	// cluster has only its name if it does not exist.
+	cluster *v1alpha1.TalosCluster
+	exists  bool
+	// standstill is why the server does not ask the machines, or nil.
+	standstill *v1alpha1.Blocker
+	// bundle is nil if there is a bundleProblem.
+	bundle        *secrets.Bundle
+	bundleHash    string
+	bundleProblem *v1alpha1.Blocker
+
+	// members are all machines of the cluster, sorted by name.
+	members []*member
+	// newcomers has the names of the namespace's machines without a configuration, by the address at which discovery found them.
+	newcomers map[string]string
+	// kubernetes is the client of the cluster, for the calls. It is nil if there is a nodesProblem.
+	kubernetes   kubernetes.Interface
+	nodesProblem string
+
+	// servers are the pods of fieldplane's server.
+	servers     []corev1.Pod
+	activeUnits []types.NamespacedName
+	// settledOutage is the stored outage, if activeUnits and the usage of the machines include each START from before it.
+	settledOutage *v1alpha1.Outage
+
+	// results has the calls of earlier plans.
+	results map[callKey]result
+}
+
+// member is a machine with its observed state.
+type member struct {
+	// TalosMachine is the copy whose status the plan changes, and stored is the version that was read.
+	*v1alpha1.TalosMachine
+	stored *v1alpha1.TalosMachine
+
+	observation
+	nodeState
+	desired desiredConfig
+	// hostNodeNames are the Nodes of the host cluster with the machine's UUID.
+	hostNodeNames []string
+	// usage is empty unless the machine may be drained.
+	usage evacuation.Usage
+
+	// The plan sets the following fields.
+
+	change change
+	events []event
+}
+
+// desiredConfig is the rendered configuration of a machine.
+type desiredConfig struct {
+	config []byte
+	// hash is empty if the configuration cannot be rendered. problem explains why.
+	hash    string
+	problem string
+	summary render.Summary
+	// sourceHash identifies the values from which the configuration was rendered.
+	sourceHash string
+}
+
+// managed reports whether a machine is approved and configured. Of other machines, the controller only ends the operations.
+func (m *member) managed() bool {
+	return machines.Approved(m.TalosMachine) && v1alpha1.IsConfigured(m.TalosMachine)
+}
+
+// hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
+func (m *member) hasRun() bool {
+	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != ""
+	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
+}
+
+func (m *member) controlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }
+
+func (m *member) operation() *v1alpha1.MachineOperation { return m.Status.Operation }
+
+// answers reports whether the machine has proved its identity.
+func (m *member) answers() bool { return m.contactProblem == nil }
+
+// isUp reports whether the machine can take a request. Without etcd a control plane stays in stage booting.
+func (m *member) isUp() bool { return m.reported.IsUp() }
+
+// reportsReady reports whether Talos calls the machine ready.
+func (m *member) reportsReady() bool { return m.reported.Stage == machine.StageRunning && m.reported.Ready }
+
+func (m *member) nodeReady() bool { return m.node != nil && machines.NodeReady(m.node) }
+
+// version returns the Talos version that the machine reports, or else the one that it reported last.
+func (m *member) version() string { return cmp.Or(m.reported.TalosVersion, m.Status.TalosVersion) }
+
+// needs reports whether a machine is known to run another Talos version than target.
+func (m *member) needs(target string) bool {
+	return target != "" && m.managed() && m.version() != "" && m.version() != target
+}
+
+func isBackInMaintenance(m *v1alpha1.TalosMachine) bool {
+	return meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
+}
+
+func (s *observedState) bootstrapped() bool { return machines.Bootstrapped(s.cluster) }
+
+// where returns the members that match.
+func (s *observedState) where(matches func(*member) bool) []*member {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !matches(m) })
+}
+
+// first returns the first member that matches, or nil.
+func (s *observedState) first(matches func(*member) bool) *member {
+	if i := slices.IndexFunc(s.members, matches); i >= 0 {
+		return s.members[i]
+	}
+	return nil
+}
+
+func (s *observedState) managed() []*member { return s.where((*member).managed) }
+
+// controlPlanes returns the managed control planes that have run. Each should be a member of etcd.
+func (s *observedState) controlPlanes() []*member {
+	return s.where(func(m *member) bool { return m.managed() && m.controlPlane() && m.hasRun() })
+}
+
+// holder returns the machine whose operation has the lock and is underway, or nil.
+func (s *observedState) holder() *member {
+	lock := s.cluster.Status.Lock
+	if lock == nil {
+		return nil
+	}
+	return s.first(func(m *member) bool {
+		return m.Name == lock.MachineName && m.operation().Underway() && m.operation().ID == lock.OperationID
+	})
+}
+
+func objectsOf(members []*member) []*v1alpha1.TalosMachine {
+	objects := make([]*v1alpha1.TalosMachine, len(members))
+	for i, m := range members {
+		objects[i] = m.TalosMachine
+	}
+	return objects
+}
+
+// explain returns the text of an error of the managed cluster's Kubernetes API.
+func (s *observedState) explain(err error) string { return notice.Redacted(err.Error(), s.bundle) }
+
+// command returns a command of the plugin that a user can copy.
+func (s *observedState) command(arguments string) string {
+	return "kubectl fieldplane -n " + s.cluster.Namespace + " " + arguments
+}
+
+// newBlocker returns a blocker that no consent overrides. object may be nil.
+func newBlocker(reason string, object *v1alpha1.BlockerObject, message string) v1alpha1.Blocker {
+	return v1alpha1.Blocker{Reason: reason, Object: object, Message: notice.Bounded(message)}
+}
+
+// problem returns a blocker that has no other object as its cause.
+func problem(reason, message string) *v1alpha1.Blocker { return new(newBlocker(reason, nil, message)) }

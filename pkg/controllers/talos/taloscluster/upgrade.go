@@ -1,0 +1,110 @@
+package taloscluster
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// upgradeTime is the time in which the installation of an upgrade must succeed, with all its attempts.
+const upgradeTime = 30 * time.Minute
+
+// installsAtReboot reports whether a Talos version has only the call that installs and reboots at once.
+func installsAtReboot(talosVersion string) bool {
+	parsed, err := version.ParseGeneric(talosVersion)
+	return err == nil && parsed.LessThan(version.MustParseGeneric("1.13"))
+}
+
+// imageFor returns the installer image that upgrades a machine. The error explains why there is none.
+func (s *observedState) imageFor(m *member, target string) (string, error) {
+	if !m.answers() || m.statusProblem != nil {
+		return "", errors.New("the machine does not answer")
+	}
+	running := m.DeepCopy()
+	running.Status.TalosVersion = m.version()
+	if err := render.ValidateTalosUpgrade(target, s.cluster.Spec.KubernetesVersion, running); err != nil {
+		return "", fmt.Errorf("the Talos version %w", err)
+	}
+	if m.desired.problem != "" {
+		return "", errors.New("the configuration has the installer image, but cannot be rendered: " + m.desired.problem)
+	}
+	build := render.Build{Schematic: m.reported.Schematic, Extensions: m.reported.Extensions, SecureBoot: m.reported.SecureBoot}
+	return render.UpgradeImage(m.desired.summary.InstallImage, build, target)
+}
+
+func (d *decision) beginUpgrade(m *member) {
+	op := m.operation()
+	target := op.Upgrade.TalosVersion
+	image, err := d.imageFor(m, target)
+	if err != nil {
+		d.wait(m, newBlocker(v1alpha1.ReasonCannotUpgrade, m.BlockerObject(), "cannot be upgraded: "+d.explain(err)))
+		return
+	}
+	if image != op.Upgrade.Image {
+		op.BootID = ""
+	}
+	op.Upgrade = &v1alpha1.MachineUpgrade{TalosVersion: target, Image: image, FormerVersion: m.version(), Schematic: m.reported.Schematic}
+	d.step(m, v1alpha1.StepInstalling, installing(op))
+}
+
+func installing(op *v1alpha1.MachineOperation) string {
+	return "the machine downloads and prepares Talos " + op.Upgrade.TalosVersion
+}
+
+// install does the part of an upgrade that needs no drain. Afterwards BootID is the boot in which that succeeded.
+func (d *decision) install(m *member) {
+	op := m.operation()
+	planned := disturbing(callInstall, m)
+	last := d.resultOf(planned.callKey)
+	if last.bootID != "" {
+		op.BootID = last.bootID
+	}
+	switch {
+	case m.hasStartedUpgrade() && last.class != nodeerror.Rejected:
+		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
+	// A second installation could overwrite the running Talos, to which the machine falls back.
+	case last.bootID != "" || (m.bootID != "" && m.bootID == op.BootID):
+		d.step(m, v1alpha1.StepDraining, draining)
+	case last.class == nodeerror.Rejected || d.stepLasts(m, upgradeTime):
+		d.fail(m, withDetail("the installation failed", last.failure)+
+			". Check the version, the registry and the disk. Its next boot may start either version")
+	case m.bootID == "":
+		d.wait(m, requestFailed("the installation waits until the machine answers"))
+	default:
+		d.request(planned, installing(op))
+	}
+}
+
+// hasStartedUpgrade reports whether a machine runs the Talos version of its upgrade.
+func (m *member) hasStartedUpgrade() bool {
+	upgrade := m.operation().Upgrade
+	return upgrade != nil && m.reported.TalosVersion == upgrade.TalosVersion
+}
+
+// wrongTalos describes which other Talos a machine has started after its upgrade, or returns "".
+func (d *decision) wrongTalos(m *member) string {
+	const advice = "Read its console, remove its install medium, and check its boot order"
+	upgrade := m.operation().Upgrade
+	// Talos reports its schematic only after a while.
+	otherSchematic := upgrade.Schematic != "" && m.reported.Schematic != upgrade.Schematic && d.unhealthy(m) == ""
+	switch running := m.reported.TalosVersion; {
+	case running == "":
+		return ""
+	case running == upgrade.TalosVersion && otherSchematic:
+		return fmt.Sprintf("the machine runs Talos %s, but not with its schematic %s. Check the image %s",
+			running, upgrade.Schematic, upgrade.Image)
+	case running == upgrade.TalosVersion:
+		return ""
+	case running == upgrade.FormerVersion:
+		return fmt.Sprintf("the machine has started its former Talos %s, not %s. %s", running, upgrade.TalosVersion, advice)
+	default:
+		return fmt.Sprintf("the machine has started Talos %s (it ran %s before), not %s. %s",
+			running, upgrade.FormerVersion, upgrade.TalosVersion, advice)
+	}
+}

@@ -1,0 +1,102 @@
+package taloscluster
+
+import (
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// setUpToDate sets the conditions UpToDate and RebootRequired. They only inform users.
+func (d *decision) setUpToDate(m *member) {
+	if reboot := v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRebootRequired); reboot != nil {
+		d.setCondition(m, v1alpha1.ConditionRebootRequired, yes, reboot.Reason, reboot.Message)
+	} else {
+		d.setCondition(m, v1alpha1.ConditionRebootRequired, no, v1alpha1.ReasonNotRequired, "no change needs a reboot")
+	}
+
+	set := func(reason, message string) { d.setCondition(m, v1alpha1.ConditionUpToDate, no, reason, message) }
+	op := m.operation()
+	changes := op.ConfigHash() != ""
+	switch {
+	case changes && op.Step == v1alpha1.StepFailed && !m.runsOtherConfig():
+		set(v1alpha1.ReasonOperationFailed, op.Message)
+	case changes && op.Step == v1alpha1.StepRebooting:
+		set(v1alpha1.ReasonRebooting, op.Message)
+	case len(m.Status.Blockers) > 0 && !op.In(v1alpha1.StepApplying):
+		set(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
+	case op.Is(v1alpha1.OperationConfigure):
+		set(reasonOfChange(op), op.Message)
+	case m.change.needed:
+		set(v1alpha1.ReasonWaitingForLock, "the change waits for the end of the machine's operation")
+	case m.running.hash == "":
+		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, cannotRead)
+	default:
+		d.compareSoftware(m)
+	}
+}
+
+// reasonOfChange returns the reason of UpToDate for an operation Configure.
+func reasonOfChange(op *v1alpha1.MachineOperation) string {
+	switch {
+	case op.Step == v1alpha1.StepFailed:
+		return v1alpha1.ReasonOperationFailed
+	case len(op.Blockers) == 0:
+		return v1alpha1.ReasonUpdating
+	case op.Blockers[0].Overridable:
+		return v1alpha1.ReasonWaitingForUnits
+	}
+	return op.Blockers[0].Reason
+}
+
+// compareSoftware sets UpToDate for a machine that needs no change. It is True only if the machine also runs the software that the
+// configuration names.
+func (d *decision) compareSoftware(m *member) {
+	const kind = v1alpha1.ConditionUpToDate
+	switch awaited, difference := d.awaitedComponent(m), d.talosDifference(m); {
+	case awaited != "":
+		d.setCondition(m, kind, no, v1alpha1.ReasonUpdating, awaited)
+	case difference != "" && d.cluster.Spec.Upgrade.TalosVersion != "":
+		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForUpgrade, difference)
+	case difference != "":
+		d.setCondition(m, kind, no, v1alpha1.ReasonTalosDiffers, difference)
+	case m.running.hash != m.desired.hash:
+		d.setCondition(m, kind, yes, v1alpha1.ReasonRenderingChanged, "this version of fieldplane renders the configuration differently. "+
+			"The machine gets that with its next change. See the difference: "+d.command("config machine "+m.Name)+" --diff")
+	default:
+		d.setCondition(m, kind, yes, v1alpha1.ReasonUpToDate, "the machine runs the current configuration")
+	}
+}
+
+// talosDifference returns how the running Talos differs from the one that a user has chosen, and what to do, or "". A new installer image
+// has no effect on an installed machine.
+func (s *observedState) talosDifference(m *member) string {
+	differ := func(running, wanted string) bool { return running != "" && wanted != "" && running != wanted }
+	image := m.desired.summary.InstallImage
+	spec := &s.cluster.Spec
+	target := spec.Upgrade.TalosVersion
+	switch {
+	case differ(m.reported.TalosVersion, target):
+		return fmt.Sprintf("the machine runs Talos %s, not %s yet. See status.operation", m.reported.TalosVersion, target)
+	case target != "", spec.InstallImage == "" && image == render.DefaultInstaller(spec.VersionContract):
+		return ""
+	case differ(m.reported.TalosVersion, render.ImageVersion(image)):
+		return fmt.Sprintf("the machine runs Talos %s, but its installer image has %s. Set spec.upgrade.talosVersion, or correct the image",
+			m.reported.TalosVersion, render.ImageVersion(image))
+	case differ(m.reported.Schematic, render.ImageSchematic(image)):
+		return "the machine runs another schematic of Talos than its installer image has. Use talosctl upgrade, or correct the image"
+	}
+	return ""
+}
+
+// withdrawObservations withdraws the results of earlier observations, because the server does not ask the machine.
+func (d *decision) withdrawObservations(m *member) {
+	if meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) {
+		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.standstill.Message)
+	}
+	if meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDrifted) != nil {
+		d.setUnknownDrift(m, d.standstill.Message)
+	}
+}

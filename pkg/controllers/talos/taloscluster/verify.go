@@ -1,0 +1,216 @@
+package taloscluster
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+const (
+	// settleTime and reactionTime are the times in which a machine shows that it got a configuration, or a request to reboot.
+	settleTime   = 30 * time.Second
+	reactionTime = time.Minute
+	// minHealthyTime is the time for which a machine must be healthy with a new configuration. An API server has no readiness probe, so it
+	// is ready until it crashes.
+	minHealthyTime = 10 * time.Second
+	// stuckTime is the time after which a new configuration supersedes an operation whose machine is not healthy.
+	stuckTime = time.Minute
+	// crashTime is the time after which a failed program fails a change. Others crash for a moment while the API server restarts.
+	crashTime = 3 * time.Minute
+	// changeTime and returnTime are the times in which a machine must be healthy again after a change, and after a reboot. The latter
+	// includes the drain of Talos up to 1.12.
+	changeTime = 10 * time.Minute
+	returnTime = 20 * time.Minute
+
+	preparing = "the machine checks the new configuration, and pulls its images"
+	checking  = "the server checks the Units for the last time"
+)
+
+// check sends a change that needs no reboot, if nothing has come up since it got the lock.
+func (d *decision) check(m *member) {
+	op := m.operation()
+	if !m.change.prepared {
+		d.step(m, v1alpha1.StepWaiting, preparing)
+		return
+	}
+	if op.Assessment = d.assess(m, op); len(op.Blockers) > 0 {
+		op.Step = v1alpha1.StepWaiting
+		return
+	}
+	if !d.passesLastCheck(m) {
+		return
+	}
+	op.Change.Repair = d.unhealthy(m) != ""
+	op.Change.RestartsControlPlane = m.change.effect.Class == effect.RestartsControlPlane
+	d.step(m, v1alpha1.StepApplying, fmt.Sprintf("the server sends the configuration to %s", m.address))
+	d.start(disturbing(callApply, m))
+}
+
+// verifyChange waits until a change is in effect.
+func (d *decision) verifyChange(m *member) {
+	sent := d.resultOf(callOfStep(callApply, m).callKey)
+	cannotArrive := !sent.running && m.running.hash != "" && d.stepAge(m) >= settleTime
+	switch {
+	case m.hasTakenChange():
+		d.awaitEffect(m, changeTime)
+	case sent.class == nodeerror.Rejected:
+		d.fail(m, "the machine refuses the configuration: "+sent.failure)
+	case cannotArrive:
+		d.step(m, v1alpha1.StepWaiting, "the machine has not taken the configuration")
+	case m.running.hash == "":
+		d.awaitEffect(m, changeTime)
+	default:
+		d.show(m, withDetail("the server checks whether the machine took the configuration", sent.failure))
+	}
+}
+
+// hasTakenChange reports whether the machine was seen to run the configuration of its operation.
+func (m *member) hasTakenChange() bool {
+	return m.operation().ConfigHash() != "" && m.operation().ConfigHash() == m.Status.ConfigHash && !m.runsOtherConfig()
+}
+
+// runsOtherConfig reports whether the machine is known to run another configuration than that of its operation.
+func (m *member) runsOtherConfig() bool {
+	return m.operation().Change != nil && m.running.hash != "" && m.running.hash != m.operation().ConfigHash()
+}
+
+// verifyReboot waits until a machine is back, and compares what it runs. The boot id separates a lost request from a fallback.
+func (d *decision) verifyReboot(m *member) {
+	op := m.operation()
+	sent := d.resultOf(callOfStep(callReboot, m).callKey)
+	sameBoot := m.bootID != "" && m.bootID == op.BootID
+	switch {
+	case sameBoot && isRefusal(sent.class):
+		d.fail(m, "the machine refuses to reboot: "+sent.failure)
+	case sameBoot && !sent.running && d.stepLasts(m, reactionTime):
+		// The checks before the lost request are old, so all are repeated.
+		d.step(m, v1alpha1.StepDraining, "the machine did not get the request to reboot")
+	case sameBoot:
+		d.show(m, withDetail(rebooting(op), sent.failure))
+	case m.inMaintenance():
+		d.fail(m, "the machine has started in maintenance mode. Remove its install medium, and check its boot order")
+	case m.bootID != "" && d.wrongStart(m) != "":
+		d.fail(m, d.wrongStart(m))
+	default:
+		d.awaitEffect(m, returnTime)
+	}
+}
+
+// isRefusal reports whether a machine has answered a request with an error that a repetition would not remove.
+func isRefusal(class nodeerror.Class) bool {
+	return class == nodeerror.Rejected || class == nodeerror.Denied || class == nodeerror.NodeError
+}
+
+func rebooting(op *v1alpha1.MachineOperation) string {
+	switch {
+	case op.Upgrade != nil:
+		return "the machine reboots into Talos " + op.Upgrade.TalosVersion
+	case op.Change != nil:
+		return "the machine reboots into its new configuration"
+	}
+	return "the machine reboots"
+}
+
+// wrongStart describes what a machine has started instead of the goal of its reboot, or returns "".
+func (d *decision) wrongStart(m *member) string {
+	if m.runsOtherConfig() {
+		return "the machine does not run the changed configuration after its reboot. Read its console"
+	}
+	if m.operation().Upgrade != nil {
+		return d.wrongTalos(m)
+	}
+	return ""
+}
+
+// notInEffect returns what the server has not observed yet of an operation's goal, or "". What is not seen is not healthy.
+func (d *decision) notInEffect(m *member) string {
+	op := m.operation()
+	if cause := d.unhealthy(m); cause != "" {
+		return cause
+	}
+	reboots := op.Type != v1alpha1.OperationConfigure
+	own, _ := d.etcdMemberOf(m, m.etcdMembers)
+	var missing string
+	switch {
+	case op.Change != nil && m.running.hash != op.ConfigHash():
+		missing = "the server cannot read the new configuration"
+	case op.Upgrade != nil && m.reported.TalosVersion == "":
+		missing = "the machine reports no version"
+	case reboots && m.bootID == "":
+		missing = "the machine reports no boot id"
+	case !d.bootstrapped():
+	case m.controlPlane() && (len(m.etcdMembers) == 0 || own.Learner):
+		missing = "its etcd does not vote"
+	case reboots && !skipsDrain(op):
+		missing = m.nodeProblem
+	case op.Change != nil && op.Change.RestartsControlPlane:
+		missing = m.unseenPod()
+	}
+	if missing == "" {
+		return ""
+	}
+	return "TalosMachine " + m.Name + ": " + missing
+}
+
+// staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It records since when.
+func (d *decision) staysHealthy(m *member) bool {
+	inEffect := d.notInEffect(m) == ""
+	taken := m.operation().Change
+	switch {
+	case taken == nil:
+		return inEffect
+	case !inEffect:
+		taken.HealthySince = nil
+		return false
+	}
+	taken.HealthySince = cmp.Or(taken.HealthySince, new(d.stamp()))
+	return d.observedFor(minHealthyTime, *taken.HealthySince)
+}
+
+// awaitEffect ends an operation when its goal is observed, and fails it if that takes longer than limit.
+func (d *decision) awaitEffect(m *member, limit time.Duration) {
+	op := m.operation()
+	healthy := d.staysHealthy(m)
+	cause := d.notInEffect(m)
+	crashed := m.failures() != ""
+	corrected := m.change.needed && m.change.prepared && m.desired.hash != op.ConfigHash() && d.stepLasts(m, stuckTime)
+	switch {
+	case healthy && m.mark() == unmarked:
+		d.complete(m)
+	case healthy && !d.stepLasts(m, limit):
+		d.request(markCall(m, unmarked), "the server uncordons the Node")
+	case healthy:
+		d.complete(m) // releaseNode goes on trying.
+	case cause == "":
+		d.show(m, "the machine runs the new configuration, and the server checks that it stays healthy")
+	case corrected && op.Type == v1alpha1.OperationConfigure:
+		d.cancel(m)
+	case corrected && (crashed || op.Change != nil):
+		d.fail(m, cause+". A new configuration supersedes this operation")
+	case crashed && op.Type == v1alpha1.OperationConfigure && d.stepLasts(m, crashTime):
+		d.fail(m, cause)
+	case d.stepLasts(m, limit):
+		d.fail(m, fmt.Sprintf("%s, %s after the request. Read its console", cause, limit))
+	default:
+		d.show(m, "waits until the machine is healthy: "+cause)
+	}
+}
+
+// complete removes an operation that has reached its goal.
+func (d *decision) complete(m *member) {
+	op := m.operation()
+	m.Status.Operation = nil
+	switch {
+	case op.Upgrade != nil:
+		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
+			fmt.Sprintf("The machine was upgraded from Talos %s to %s", op.Upgrade.FormerVersion, m.version()))
+	case op.Type == v1alpha1.OperationReboot:
+		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, "The machine has rebooted. "+op.RequestedBy+" requested that")
+	}
+}

@@ -1,0 +1,181 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cosi-project/runtime/pkg/safe"
+	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+	"google.golang.org/protobuf/types/known/emptypb"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+)
+
+// OpPrograms is the operation of Client.Programs.
+const OpPrograms Op = "read services and static pods"
+
+const (
+	// maxFailures limits the number of failed services.
+	maxFailures = 4
+	// eventsPerStart is the number of last events of a service that belong to its last start and to the end before it.
+	eventsPerStart = 4
+)
+
+// Programs is the state of the services and the control plane of a node.
+type Programs struct {
+	// PodVersions has the version of each static pod of the control plane that the node should run, by its program. The kubelet starts it
+	// some seconds later. Talos does not report which version runs: compare PodVersion of the mirror pod.
+	PodVersions map[string]string
+	// Failures are the services and the static pods of the control plane that have ended with an error, and are not healthy again.
+	Failures []Failure
+}
+
+// Failure is a program that does not start.
+type Failure struct {
+	// Program is the name of the service or the container, for example etcd or kube-apiserver.
+	Program string
+	// Cause has the exit code, and for a service the last line of its log. It has no secrets.
+	Cause string
+}
+
+func (f Failure) String() string { return f.Program + " has failed: " + f.Cause }
+
+// PodVersion returns the version in the annotations of a static pod. It changes whenever Talos restarts the pod.
+func PodVersion(annotations map[string]string) string {
+	return strings.Join([]string{
+		annotations[constants.AnnotationStaticPodConfigVersion],
+		annotations[constants.AnnotationStaticPodConfigFileVersion],
+		annotations[constants.AnnotationStaticPodSecretsVersion],
+	}, "/")
+}
+
+func controlPlanePrograms() []string {
+	return []string{k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID}
+}
+
+func (s *session) Programs(ctx context.Context) (Programs, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	versions, versionsErr := s.podVersions(ctx)
+	services, servicesErr := s.failedServices(ctx)
+	pods, podsErr := s.failedPods(ctx)
+	for _, err := range []error{versionsErr, servicesErr, podsErr} {
+		if err != nil && !apid.NotProvided(err) {
+			return Programs{}, s.secretReadError(ctx, OpPrograms, err)
+		}
+	}
+	return Programs{PodVersions: versions, Failures: slices.Concat(services, pods)}, nil
+}
+
+func (s *session) podVersions(ctx context.Context) (map[string]string, error) {
+	pods, err := safe.StateListAll[*k8s.StaticPod](ctx, s.cosi)
+	if err != nil {
+		return nil, err
+	}
+	versions := map[string]string{}
+	for pod := range pods.All() {
+		name := pod.Metadata().ID()
+		if !slices.Contains(controlPlanePrograms(), name) {
+			continue
+		}
+		metadata, _ := pod.TypedSpec().Pod["metadata"].(map[string]any)
+		values, _ := metadata["annotations"].(map[string]any)
+		annotations := map[string]string{}
+		for key, value := range values {
+			annotations[key] = fmt.Sprint(value)
+		}
+		versions[name] = PodVersion(annotations)
+	}
+	return versions, nil
+}
+
+func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
+	response, err := s.machine.ServiceList(ctx, &emptypb.Empty{})
+	if len(response.GetMessages()) == 0 {
+		return nil, err
+	}
+	var failures []Failure
+	for _, service := range response.GetMessages()[0].GetServices() {
+		if cause := causeOfService(service); cause != "" && len(failures) < maxFailures {
+			failures = append(failures, Failure{Program: remark.Clean(service.GetId()), Cause: cause})
+		}
+	}
+	if len(failures) == 0 {
+		return nil, nil
+	}
+	// A log can quote the configuration.
+	running, err := s.Configuration(ctx)
+	for i := range failures {
+		cause := remark.Scrub(failures[i].Cause, running)
+		if err != nil || cause == "" {
+			cause = "read its log with talosctl"
+		}
+		failures[i].Cause = cause
+	}
+	return failures, nil
+}
+
+// causeOfService returns why a service has failed, or "". Talos restarts most services for ever, so their state does not show it. The
+// text is not scrubbed.
+func causeOfService(service *machineapi.ServiceInfo) string {
+	events := service.GetEvents().GetEvents()
+	running := service.GetState() == "Running"
+	works := service.GetHealth().GetHealthy() || service.GetHealth().GetUnknown()
+	if len(events) == 0 || (running && works) {
+		return ""
+	}
+	for _, event := range slices.Backward(events[max(0, len(events)-eventsPerStart):]) {
+		if exit := serviceExit.FindString(event.GetMsg()); exit != "" {
+			return exit
+		}
+	}
+	if service.GetState() == "Failed" {
+		return events[len(events)-1].GetMsg()
+	}
+	return ""
+}
+
+func (s *session) failedPods(ctx context.Context) ([]Failure, error) {
+	pods, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, s.cosi)
+	if err != nil {
+		return nil, err
+	}
+	causes := map[string]string{}
+	for pod := range pods.All() {
+		var status corev1.PodStatus
+		if runtime.DefaultUnstructuredConverter.FromUnstructured(pod.TypedSpec().PodStatus, &status) != nil {
+			continue
+		}
+		for _, container := range status.ContainerStatuses {
+			if strings.HasPrefix(pod.Metadata().ID(), "kube-system/"+container.Name+"-") {
+				causes[container.Name] = causeOfContainer(container)
+			}
+		}
+	}
+	var failures []Failure
+	for _, name := range controlPlanePrograms() {
+		if causes[name] != "" {
+			failures = append(failures, Failure{Program: name, Cause: causes[name]})
+		}
+	}
+	return failures, nil
+}
+
+// causeOfContainer returns why a container has failed, or "".
+func causeOfContainer(container corev1.ContainerStatus) string {
+	ended := container.State.Terminated
+	if container.State.Waiting != nil {
+		ended = container.LastTerminationState.Terminated
+	}
+	if ended == nil || ended.ExitCode == 0 {
+		return ""
+	}
+	return fmt.Sprintf("exit code %d", ended.ExitCode)
+}
